@@ -6,7 +6,7 @@ use super::BACKEND;
 use super::config::{Backends, Config, Discovery, Update};
 use super::message::{Attempt, AttemptOutcome, Job, Message, Ticket, Timer};
 use super::pages::PageOp;
-use super::update::Stage;
+use super::rolling_update::Stage;
 use squall::prelude::*;
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,6 +1,7 @@
 //! Cassandra: a leaderless replicated store on a token ring, with a consistency level per request.
 #![doc = include_str!("../page.md")]
 
+mod anti_entropy;
 mod compat;
 mod config;
 mod coordinator;
@@ -12,7 +13,6 @@ mod node;
 mod paxos;
 mod ring;
 mod table;
-mod upkeep;
 
 pub use config::{Bug, CommitLogSync, Config, Level, Levels, ReadRepair, Timestamps};
 pub use gossip::{Heartbeat, States};

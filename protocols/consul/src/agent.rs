@@ -9,7 +9,7 @@ use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
 use super::{Message, Participant, SERVER, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
-use squall_shared::lasting::HeldLease;
+use squall_shared::lease_monitor::HeldLease;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;

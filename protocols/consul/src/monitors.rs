@@ -4,7 +4,7 @@ use super::catalogue::LostUpdate;
 use super::operation::SessionId;
 use super::{Consul, Participant, Server};
 use squall::prelude::*;
-use squall_shared::lasting::LeaseMonitor;
+use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
 use std::collections::BTreeMap;
 

@@ -7,7 +7,7 @@ use super::worker::LockClaim;
 use super::{Etcd, Participant};
 use squall::check_histories::{WatchChecker, WatchFlaw};
 use squall::prelude::*;
-use squall_shared::lasting::LeaseMonitor;
+use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
 use std::collections::BTreeMap;
 

@@ -11,7 +11,7 @@ use super::operation::{
 use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
-use squall_shared::lasting::HeldLease;
+use squall_shared::lease_monitor::HeldLease;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;

@@ -1,7 +1,7 @@
 //! A throughput benchmark for the kernel. It runs message-forwarding workloads on the simulator and
 //! on a minimal event loop, and compares the delivery rates.
 
-mod bare;
+mod baseline;
 mod compat;
 mod kernel;
 
@@ -10,7 +10,7 @@ pub use kernel::KernelBench;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use bare::BaselineLoop;
+use baseline::BaselineLoop;
 use std::time::Duration;
 
 /// A benchmark workload that runs on both the kernel and the baseline loop.

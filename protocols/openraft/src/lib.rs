@@ -2,10 +2,10 @@
 #![doc = include_str!("../page.md")]
 
 mod compat;
-mod machine;
 mod network;
 mod runtime;
 mod server;
+mod state_machine;
 mod storage;
 
 pub use network::Message;

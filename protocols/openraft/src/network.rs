@@ -2,7 +2,7 @@
 //! peers.
 
 use crate::Types;
-use crate::machine::StateMachine;
+use crate::state_machine::StateMachine;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Timeout};
 use openraft::impls::EmptyNode;
 use openraft::network::{RPCOption, RPCTypes, RaftNetworkFactory, RaftNetworkV2};

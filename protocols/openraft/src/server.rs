@@ -1,8 +1,8 @@
 //! The server task, which connects an openraft instance to its disk and peers and handles incoming
 //! requests.
 
-use crate::machine::StateMachine;
 use crate::network::{Message, PeerClientFactory, RpcRequest, RpcResponse};
+use crate::state_machine::StateMachine;
 use crate::storage::{LogStore, StateMachineStore};
 use crate::{Command, Types};
 use openraft::errors::{ClientWriteError, LinearizableReadError, RaftError};

@@ -3,9 +3,9 @@
 //!
 //! Invariant: a write is reported to openraft as durable only after it has been synced.
 
-use crate::machine::{ApplyResult, StateMachine};
 use crate::network::Message;
 use crate::server::ServerStatus;
+use crate::state_machine::{ApplyResult, StateMachine};
 use crate::{Command, Types};
 use futures_util::{Stream, StreamExt};
 use openraft::storage::{

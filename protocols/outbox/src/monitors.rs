@@ -3,7 +3,7 @@
 use super::Outbox;
 use squall::prelude::*;
 use squall_shared::accounts::{TOTAL, describe_imbalance};
-use squall_shared::unseen::ListCursors;
+use squall_shared::list_cursors::ListCursors;
 use std::collections::BTreeMap;
 
 pub(super) fn properties() -> Properties<Outbox> {

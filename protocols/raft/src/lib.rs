@@ -7,10 +7,9 @@
 mod compat;
 mod config;
 mod election;
-mod following;
+mod follower;
 mod leadership;
 mod log;
-mod machine;
 mod membership;
 mod message;
 mod monitors;
@@ -21,9 +20,10 @@ mod server;
 mod service;
 mod sessions;
 mod snapshot;
+mod sorted_map;
+mod state_machine;
 mod storage;
 mod store;
-mod table;
 #[cfg(feature = "tikv-raft")]
 pub mod tikv;
 

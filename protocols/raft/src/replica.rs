@@ -6,13 +6,13 @@
 
 use super::config::{Bug, Config, Reads};
 use super::election::Votes;
-use super::following::PendingAck;
+use super::follower::PendingAck;
 use super::leadership::LeaderState;
 use super::log::{Index, Log, Term};
-use super::machine::{ApplyResult, StateMachine};
 use super::message::Message;
 use super::monitors::ObservedServer;
 use super::service::Service;
+use super::state_machine::{ApplyResult, StateMachine};
 use super::storage::Storage;
 use super::store::Store;
 use squall::prelude::*;

@@ -8,10 +8,10 @@
 use super::config::Bug;
 use super::leadership::{Progress, Proposal};
 use super::log::{Command, Conflict, Entry, Index, Position};
-use super::machine::ApplyResult;
 use super::message::{AppendRequest, AppendResponse, Message, Outcome, SnapshotRequest};
 use super::replica::{ClientRequest, Cx, Replica, Role, Timer};
 use super::service::Service;
+use super::state_machine::ApplyResult;
 use squall::prelude::*;
 
 impl<S: Service> Replica<S> {

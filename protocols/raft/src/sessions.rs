@@ -4,7 +4,7 @@
 //! Sequence numbers only increase, so they identify duplicate commands. Sessions are part of the
 //! replicated state, and never expire in this implementation.
 
-use super::table::SortedMap;
+use super::sorted_map::SortedMap;
 use squall::prelude::*;
 
 /// Whether a session has already executed a command.

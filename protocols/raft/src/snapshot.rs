@@ -3,9 +3,9 @@
 //! Invariant: a snapshot contains the complete effects of a committed prefix of the log.
 
 use super::log::Position;
-use super::machine::StateMachine;
 use super::replica::{Cx, Replica, Timer};
 use super::service::Service;
+use super::state_machine::StateMachine;
 use super::store::Store;
 use serde::{Deserialize, Serialize};
 use squall::prelude::{NodeId, Span};

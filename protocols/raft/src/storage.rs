@@ -6,10 +6,10 @@
 
 use super::config::{Applied, Bug, Config, LogWrites};
 use super::log::{Command, Entry, Index, Log, Position, Term};
-use super::machine::StateMachine;
 use super::membership::Configuration;
 use super::service::Service;
 use super::snapshot::Snapshot;
+use super::state_machine::StateMachine;
 use super::store::Store;
 use serde::de::DeserializeOwned;
 use squall::prelude::*;

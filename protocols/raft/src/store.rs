@@ -1,7 +1,7 @@
 //! The key-value store that Raft's own scenarios replicate.
 
 use super::service::Service;
-use super::table::SortedMap;
+use super::sorted_map::SortedMap;
 use squall::prelude::*;
 
 /// A key-value store.

@@ -3,11 +3,11 @@
 //! Invariant: a node is marked FAIL once a majority of the masters that own slots have recently
 //! reported it as unreachable.
 
-use super::conf::Shard;
 use super::config::Bug;
 use super::data::Offset;
 use super::message::{Header, Message};
 use super::node::{Cx, Server};
+use super::nodes_conf::Shard;
 use super::slots::{Epoch, Slot, SlotSet};
 use squall::prelude::*;
 use std::collections::BTreeMap;

@@ -3,21 +3,21 @@
 
 mod bus;
 mod compat;
-mod conf;
 mod config;
 mod data;
 mod election;
 mod message;
+mod migration;
 mod monitors;
-mod moving;
 mod node;
+mod nodes_conf;
 mod slots;
 
-pub use conf::{Move, Moves, Shard};
 pub use config::{Bug, Config};
 pub use data::{Change, Data, Offset};
 pub use message::{Header, Message};
 pub use node::Server;
+pub use nodes_conf::{Move, Moves, Shard};
 pub use slots::{Epoch, Slot, SlotSet, SlotTable};
 
 use squall::engine::scenario::Roster;

@@ -1,7 +1,7 @@
 //! The messages that Redis Cluster nodes and clients exchange.
 
-use super::conf::{Move, Moves, Shard};
 use super::data::{Change, Data, Offset};
+use super::nodes_conf::{Move, Moves, Shard};
 use super::slots::{Epoch, Slot, SlotSet};
 use squall::prelude::*;
 use std::fmt;

@@ -4,12 +4,12 @@
 
 use super::Timer;
 use super::bus::Peer;
-use super::conf::{Move, Moves, NodesConf, Shard};
 use super::config::{Bug, Config};
 use super::data::{Change, Data, Offset, RecoveredState};
 use super::election::FailoverAttempt;
 use super::message::{Header, Message};
-use super::moving::BlockedSetSlot;
+use super::migration::BlockedSetSlot;
+use super::nodes_conf::{Move, Moves, NodesConf, Shard};
 use super::slots::{Epoch, Slot};
 use squall::prelude::*;
 use std::borrow::Cow;

@@ -5,7 +5,7 @@ use super::service::StepAction;
 use super::{Member, Saga};
 use squall::prelude::*;
 use squall_shared::accounts::{TOTAL, describe_imbalance};
-use squall_shared::unseen::{ListCursors, RecoverableLists};
+use squall_shared::list_cursors::{ListCursors, RecoverableLists};
 use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<Saga>;

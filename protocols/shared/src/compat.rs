@@ -3,10 +3,10 @@
 use crate::accounts::{Balances, Ledger, Transfer};
 use crate::caller::Caller;
 use crate::deadlines::Deadlines;
-use crate::lasting::{HeldLease, LeaseMonitor};
+use crate::lease_monitor::{HeldLease, LeaseMonitor};
+use crate::list_cursors::ListCursors;
 use crate::outcomes::Outcomes;
 use crate::requests::Requests;
-use crate::unseen::ListCursors;
 use crate::watches::{Changes, Revision, WatchEvent, Watches};
 use squall::check_histories::AuditedBankOp;
 use squall::engine::ids::{LocalTime, NodeId};
@@ -16,6 +16,11 @@ use squall::engine::units::Span;
 use std::fmt::Display;
 use std::iter::Skip;
 
+pub(crate) mod root {
+    #[doc(hidden)]
+    pub use crate::{lease_monitor as lasting, list_cursors as unseen};
+}
+
 pub(crate) mod accounts {
     #[doc(hidden)]
     pub use crate::accounts::{
@@ -23,9 +28,9 @@ pub(crate) mod accounts {
     };
 }
 
-pub(crate) mod lasting {
+pub(crate) mod lease_monitor {
     #[doc(hidden)]
-    pub use crate::lasting::{HeldLease as Held, LeaseMonitor as Lasting};
+    pub use crate::lease_monitor::{HeldLease as Held, LeaseMonitor as Lasting};
 }
 
 pub(crate) mod requests {
@@ -33,9 +38,9 @@ pub(crate) mod requests {
     pub use crate::requests::{RequestStatus as Received, home_node as home};
 }
 
-pub(crate) mod unseen {
+pub(crate) mod list_cursors {
     #[doc(hidden)]
-    pub use crate::unseen::ListCursors as Unseen;
+    pub use crate::list_cursors::ListCursors as Unseen;
 }
 
 pub(crate) mod watches {

@@ -6,8 +6,11 @@ pub mod accounts;
 pub mod caller;
 mod compat;
 pub mod deadlines;
-pub mod lasting;
+pub mod lease_monitor;
+pub mod list_cursors;
 pub mod outcomes;
 pub mod requests;
-pub mod unseen;
 pub mod watches;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;

@@ -1,6 +1,6 @@
 //! Checks atomicity across nodes: if one node has committed a transaction, no other has aborted it.
 
-use crate::unseen::RecoverableLists;
+use crate::list_cursors::RecoverableLists;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 use std::fmt::Display;

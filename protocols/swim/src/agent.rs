@@ -3,11 +3,11 @@
 //! Invariant: only the agent itself changes its own member record. The agent refutes other nodes'
 //! claims about it.
 
+use super::broadcast_queue::BroadcastQueue;
 use super::config::Config;
 use super::members::{Member, Members};
 use super::message::{Claim, Incarnation, Message, PacketKind, Sequence, Status, Update};
 use super::probing::{Probe, RelayedPing};
-use super::rumours::BroadcastQueue;
 use super::scale;
 use super::suspicion::Suspicion;
 use squall::prelude::*;

@@ -2,14 +2,14 @@
 #![doc = include_str!("../page.md")]
 
 mod agent;
+mod broadcast_queue;
 mod compat;
 mod config;
-mod exchange;
+mod dissemination;
 mod members;
 mod message;
 mod monitors;
 mod probing;
-mod rumours;
 mod scale;
 mod suspicion;
 mod updates;

@@ -1,7 +1,7 @@
 //! Runs the alerting scenarios: alerts page once and on time, known failure modes cause duplicate
 //! or missed pages, and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::alerting::Alerting;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the cache scenarios and checks that every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::cache::Cache;
 
 #[test]

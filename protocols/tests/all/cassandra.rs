@@ -1,7 +1,7 @@
 //! Runs the Cassandra scenarios: the correct implementation passes, every planted bug is found, and
 //! lost writes and stale reads occur only with unsafe settings.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::cassandra::Cassandra;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the Consul scenarios: the properties hold, a lock without a sequencer allows lost updates,
 //! and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::consul::Consul;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the etcd scenarios: the properties hold, a lock without guarded writes allows lost updates,
 //! and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::etcd::Etcd;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the Eureka scenarios: registries converge, self-preservation mode prevents evictions, and
 //! every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::eureka::Eureka;
 
 #[test]

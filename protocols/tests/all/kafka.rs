@@ -1,7 +1,7 @@
 //! Runs the Kafka scenarios: the correct implementation passes, every planted bug is found, and
 //! records are lost or duplicated only with unsafe settings.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::kafka::Kafka;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the distributed lock scenarios and checks which lock designs prevent lost updates.
 
-use crate::trial::scenario;
+use crate::helpers::scenario;
 use squall_protocols::locks::Locks;
 
 #[test]

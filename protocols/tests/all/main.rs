@@ -13,6 +13,7 @@ mod etcd;
 mod eureka;
 #[cfg(feature = "foca")]
 mod foca;
+mod helpers;
 mod kafka;
 mod locks;
 #[cfg(feature = "openraft")]
@@ -28,7 +29,6 @@ mod saga;
 mod swim;
 #[cfg(feature = "tikv-raft")]
 mod tikv_raft;
-mod trial;
 mod two_phase_commit;
 
 /// Each protocol's documentation must state what is not modelled and what it assumes about network

@@ -1,7 +1,7 @@
 //! Runs the Percolator scenarios: the correct implementation provides snapshot isolation but not
 //! serializability, and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, count_runs_reaching, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
 use squall_protocols::percolator::Percolator;
 
 #[test]

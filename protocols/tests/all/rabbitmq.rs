@@ -1,7 +1,7 @@
 //! Runs the RabbitMQ scenarios: the correct implementation passes, every planted bug is found, and
 //! messages are lost or stuck only with unsafe settings.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::rabbitmq::Rabbitmq;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the Raft scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, count_runs_reaching, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
 use squall_protocols::raft::Raft;
 
 #[test]

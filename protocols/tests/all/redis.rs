@@ -1,6 +1,6 @@
 //! Runs the Redis scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, count_runs_reaching, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
 use squall::Harness;
 use squall::engine::scenario::fault::Unsynced;
 use squall::engine::scenario::tables::Nodes;

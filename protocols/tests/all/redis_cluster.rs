@@ -1,7 +1,7 @@
 //! Runs the Redis Cluster scenarios: the correct implementation passes, and every planted bug is
 //! found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::redis_cluster::RedisCluster;
 
 #[test]

@@ -1,6 +1,6 @@
 //! Runs the saga scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::saga::Saga;
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the two-phase commit scenarios: the correct implementation passes, and every planted bug is
 //! found.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::two_phase_commit::TwoPhaseCommit;
 
 #[test]

@@ -4,7 +4,7 @@
 mod config_limits;
 mod consistency;
 mod guide;
-mod killed;
+mod killed_sweep;
 mod process;
 mod program;
 mod requirements;

@@ -1,10 +1,10 @@
 //! Jepsen's `total-queue` checker, for queues that guarantee no order and may deliver duplicates.
 
-use crate::fixed::FixedMap;
+use crate::erased_history::describe_operation;
+use crate::hashing::FixedMap;
 use crate::history::{Completion, History};
+use crate::message::MessageTemplate;
 use crate::models::{ContainerAnswer, ContainerOp, Queue};
-use crate::said::describe_operation;
-use crate::sentence::MessageTemplate;
 use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use std::collections::BTreeMap;
 use std::fmt;

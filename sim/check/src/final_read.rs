@@ -1,10 +1,10 @@
 //! Jepsen's `set` checker. The last read must contain every acknowledged element, and no element
 //! that was never added. Earlier reads are not checked.
 
+use crate::erased_history::describe_operation;
 use crate::history::History;
+use crate::message::MessageTemplate;
 use crate::models::{GrowingSet, GrowingSetAnswer, GrowingSetOp};
-use crate::said::describe_operation;
-use crate::sentence::MessageTemplate;
 use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use std::collections::BTreeSet;
 

@@ -5,12 +5,12 @@
 //! consumer polls from its current position, so a poll may lag behind the log but must not go
 //! backwards or skip messages.
 
-use crate::fixed::FixedMap;
+use crate::erased_history::describe_operation;
 use crate::format::Datum;
+use crate::hashing::FixedMap;
 use crate::history::{Completion, History, Process};
+use crate::message::{MessageTemplate, escape_untrusted};
 use crate::model::{Generate, Kind, Model, OperationSource, Serve};
-use crate::said::describe_operation;
-use crate::sentence::{MessageTemplate, escape_untrusted};
 use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};

@@ -4,39 +4,41 @@
 //! This crate does not depend on the simulator, so it can check histories from any source. A
 //! checker that cannot decide within its budget always returns [`Verdict::Undecided`].
 
+mod bank_total;
 mod codec;
 pub mod command;
 mod compat;
 mod delivery;
+mod erased_history;
+mod escape;
 mod final_read;
-mod fixed;
 pub mod format;
+mod generator;
+mod hashing;
 mod history;
 mod kafka;
 mod linear;
 #[doc(hidden)]
 pub mod markup;
+mod message;
 mod model;
 mod models;
 mod nondeterministic;
 mod page;
-mod recipe;
-mod said;
-mod sentence;
 mod sequential;
 mod survival;
-mod text;
-mod totals;
 pub mod txn;
 mod verdict;
 mod verify;
-mod watched;
+mod watch;
 mod weaker;
 
+pub use bank_total::check_total_balance;
 pub use codec::{
     Codec, CodecError, Decoded, Encoded, EncodedOperation, FailMeans, decode, encode, encode_json,
 };
 pub use delivery::Delivery;
+pub use generator::{HistoryGenerator, InjectedBug, SplitMix64, ValueDistribution};
 pub use history::{Completion, History, Operation, Process};
 pub use kafka::{
     Kafka, KafkaAnomaly, KafkaAnswer, KafkaFinding, KafkaOp, KafkaReport, KafkaStep,
@@ -45,17 +47,15 @@ pub use kafka::{
 pub use linear::{
     Explanation, Linearizability, explain, is_linearizable, linearizable, linearizable_with_quantum,
 };
+pub use message::HistoryPoint;
 pub use model::{
     Access, Content, Generate, Growth, Kind, Model, OperationSource, RemovalOrder, Serve, Transfer,
 };
 pub use models::*;
 pub use nondeterministic::{AnyOf, NondeterministicModel, Plain};
 pub use page::render_page;
-pub use recipe::{HistoryGenerator, InjectedBug, SplitMix64, ValueDistribution};
-pub use sentence::HistoryPoint;
 pub use sequential::sequential;
 pub use survival::{ElementOutcome, ElementStatus, SurvivalReport, check_survival};
-pub use totals::check_total_balance;
 pub use verdict::{
     Budget, Evidence, Link, OperationIndex, Order, OrderReason, PartitionOrder, Verdict,
 };
@@ -63,7 +63,7 @@ pub use verify::{
     Flaw as ProofFlaw, WeakConsistency, verify_convergence, verify_links, verify_order,
     verify_sequential, verify_sequential_window, verify_weak_consistency, verify_window,
 };
-pub use watched::{WatchChecker, WatchFlaw};
+pub use watch::{WatchChecker, WatchFlaw};
 pub use weaker::{
     Guarantee, check_causal, check_convergence, check_convergence_since, check_pram,
     check_session_guarantee,

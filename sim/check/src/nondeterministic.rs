@@ -105,7 +105,7 @@ pub struct AnyOf<N>(PhantomData<N>);
 /// Sorts states by hash and removes duplicates, so that the result does not depend on discovery
 /// order.
 fn sort_and_dedup<S: Eq + Hash>(mut states: Vec<S>) -> Vec<S> {
-    states.sort_by_key(|state| crate::fixed::hash_value(state));
+    states.sort_by_key(|state| crate::hashing::hash_value(state));
     states.dedup();
     states
 }

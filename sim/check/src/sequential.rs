@@ -4,12 +4,12 @@
 //! The check is exact. Partitions are checked together because sequential consistency is not
 //! compositional.
 
-use crate::fixed::{FixedMap, Interner};
+use crate::erased_history::{CallInfo, ErasedHistory, ErasedStates, ModelHistory};
+use crate::hashing::{FixedMap, Interner};
 use crate::history::History;
 use crate::linear::minimize_failing_set;
+use crate::message::MessageTemplate;
 use crate::model::Model;
-use crate::said::{CallInfo, ErasedHistory, ErasedStates, ModelHistory};
-use crate::sentence::MessageTemplate;
 use crate::verdict::{Budget, Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use hashbrown::HashTable;
 
@@ -178,12 +178,12 @@ impl<'s, 'h> Search<'s, 'h> {
 
     fn next_state(&mut self, state: u32, step: u32) -> Option<u32> {
         let key = u64::from(state) << 32 | u64::from(step);
-        let hash = crate::fixed::hash_value(&key);
+        let hash = crate::hashing::hash_value(&key);
         if let Some(entry) = self.memo.find(hash, |entry| entry.0 == key) {
             return entry.1;
         }
         let next = self.states.next_state(state, step as usize, self.should_check_result(step));
-        self.memo.insert_unique(hash, (key, next), |entry| crate::fixed::hash_value(&entry.0));
+        self.memo.insert_unique(hash, (key, next), |entry| crate::hashing::hash_value(&entry.0));
         next
     }
 

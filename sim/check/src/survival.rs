@@ -1,11 +1,11 @@
 //! Checks that elements added to a set are never lost, however late they become visible. This
 //! corresponds to Jepsen's `set-full` checker.
 
-use crate::fixed::{FixedMap, sort_by_u64_key};
+use crate::erased_history::describe_operation;
+use crate::hashing::{FixedMap, sort_by_u64_key};
 use crate::history::{Completion, History};
+use crate::message::MessageTemplate;
 use crate::model::{Growth, Model};
-use crate::said::describe_operation;
-use crate::sentence::MessageTemplate;
 use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
 use serde::Serialize;
 

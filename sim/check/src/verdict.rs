@@ -3,7 +3,7 @@
 //! Invariant: `Ok` carries a witness order and `Violated` carries the offending operations, so both
 //! can be verified independently. A check that exhausts its budget returns `Undecided`.
 
-use crate::sentence::{HistoryPoint, MessageTemplate};
+use crate::message::{HistoryPoint, MessageTemplate};
 use serde::Serialize;
 use std::fmt;
 

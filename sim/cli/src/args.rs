@@ -2,10 +2,10 @@
 
 use crate::bench::BenchArgs;
 use crate::exit::CliError;
+use crate::formatting::shell_quote;
 use crate::inputs;
 use crate::new::NewArgs;
 use crate::sweep::{MergeArgs, SweepArgs};
-use crate::words::shell_quote;
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
@@ -131,7 +131,7 @@ pub(crate) enum Command {
 impl Command {
     /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.
     pub(crate) fn isolation_timeout(&self) -> Result<Option<Duration>, CliError> {
-        let default_timeout = || Ok(squall_explore::watch::DEFAULT_TIMEOUT);
+        let default_timeout = || Ok(squall_explore::watchdog::DEFAULT_TIMEOUT);
         let (isolation, timeout) = match self {
             Command::Run(RunArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })

@@ -6,7 +6,7 @@ use crate::console::exit_on_stuck_handler;
 use crate::worker;
 use squall_engine::protocol::Protocol;
 use squall_engine::subject::{ProtocolSubject, Subject};
-use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs;

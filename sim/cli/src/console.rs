@@ -5,11 +5,11 @@
 
 use crate::args::Color;
 use crate::exit::{CliError, Exit};
-use crate::program::program_invocation;
+use crate::formatting::{WIDTH, truncate_middle, wrap_words};
+use crate::invocation::program_invocation;
 use crate::signals;
-use crate::words::{WIDTH, truncate_middle, wrap_words};
 use squall_check::markup::is_unsafe_char;
-use squall_explore::watch::{HangReport, Watchdog, cleanup};
+use squall_explore::watchdog::{HangReport, Watchdog, cleanup};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::time::{Duration, Instant};

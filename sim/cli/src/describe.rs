@@ -4,14 +4,14 @@
 use crate::catalogue::Catalogue;
 use crate::console::{Console, OutputStyle};
 use crate::exit::{CliError, Exit};
+use crate::formatting::{format_duration, wrap_words};
 use crate::inputs::{
     find_subject, is_file_path, load_documents, parse_catalogue_scenario, suggest_names,
 };
 use crate::verdict::format_participants;
-use crate::words::{format_duration, wrap_words};
 use squall_check::{BUILTIN_MODELS, BuiltinModel, Example, Kind};
 use squall_engine::scenario::Document;
-use squall_engine::scenario::facts::{MeasureInfo, PropertyInfo, ProtocolInfo};
+use squall_engine::scenario::protocol_info::{MeasureInfo, PropertyInfo, ProtocolInfo};
 use squall_engine::scenario::schema::{
     FAULTS_EXAMPLE, KeyDoc, TableDoc, common_fault_key_docs, fault_kind_docs, table_docs,
 };

@@ -10,7 +10,7 @@ mod transcript;
 
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
-use crate::words::format_number;
+use crate::formatting::format_number;
 use crate::worker;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;

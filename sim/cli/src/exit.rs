@@ -1,7 +1,7 @@
 //! Exit codes and the error type of commands.
 
 use crate::console::Console;
-use crate::words::to_single_line;
+use crate::formatting::to_single_line;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
 use squall_explore::RunVerdict;

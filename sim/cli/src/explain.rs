@@ -6,20 +6,20 @@ use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
 use crate::console::{Console, OutputStyle};
 use crate::exit::{CliError, Exit};
+use crate::formatting::{format_count, to_single_line, truncate_middle, wrap_list};
 use crate::repro_file::planner_from_origin;
 use crate::shrink::{
     FailingRun, SearchLimits, format_shrink_summary, load_failing_run, shrink_if_needed,
 };
 use crate::space_time::render_diagram;
 use crate::verdict::format_heading;
-use crate::words::{format_count, to_single_line, truncate_middle, wrap_list};
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Planner, Subject};
+use squall_explore::causal_history::Step;
 use squall_explore::explain::{
     Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, Options,
     RemovalResult, Scope, explain_with,
 };
-use squall_explore::past::Step;
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 

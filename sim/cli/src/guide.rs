@@ -2,7 +2,7 @@
 
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
-use crate::words::{WIDTH, wrap_words};
+use crate::formatting::{WIDTH, wrap_words};
 
 /// Expands to the example service that is appended to the page on tasks.
 macro_rules! service {

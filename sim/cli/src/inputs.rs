@@ -5,7 +5,7 @@
 
 use crate::catalogue::Catalogue;
 use crate::exit::CliError;
-use crate::words::shell_quote_path;
+use crate::formatting::shell_quote_path;
 use glob::{MatchOptions, Pattern};
 use squall_engine::scenario::Document;
 use squall_engine::scenario::error::closest_match;

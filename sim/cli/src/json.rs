@@ -13,7 +13,7 @@ use squall_engine::sim::{
     Stats, Tally, TimeSeries,
 };
 use squall_explore::FinishedRun;
-use squall_explore::judgement::ending_name;
+use squall_explore::verdict::ending_name;
 
 /// The version of the JSON output format.
 pub(crate) const VERSION: u32 = 1;

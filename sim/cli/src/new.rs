@@ -4,8 +4,8 @@
 
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
+use crate::formatting::shell_quote;
 use crate::new_program;
-use crate::words::shell_quote;
 use squall_engine::scenario::schema;
 use std::fs;
 use std::path::{Path, PathBuf};

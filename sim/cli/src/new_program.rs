@@ -2,7 +2,7 @@
 
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
-use crate::words::shell_quote;
+use crate::formatting::shell_quote;
 use std::fs::File;
 use std::io::Write;
 use std::path::Path;

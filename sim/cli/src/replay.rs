@@ -4,16 +4,16 @@ use crate::args::{ReplayArgs, SourceArgs};
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
+use crate::formatting::{shell_quote, shell_quote_path};
 use crate::repro_file::planner_from_origin;
 use crate::what_if::ReplayRunner;
-use crate::words::{shell_quote, shell_quote_path};
 use crate::{console, export, inputs, repro_file};
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::Executor;
 use squall_explore::files::{self, format_read_error};
 use squall_explore::repro::{Origin, Repro};
-use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_replay::{
     ColorDepth, MIN_SCREEN_SIZE, Recording, RecordingBuilder, Runner, Session, Theme, View,
     ViewerOptions,

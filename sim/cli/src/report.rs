@@ -11,7 +11,7 @@ use crate::shrink::{SearchLimits, format_shrink_summary, run_file_stem, shrink_i
 use crate::what_if;
 use squall_explore::explain::Scope;
 use squall_explore::files;
-use squall_explore::watch::DEFAULT_TIMEOUT;
+use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use std::path::Path;
 
 /// Writes the HTML report. Unless `--quick` is given, a failing run is shrunk and explained first.

@@ -5,15 +5,15 @@
 use crate::args::RunArgs;
 use crate::catalogue::Catalogue;
 use crate::console::{Console, exiting_watchdog, ignore_broken_pipe};
+use crate::event_log::EventLog;
 use crate::exit::{CliError, Exit};
+use crate::formatting::shell_quote;
 use crate::inputs::SelectedScenario;
-use crate::log::EventLog;
-use crate::slow::find_slow_property;
-use crate::strayed::StaleRepro;
+use crate::slow_property::find_slow_property;
+use crate::stale_repro::StaleRepro;
 use crate::verdict::format_heading;
 use crate::verdict::{VerdictInput, format_verdict};
-use crate::words::shell_quote;
-use crate::{determinism, inputs, json, many, repro_file};
+use crate::{determinism, inputs, json, multi_run, repro_file};
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -25,7 +25,7 @@ use squall_explore::determinism::Observer;
 use squall_explore::repro::{Origin, Repro};
 use squall_explore::story::{Story, StoryBuilder};
 use squall_explore::trace_file::TraceFile;
-use squall_explore::watch::Watchdog;
+use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers, Tally};
 use std::ops::RangeInclusive;
 
@@ -49,7 +49,7 @@ pub(crate) fn run(
                 if options.keep.is_some() {
                     return Err(CliError::Usage(KEEP_NEEDS_ONE_RUN.to_string()));
                 }
-                many::run_repros(catalogue, paths, options, console, &mut watchdog)
+                multi_run::run_repros(catalogue, paths, options, console, &mut watchdog)
             }
             _ => Err(CliError::Usage(format!(
                 "{path} is a repro: run scenarios and repros separately"
@@ -89,14 +89,14 @@ pub(crate) fn run(
     }
     let variants = selected.into_iter().map(SelectedScenario::into_variant);
     if single {
-        return many::run_scenarios(variants.collect(), *range.start(), options, console);
+        return multi_run::run_scenarios(variants.collect(), *range.start(), options, console);
     }
     let mut exit = Exit::Fine;
     for (index, variant) in variants.enumerate() {
         if index > 0 && !options.json {
             console.print_line("")?;
         }
-        exit = exit.max_severity(many::run_seed_range(variant, &range, options, console)?);
+        exit = exit.max_severity(multi_run::run_seed_range(variant, &range, options, console)?);
     }
     Ok(exit)
 }

@@ -6,11 +6,13 @@ use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
 use crate::console::{Console, OutputStyle, exiting_watchdog};
 use crate::exit::{CliError, Exit};
+use crate::formatting::{
+    format_count, format_duration, format_number, shell_quote_path, wrap_list,
+};
 use crate::inputs;
 use crate::repro_file;
 use crate::sweep::available_cores;
 use crate::verdict::format_heading;
-use crate::words::{format_count, format_duration, format_number, shell_quote_path, wrap_list};
 use serde_json::json;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;

@@ -2,9 +2,9 @@
 //! one row per step.
 
 use crate::console::OutputStyle;
-use crate::words::truncate_middle;
+use crate::formatting::truncate_middle;
+use squall_explore::causal_history::{Step, StepKind};
 use squall_explore::explain::Explanation;
-use squall_explore::past::{Step, StepKind};
 use squall_replay::abbreviate_name;
 use std::collections::BTreeSet;
 

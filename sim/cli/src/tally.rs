@@ -2,9 +2,9 @@
 
 use crate::console::OutputStyle;
 use crate::exit::Exit;
+use crate::formatting::{format_count, format_duration, format_number};
 use crate::json::{VERSION, distribution_to_json};
 use crate::verdict::{format_event_count, format_operation_counts, format_paragraph, format_row};
-use crate::words::{format_count, format_duration, format_number};
 use serde_json::{Value, json};
 use squall_engine::scenario::Waiver;
 use squall_explore::coverage::CoverageCount;

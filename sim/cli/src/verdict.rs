@@ -3,16 +3,16 @@
 //! A passing run takes at most 15 lines, including the heading.
 
 use crate::console::OutputStyle;
-use crate::words::{
+use crate::formatting::{
     format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
     truncate_middle, wrap_list,
 };
-use squall_engine::chance::FaultPointStats;
+use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
-use squall_engine::scenario::facts::ISOLATION;
+use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
     DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning, Stats, Tally,

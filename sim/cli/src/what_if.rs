@@ -5,9 +5,9 @@
 
 use crate::exit::CliError;
 use crate::explain::{describe_removal_outcome, ingredient_kind_name};
+use crate::formatting::shell_quote;
 use crate::replay::{default_watchdog, record_run};
 use crate::repro_file;
-use crate::words::shell_quote;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;

@@ -1,10 +1,11 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
-use crate::chance::FaultPointStats;
 use crate::clock::Strobe;
 use crate::decider::{Decider, SeededDecider};
 use crate::disk::Disk;
 use crate::event::Event;
+use crate::fault_points::FaultPointStats;
+use crate::handler_tracker::HandlerTracker;
 use crate::harness::Harness;
 use crate::host::{Host, MessageOf};
 use crate::ids::{EventId, NodeId, Time};
@@ -16,12 +17,11 @@ use crate::network::{Cut, Degradation, LinkOutcome, LinkOverrides, LinkSet, Netw
 use crate::node::Session;
 use crate::plan::Plan;
 use crate::protocol::{Cluster, Protocol, Reconfigured};
-use crate::pulse::HandlerTracker;
 use crate::scenario::budget::{Budget, BudgetCategory, BudgetExcess};
-use crate::scenario::facts::PropertyInfo;
 use crate::scenario::fault::{
     Clock, Degrade, Fault, FaultKind, LinkEndpoints, Partition, Shape, Target,
 };
+use crate::scenario::protocol_info::PropertyInfo;
 use crate::scenario::tables::{ChaosClock, ChaosDegrade, Consistency, RoleBounds};
 use crate::scenario::{Document, GridCell, Position, ProtocolInfo, Roster, ScenarioError};
 use crate::sim::{Injection, PropertyStatus, ProtocolWarning, Sim};
@@ -32,9 +32,14 @@ use crate::trace::{Recorder, RunState};
 use crate::units::{Rate, Ratio, Span, SpanRange};
 use std::rc::Rc;
 
-pub(crate) mod chance {
+pub(crate) mod root {
     #[doc(hidden)]
-    pub use crate::chance::FaultPointStats as Chances;
+    pub use crate::{fault_points as chance, handler_tracker as pulse};
+}
+
+pub(crate) mod fault_points {
+    #[doc(hidden)]
+    pub use crate::fault_points::FaultPointStats as Chances;
 }
 
 pub(crate) mod chaos {
@@ -100,9 +105,9 @@ pub(crate) mod plan {
     pub use crate::plan::NamedDelivery as NamedFate;
 }
 
-pub(crate) mod pulse {
+pub(crate) mod handler_tracker {
     #[doc(hidden)]
-    pub use crate::pulse::{Callback as Outside, HandlerTracker as Pulse};
+    pub use crate::handler_tracker::{Callback as Outside, HandlerTracker as Pulse};
 }
 
 pub(crate) mod run {
@@ -112,7 +117,7 @@ pub(crate) mod run {
 
 pub(crate) mod scenario {
     #[doc(hidden)]
-    pub use crate::scenario::{GridCell as Cell, ProtocolInfo as Facts};
+    pub use crate::scenario::{GridCell as Cell, ProtocolInfo as Facts, protocol_info as facts};
 }
 
 pub(crate) mod scenario_budget {
@@ -133,9 +138,9 @@ pub(crate) mod scenario_error {
     pub use crate::scenario::error::closest_match as nearest;
 }
 
-pub(crate) mod scenario_facts {
+pub(crate) mod scenario_protocol_info {
     #[doc(hidden)]
-    pub use crate::scenario::facts::{
+    pub use crate::scenario::protocol_info::{
         MeasureInfo as MeasureFact, PropertyInfo as PropertyFact, PropertyKind as Form,
         ProtocolInfo as Facts,
     };

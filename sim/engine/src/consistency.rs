@@ -4,7 +4,7 @@
 
 use crate::monitor::PropertyKind;
 use crate::plan::Plan;
-use crate::scenario::facts::{PropertyInfo, ProtocolInfo};
+use crate::scenario::protocol_info::{PropertyInfo, ProtocolInfo};
 use crate::scenario::tables::{Consistency, Phase, Scenario, ScenarioHeader};
 use crate::units::Span;
 use squall_check::{

@@ -4,17 +4,17 @@
 //! A handler's effects are applied when it returns, and the clock advances by the simulated time
 //! that the handler took.
 
-use crate::chance::FaultPoints;
 use crate::decider::{Decider, SeededDecider};
 use crate::effect::{Effect, PlainEffect, StagedEffects};
+use crate::fault_points::FaultPoints;
 use crate::host::{Host, Input, MessageOf, NativeHost, TimerOf};
 use crate::ids::{EventId, LocalTime, NodeId};
 use crate::node::{Peers, Session};
+use crate::node_env::{HaltSignal, Membership, NodeEnv, TooManyEffects};
 use crate::protocol::{Boot, Protocol, Request, RequestOf};
 use crate::scenario::fault::Unsynced;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Clocks, Cluster, Disk, Limits, Nodes};
-use crate::seat::{HaltSignal, Membership, NodeEnv, TooManyEffects};
 use crate::stream::{Stream, StreamKind};
 use crate::units::Span;
 use squall_check::{Model, Process};

@@ -5,8 +5,8 @@ use crate::disk::{DiskError, Ticket};
 use crate::effect::StagedEffects;
 use crate::ids::NodeId;
 use crate::node::{Context, Node, Session};
+pub use crate::node_env::NodeEnv;
 use crate::protocol::{Boot, Protocol};
-pub use crate::seat::NodeEnv;
 
 #[doc(hidden)]
 pub use crate::compat::host::*;

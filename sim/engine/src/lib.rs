@@ -1,7 +1,6 @@
 //! The simulation kernel of squall. It executes one run of a protocol under faults determined by a
 //! seed.
 
-pub mod chance;
 pub mod chaos;
 pub mod clock;
 mod compat;
@@ -12,7 +11,9 @@ pub mod digest;
 pub mod disk;
 pub mod effect;
 pub mod event;
+pub mod fault_points;
 mod faults;
+pub mod handler_tracker;
 pub mod harness;
 pub mod host;
 pub mod ids;
@@ -23,16 +24,15 @@ pub mod misuse;
 pub mod monitor;
 pub mod network;
 pub mod node;
+mod node_env;
 pub mod plan;
 mod prefetch;
 #[doc(hidden)]
 pub mod processes;
 pub mod protocol;
-pub mod pulse;
 mod reused;
 pub mod run;
 pub mod scenario;
-mod seat;
 pub mod sim;
 mod slab;
 pub mod storm;
@@ -41,6 +41,9 @@ pub mod subject;
 pub mod trace;
 pub mod units;
 pub mod view;
+
+#[doc(hidden)]
+pub use crate::compat::root::*;
 
 /// Returns a proptest config with a fixed seed, so that every machine generates the same cases.
 #[cfg(test)]

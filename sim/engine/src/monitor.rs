@@ -7,7 +7,7 @@ use crate::disk::Disk;
 use crate::ids::{EventId, NodeId, Time};
 use crate::misuse::blame_protocol;
 use crate::protocol::Protocol;
-use crate::scenario::facts::PropertyInfo;
+use crate::scenario::protocol_info::PropertyInfo;
 use squall_check::{History, Model};
 use std::fmt::Display;
 

@@ -6,7 +6,7 @@
 use crate::disk::DiskAccess;
 use crate::effect::{Outbox, PlainEffect};
 use crate::ids::{LocalTime, NodeId, WallTime};
-use crate::seat::{NodeEnv, halt};
+use crate::node_env::{NodeEnv, halt};
 use crate::stream::Stream;
 use crate::units::{Span, SpanRange};
 use crate::view::View;

@@ -1,10 +1,10 @@
 //! Runs a simulation to completion. The outcome depends only on the protocol and the plan, not on
 //! the observer.
 
-use crate::chance::FaultPointStats;
 use crate::decider::Decider;
 use crate::digest::Digest;
 use crate::event::Event;
+use crate::fault_points::FaultPointStats;
 use crate::host::Host;
 use crate::ids::Time;
 use crate::plan::Plan;

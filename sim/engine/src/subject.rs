@@ -12,12 +12,12 @@ pub use crate::plan::Planner;
 
 #[doc(hidden)]
 pub use crate::compat::subject::*;
+use crate::handler_tracker::HandlerTracker;
 use crate::plan::{Override, Plan, PlannedOperation};
 use crate::protocol::{ConfigError, Measure, Protocol, ProtocolConstants};
-use crate::pulse::HandlerTracker;
 use crate::run::{Ending, NullObserver, Observer, Outcome, run};
-use crate::scenario::facts::{MeasureInfo, PropertyInfo, ProtocolInfo};
 use crate::scenario::fault::Fault;
+use crate::scenario::protocol_info::{MeasureInfo, PropertyInfo, ProtocolInfo};
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::{Consistency, Scenario};
 use crate::scenario::tree::{PathSegment, steps};
@@ -132,7 +132,7 @@ macro_rules! forward_to_run_with {
             &self,
             plan: &$crate::plan::Plan,
             reader: Option<&mut dyn $crate::trace::Reader>,
-            pulse: Option<::std::rc::Rc<dyn $crate::pulse::HandlerTracker>>,
+            pulse: Option<::std::rc::Rc<dyn $crate::handler_tracker::HandlerTracker>>,
         ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
             let options = $crate::subject::RunOptions::default().with_reader(reader);
             Ok(self.run_with(plan, options.with_pulse(pulse))?.report)
@@ -141,7 +141,7 @@ macro_rules! forward_to_run_with {
         fn judge(
             &self,
             plan: &$crate::plan::Plan,
-            pulse: Option<::std::rc::Rc<dyn $crate::pulse::HandlerTracker>>,
+            pulse: Option<::std::rc::Rc<dyn $crate::handler_tracker::HandlerTracker>>,
         ) -> Result<$crate::subject::Report, $crate::subject::PlanError> {
             let options = $crate::subject::RunOptions::default().without_history();
             Ok(self.run_with(plan, options.with_pulse(pulse))?.report)

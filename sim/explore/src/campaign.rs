@@ -9,7 +9,7 @@ use crate::sweep::{
     StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task, Variant,
 };
 use crate::threads::parallel_map;
-use crate::watch::Watchdog;
+use crate::watchdog::Watchdog;
 use squall_engine::trace::Reader;
 
 #[doc(hidden)]

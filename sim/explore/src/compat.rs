@@ -1,7 +1,7 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
+use crate::causal_history::{CausalHistoryReader, Step};
 use crate::panics::CaughtPanic;
-use crate::past::{CausalHistoryReader, Step};
 use crate::repro::{DigestRecorder, DigestTrail, Divergence, Origin, Repro, ReproError};
 use crate::shrink::Size;
 use crate::story::{Story, StoryBuilder};
@@ -10,11 +10,11 @@ use crate::sweep::{
     RunSpace, Sample, Strategy, StrategyKind, Sweep, Variant,
 };
 use crate::trace_file::{TraceError, TraceFile};
-use crate::watch::{HangReport, Watchdog};
+use crate::watchdog::{HangReport, Watchdog};
 use crate::{Coverage, FinishedRun, MissingCoverage, RunVerdict, Symptom, Tally};
+use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::plan::Plan;
-use squall_engine::pulse::HandlerTracker;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::ScenarioError;
 use squall_engine::sim::Violation;
@@ -26,7 +26,8 @@ use std::time::Duration;
 pub(crate) mod root {
     #[doc(hidden)]
     pub use crate::{
-        FinishedRun as Ran, MissingCoverage as Missing, RunVerdict as Judgement, WorkerPool as Crew,
+        FinishedRun as Ran, MissingCoverage as Missing, RunVerdict as Judgement,
+        WorkerPool as Crew, causal_history as past, verdict as judgement, watchdog as watch,
     };
 }
 
@@ -68,9 +69,9 @@ pub(crate) mod isolated {
     };
 }
 
-pub(crate) mod judgement {
+pub(crate) mod verdict {
     #[doc(hidden)]
-    pub use crate::judgement::{RunVerdict as Judgement, ending_name as ending_word};
+    pub use crate::verdict::{RunVerdict as Judgement, ending_name as ending_word};
 }
 
 pub(crate) mod panics {
@@ -81,9 +82,9 @@ pub(crate) mod panics {
     };
 }
 
-pub(crate) mod past {
+pub(crate) mod causal_history {
     #[doc(hidden)]
-    pub use crate::past::{CausalHistoryReader as PastReader, ViewChange as Change};
+    pub use crate::causal_history::{CausalHistoryReader as PastReader, ViewChange as Change};
 }
 
 pub(crate) mod repro {
@@ -136,9 +137,9 @@ pub(crate) mod text {
     };
 }
 
-pub(crate) mod watch {
+pub(crate) mod watchdog {
     #[doc(hidden)]
-    pub use crate::watch::{DEFAULT_TIMEOUT as PATIENCE, HangReport as Stuck};
+    pub use crate::watchdog::{DEFAULT_TIMEOUT as PATIENCE, HangReport as Stuck};
 }
 
 pub(crate) mod what_if {

@@ -1,12 +1,12 @@
 //! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
 //! share the same watchdog, panic handling and verdicts.
 
-use crate::judgement::RunVerdict;
+use crate::finished_run::FinishedRun;
 use crate::panics::{self, CaughtPanic};
-use crate::ran::FinishedRun;
 use crate::repro::{Origin, Repro};
 use crate::trace_file::{TraceError, TraceFile};
-use crate::watch::Watchdog;
+use crate::verdict::RunVerdict;
+use crate::watchdog::Watchdog;
 use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;

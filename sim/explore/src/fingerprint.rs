@@ -5,7 +5,7 @@
 
 pub(crate) mod legacy;
 
-use crate::past::{CausalHistoryReader, Step};
+use crate::causal_history::{CausalHistoryReader, Step};
 use crate::shrink::Run;
 use crate::symptom::panic_message;
 use serde::{Deserialize, Serialize};
@@ -13,8 +13,8 @@ use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::facts::{PROGRESS, ROLES, SERVICE};
 use squall_engine::scenario::fault::Fault;
+use squall_engine::scenario::protocol_info::{PROGRESS, ROLES, SERVICE};
 use squall_engine::sim::Violation;
 use squall_engine::subject::PlanError;
 use std::collections::BTreeSet;

@@ -6,7 +6,7 @@
 
 use crate::capture::Capture;
 use crate::panics::{self, InternalError};
-use crate::watch::Watchdog;
+use crate::watchdog::Watchdog;
 use crate::worker::{WorkerFailure, call_worker};
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};

@@ -3,21 +3,19 @@
 
 pub mod campaign;
 pub mod capture;
+pub mod causal_history;
 mod compat;
 pub mod coverage;
-mod crew;
 mod decimal;
 pub mod determinism;
 mod executor;
 pub mod explain;
 pub mod files;
 pub mod fingerprint;
+mod finished_run;
 pub mod isolated;
 mod json;
-pub mod judgement;
 pub mod panics;
-pub mod past;
-mod ran;
 pub mod repro;
 pub mod seeds;
 pub mod shrink;
@@ -29,19 +27,21 @@ pub mod text;
 mod threads;
 pub mod trace_file;
 pub mod vacuity;
-pub mod watch;
+pub mod verdict;
+pub mod watchdog;
 pub mod what_if;
 pub mod worker;
+mod worker_pool;
 
 pub use coverage::{Coverage, MissingCoverage};
-pub use crew::WorkerPool;
 pub use executor::{Executor, Readers, Run, execute};
+pub use finished_run::FinishedRun;
 pub use json::pretty;
-pub use judgement::RunVerdict;
-pub use ran::FinishedRun;
 pub use symptom::Symptom;
 pub use tally::{Failures, Tally};
 pub use vacuity::Gap;
+pub use verdict::RunVerdict;
+pub use worker_pool::WorkerPool;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

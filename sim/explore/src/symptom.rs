@@ -99,9 +99,9 @@ mod tests {
     use super::*;
     use crate::FinishedRun;
     use crate::sweep::example_plan;
-    use crate::watch::HangReport;
+    use crate::watchdog::HangReport;
+    use squall_engine::handler_tracker::Callback;
     use squall_engine::ids::{EventId, Time};
-    use squall_engine::pulse::Callback;
     use std::time::Duration;
 
     fn assert_symptom(property: &str, message: &str, location: Option<&str>, want: &str) {

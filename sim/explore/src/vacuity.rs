@@ -2,7 +2,7 @@
 //! testing anything are vacuous. Runs that test less than intended get a warning.
 
 use crate::coverage::{Coverage, MissingCoverage, record_skip_reason};
-use crate::ran::FinishedRun;
+use crate::finished_run::FinishedRun;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::Time;
 use squall_engine::monitor::PropertyKind;

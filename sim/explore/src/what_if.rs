@@ -4,8 +4,8 @@
 //! changed message.
 
 use crate::executor::rerun_for_decisions;
-use crate::explain::anew::{generate_storm, reseeded_plan};
-use crate::explain::need::{arrival_time, with_delivery_override};
+use crate::explain::ablation::{arrival_time, with_delivery_override};
+use crate::explain::reseed::{generate_storm, reseeded_plan};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::plan::{NamedDelivery, Plan};

@@ -4,7 +4,7 @@
 //! any output from the protocol's own code. The parent survives any failure of the worker.
 
 use crate::text::to_single_line;
-use crate::watch::{Watchdog, cleanup};
+use crate::watchdog::{Watchdog, cleanup};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::io::{self, Write};

@@ -8,7 +8,7 @@ use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::Roster;
-use squall::engine::scenario::facts::PANIC;
+use squall::engine::scenario::protocol_info::PANIC;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::tables::Consistency;
 use squall::engine::scenario::{Document, ProtocolInfo, Scenario, ScenarioError};

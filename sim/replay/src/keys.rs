@@ -2,7 +2,7 @@
 //!
 //! The [`KEYMAP`] table is the single source for key dispatch, the hint line and the help screen.
 
-use crate::moves;
+use crate::navigation;
 use crate::recording::Recording;
 use crate::view::{CausalFilter, Panel, Prompt, ScreenExport, View};
 use crate::what_if::WhatIfChange;
@@ -330,7 +330,7 @@ pub fn handle_key(recording: &Recording, view: &mut View, key: Key, page: u16) -
         _ => view.remark = None,
     }
     if view.input.is_some() {
-        return moves::handle_prompt_key(recording, view, key);
+        return navigation::handle_prompt_key(recording, view, key);
     }
     if view.help.is_some() {
         return handle_help_key(view, key);
@@ -411,20 +411,20 @@ fn handle_help_key(view: &mut View, key: Key) -> KeyOutcome {
 fn perform_action(recording: &Recording, view: &mut View, action: Action, page: u16) -> KeyOutcome {
     let count = view.count.max(1) as i64;
     match action {
-        A::Step(by) => moves::move_by_rows(view, by * count),
+        A::Step(by) => navigation::move_by_rows(view, by * count),
         A::Page(by, part) => {
-            moves::move_by_rows(view, by * i64::from((page / part).max(1)) * count)
+            navigation::move_by_rows(view, by * i64::from((page / part).max(1)) * count)
         }
-        A::First => moves::jump_to(view, view.rows.first().copied()),
-        A::Last => moves::jump_to(view, view.rows.last().copied()),
-        A::Cause => moves::jump_to_cause(recording, view),
-        A::Effect => moves::jump_to_effect(recording, view),
-        A::Lane(by) => moves::move_along_lane(recording, view, by, count),
-        A::Change(forward) => moves::jump_to_field_change(recording, view, forward),
+        A::First => navigation::jump_to(view, view.rows.first().copied()),
+        A::Last => navigation::jump_to(view, view.rows.last().copied()),
+        A::Cause => navigation::jump_to_cause(recording, view),
+        A::Effect => navigation::jump_to_effect(recording, view),
+        A::Lane(by) => navigation::move_along_lane(recording, view, by, count),
+        A::Change(forward) => navigation::jump_to_field_change(recording, view, forward),
         A::Fault(forward) => {
-            moves::jump_to_nearest(view, recording.fault_events(), forward, "fault")
+            navigation::jump_to_nearest(view, recording.fault_events(), forward, "fault")
         }
-        A::Violation(forward) => moves::jump_to_violation(recording, view, forward),
+        A::Violation(forward) => navigation::jump_to_violation(recording, view, forward),
         A::OpenPrompt(prompt) => {
             // Prefill the filter prompt with the current filter or search, since users often filter
             // by their last search.
@@ -435,26 +435,26 @@ fn perform_action(recording: &Recording, view: &mut View, action: Action, page: 
                 current_query.map_or_else(String::new, |query| query.text().to_string()),
             ));
         }
-        A::Back => moves::jump_back(view),
-        A::SearchMatch(forward) => moves::jump_to_match(recording, view, forward),
+        A::Back => navigation::jump_back(view),
+        A::SearchMatch(forward) => navigation::jump_to_match(recording, view, forward),
         A::ClearFilter => {
             view.filter = None;
             view.rebuild_rows(recording);
         }
-        A::Cone => moves::cycle_causal_filter(recording, view),
+        A::Cone => navigation::cycle_causal_filter(recording, view),
         A::Concurrent => {
             let keep = (CausalFilter::Concurrent, view.cursor);
             let off = view.keep.is_some_and(|(keep, _)| keep == CausalFilter::Concurrent);
             view.keep = (!off).then_some(keep);
             view.rebuild_rows(recording);
         }
-        A::Tab(by) => moves::cycle_panel(view, by),
+        A::Tab(by) => navigation::cycle_panel(view, by),
         // `handle_digit` has already handled the panel number.
         A::Panel => {}
         A::Open => (view.panel, view.popup) = (Panel::Event, true),
         A::Maximize => view.alone = !view.alone,
         A::Help => view.help = Some(0),
-        A::Close => moves::handle_escape(recording, view),
+        A::Close => navigation::handle_escape(recording, view),
         A::Quit => return KeyOutcome::Quit,
         A::Suspend => return KeyOutcome::Suspend,
         A::Redraw => return KeyOutcome::Redraw,
@@ -463,7 +463,7 @@ fn perform_action(recording: &Recording, view: &mut View, action: Action, page: 
         A::SwitchRun => return KeyOutcome::Other,
         A::SaveRepro => return KeyOutcome::Keep,
         A::WhatIf => view.input = Some((Prompt::WhatIf, String::new())),
-        A::Group => moves::cycle_lane_grouping(recording, view),
+        A::Group => navigation::cycle_lane_grouping(recording, view),
         A::BasePrevious
         | A::BaseCycle
         | A::Unchanged
@@ -488,7 +488,7 @@ fn change_display_setting(recording: &Recording, view: &mut View, action: Action
             }
         }
         A::Unchanged => view.unchanged = !view.unchanged,
-        A::Field => moves::select_next_field(recording, view),
+        A::Field => navigation::select_next_field(recording, view),
         A::SpaceByTime => view.spaced = !view.spaced,
         A::Play => view.playing = if view.playing == 0 { view.speed } else { 0 },
         A::Speed(faster) => {

@@ -6,24 +6,24 @@
 
 mod causality;
 mod compat;
-mod events;
+mod event_store;
 mod export;
 mod findings;
-mod groups;
+mod frame;
+mod html;
+mod key_notation;
 mod keys;
-mod moves;
-mod page;
-mod picture;
+mod lane_groups;
+mod navigation;
 mod query;
 mod read;
 mod recording;
 mod session;
 mod status;
 mod story;
+mod string_pool;
 mod terminal;
-mod texts;
 mod tracks;
-mod typed;
 mod validate;
 mod view;
 mod what_if;
@@ -31,12 +31,13 @@ mod what_if;
 pub use causality::{CausalCones, CausalOrder};
 pub use export::{Format, export};
 pub use findings::{FailureRate, FailureRateJump, Findings, Necessity, RemovalTrial, StoryStep};
-pub use keys::{Key, KeyOutcome, handle_key, help_lines};
-pub use page::render_html;
-pub use picture::{
+pub use frame::{
     ColorDepth, MIN_SCREEN_SIZE, Theme, abbreviate_name, frame_to_svg, frame_to_text,
     is_small_screen, render_frame,
 };
+pub use html::render_html;
+pub use key_notation::parse_keys;
+pub use keys::{Key, KeyOutcome, handle_key, help_lines};
 pub use query::{Query, QueryError};
 pub use read::{ReadError, read_trace};
 pub use recording::{Lane, Recording, RecordingBuilder};
@@ -44,7 +45,6 @@ pub use session::Session;
 pub use status::NodeStatus;
 pub use story::build_story;
 pub use terminal::{ViewerOptions, restore_terminal, run_viewer, terminal_width};
-pub use typed::parse_keys;
 pub use view::{CausalFilter, DiffBase, LaneGrouping, Panel, Prompt, ScreenExport, View};
 pub use what_if::{Runner, SavedPlan, WhatIfChange, WhatIfRun};
 

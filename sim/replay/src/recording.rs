@@ -1,8 +1,8 @@
 //! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
-use crate::events::EventStore;
+use crate::event_store::EventStore;
 use crate::status::NodeStatus;
-use crate::texts::StringPool;
+use crate::string_pool::StringPool;
 use crate::tracks::NodeHistory;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};

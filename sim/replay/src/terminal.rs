@@ -3,8 +3,8 @@
 //! Invariant: the terminal is restored on every exit path, including errors, panics and signals.
 
 use crate::export::{Format, export};
+use crate::frame::{Theme, frame_to_svg, frame_to_text, is_small_screen, render_frame};
 use crate::keys::{Key, KeyOutcome};
-use crate::picture::{Theme, frame_to_svg, frame_to_text, is_small_screen, render_frame};
 use crate::session::Session;
 use crate::view::ScreenExport;
 use crossterm::event::{
@@ -20,7 +20,7 @@ use ratatui::backend::CrosstermBackend;
 use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM, SIGTSTP};
 use signal_hook::iterator::{Handle, Signals};
 use signal_hook::low_level::emulate_default_handler;
-use squall_explore::watch::cleanup;
+use squall_explore::watchdog::cleanup;
 use std::fs::File;
 use std::io::{self, Stdout, Write, stdout};
 use std::panic::{set_hook, take_hook};
@@ -292,7 +292,7 @@ impl Viewer<'_, '_> {
             MouseEventKind::Down(MouseButton::Left) => {
                 let size = crossterm::terminal::size().unwrap_or((80, 24));
                 let (recording, view) = self.session.recording_and_view_mut();
-                return crate::picture::handle_click(recording, view, size, (column, row));
+                return crate::frame::handle_click(recording, view, size, (column, row));
             }
             _ => return false,
         };

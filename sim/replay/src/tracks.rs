@@ -4,7 +4,7 @@
 //! number of changes. The value at an event is the last value recorded at or before that event.
 
 use crate::status::NodeStatus;
-use crate::texts::{StringId, StringPool};
+use crate::string_pool::{StringId, StringPool};
 use squall_engine::ids::EventId;
 use squall_engine::view::View;
 

@@ -80,7 +80,7 @@ pub use squall_engine as engine;
 /// ```
 pub use squall_engine::harness::Harness;
 #[doc(hidden)]
-pub use squall_explore::watch::cleanup;
+pub use squall_explore::watchdog::cleanup;
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]
 pub use {check::strategies, proptest};

@@ -1,7 +1,7 @@
 //! Tests of the shrunk repros in `scenarios/regressions`, each of which must produce its expected
 //! result.
 
-use crate::cli::desk::run_cli;
+use crate::cli::harness::run_cli;
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -64,7 +64,7 @@ fn expected_violation_disappears_when_bug_is_disabled() {
     for path in repro_paths() {
         let text = fs::read_to_string(&path).expect("path is readable");
         let fixed = disable_bug(&text, &path);
-        let dir = crate::cli::desk::TempDir::new("fixed");
+        let dir = crate::cli::harness::TempDir::new("fixed");
         let fixed = dir.write_file("fixed.json", fixed);
         let output = run_cli(&catalogue(), &format!("run {fixed}"));
         assert_eq!(output.exit, 1, "{}: {}", path.display(), output.out);

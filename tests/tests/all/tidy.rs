@@ -3,7 +3,7 @@
 //! Each test reports all offending locations, not just the first.
 
 mod architecture;
-mod text;
+mod source_scan;
 
 use squall_tests::workspace::{files, read};
 
@@ -23,7 +23,7 @@ fn check_files(suffix: &str, rule: impl Fn(&str, &str) -> Vec<String>) {
 #[test]
 fn lines_fit_column_limit() {
     check_files(".rs", |path, text| {
-        let lines = text::code_lines(text).into_iter();
+        let lines = source_scan::code_lines(text).into_iter();
         let long = lines.filter(|(_, line)| line.chars().count() > COLUMNS_MAX);
         long.map(|(number, _)| format!("{path}:{number}: over {COLUMNS_MAX} columns")).collect()
     });
@@ -32,11 +32,14 @@ fn lines_fit_column_limit() {
 #[test]
 fn functions_fit_length_limit() {
     check_files(".rs", |path, text| {
-        let functions = text::find_functions(text).into_iter();
+        let functions = source_scan::find_functions(text).into_iter();
         let long = functions.filter(|function| function.lines > FUNCTION_LINES_MAX);
-        let describe = |text::FunctionInfo { name, line, lines }: text::FunctionInfo| {
-            format!("{path}:{line}: {name} has {lines} lines; the limit is {FUNCTION_LINES_MAX}")
-        };
+        let describe =
+            |source_scan::FunctionInfo { name, line, lines }: source_scan::FunctionInfo| {
+                format!(
+                    "{path}:{line}: {name} has {lines} lines; the limit is {FUNCTION_LINES_MAX}"
+                )
+            };
         long.map(describe).collect()
     });
 }
@@ -52,10 +55,10 @@ fn every_file_starts_with_module_doc() {
 #[test]
 fn no_placeholder_or_debug_markers_remain() {
     let patterns = ["todo!", "unimplemented!", "dbg!"].map(|name| format!("{name}("));
-    check_files(".rs", |path, text| text::find_occurrences(path, text, &patterns));
+    check_files(".rs", |path, text| source_scan::find_occurrences(path, text, &patterns));
     let patterns = [concat!("#[", "ignore"), concat!("FIX", "ME"), concat!("TO", "DO")];
     check_files(".rs", |path, text| {
-        text::find_occurrences(path, text, &patterns.map(str::to_string))
+        source_scan::find_occurrences(path, text, &patterns.map(str::to_string))
     });
 }
 
@@ -64,7 +67,7 @@ fn no_file_mentions_paths_outside_project() {
     let patterns = [concat!("../", "shared"), concat!("/wo", "rk/"), concat!(".lib", "rary")];
     let patterns = patterns.map(str::to_string);
     for suffix in [".rs", ".toml", ".md", ".yml", ".txt", "run"] {
-        check_files(suffix, |path, text| text::find_occurrences(path, text, &patterns));
+        check_files(suffix, |path, text| source_scan::find_occurrences(path, text, &patterns));
     }
 }
 

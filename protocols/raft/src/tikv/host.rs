@@ -4,15 +4,15 @@
 //! The node follows the library's documented contract. A leader sends messages before persisting,
 //! other roles send afterwards, and committed entries are applied once, in order.
 
+use super::adapter::{StorageAdapter, decode_entry, to_bytes, to_index, to_node_id, to_peer_id};
 use super::packet::Message;
-use super::shelf::{StorageAdapter, decode_entry, to_bytes, to_index, to_node_id, to_peer_id};
 use super::{library_config, tick_interval};
 use crate::config::{Config, Reads};
 use crate::log::{Command, Index, Log, Position, Term};
-use crate::machine::{self, StateMachine};
 use crate::monitors::ObservedServer;
 use crate::service::Service;
 use crate::snapshot::Snapshot;
+use crate::state_machine::{self, StateMachine};
 use crate::storage::Storage;
 use raft::eraftpb::{self, HardState};
 use raft::{RawNode, SnapshotStatus, StateRole};
@@ -197,12 +197,12 @@ impl Host {
             let Command::Operate { session, number, .. } = command else { continue };
             let waiting = self.writes.remove(&(session, number));
             let result = match applied {
-                machine::ApplyResult::Done(result) => result,
-                machine::ApplyResult::Again(result) => {
+                state_machine::ApplyResult::Done(result) => result,
+                state_machine::ApplyResult::Again(result) => {
                     cx.mark("duplicate-suppressed");
                     result
                 }
-                machine::ApplyResult::Nothing => continue,
+                state_machine::ApplyResult::Nothing => continue,
             };
             if let Some((client, request)) = waiting {
                 cx.send(client, Message::Reply(request.reply(result)));

@@ -8,9 +8,9 @@
 //! The library expects ordered connections and notification of their loss, so the protocol uses
 //! stream links.
 
+mod adapter;
 mod host;
 mod packet;
-mod shelf;
 
 pub use host::{Host, Tick};
 pub use packet::Message;

@@ -4,17 +4,17 @@
 //! use the wall clock, and TILT mode suspends all actions after the clock jumps.
 
 mod failover;
+mod monitoring;
 mod votes;
-mod watching;
 
 use super::config::Config;
 use super::message::{DownReply, Epoch, Hello, Message, Vote};
 use super::{REDIS, SENTINEL, Timer};
 use failover::Failover;
+use monitoring::MonitoredInstance;
 use squall::prelude::*;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use watching::MonitoredInstance;
 
 pub(super) type Cx<'a> = Context<'a, Sentinel>;
 
@@ -139,7 +139,7 @@ impl Sentinel {
 
     /// Sends the PING, INFO and hello messages that are due.
     fn send_periodic_commands(&mut self, cx: &mut Cx<'_>, now: WallTime) {
-        let ping_period = self.config.down_after.min(watching::PING_PERIOD);
+        let ping_period = self.config.down_after.min(monitoring::PING_PERIOD);
         let urgent = self.objectively_down || self.failover.is_some();
         let primary = self.durable.primary;
         for (node, instance) in &mut self.instances {

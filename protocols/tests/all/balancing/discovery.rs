@@ -1,7 +1,7 @@
 //! Tests service discovery for balancers: delayed, empty and stale backend lists, and request loss
 //! during rolling updates.
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::balancing::Balancing;
 
 #[test]

@@ -1,10 +1,10 @@
 //! Tests load balancing with its scenarios and planted bugs, and compares it with queueing theory.
 
-mod calls;
 mod discovery;
-mod theory;
+mod queueing_theory;
+mod requests;
 
-use crate::trial::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::balancing::Balancing;
 
 #[test]

@@ -7,9 +7,9 @@
 
 #![allow(clippy::disallowed_methods, reason = "spawns processes outside the simulation")]
 
-mod agreement;
 mod export;
 mod failure;
+mod run_modes;
 mod shell;
 
 use serde_json::Value;
@@ -81,9 +81,9 @@ fn assert_commands_agree(scenario: &Scenario) {
     let name = scenario.name.as_str();
     let seed =
         if scenario.expects_violation { find_failing_seed(&shell, name) } else { "42".into() };
-    let run = agreement::assert_run_modes_agree(&shell, scenario, &seed);
+    let run = run_modes::assert_run_modes_agree(&shell, scenario, &seed);
     assert_eq!(run["exit"], 0, "seed {seed} does not have the expected outcome: {run}");
-    export::assert_export_preserves_verdict(&shell, scenario, agreement::TRACE, &run);
+    export::assert_export_preserves_verdict(&shell, scenario, run_modes::TRACE, &run);
     if scenario.expects_violation {
         failure::assert_commands_report_violation(&shell, scenario, &seed, &run);
     }

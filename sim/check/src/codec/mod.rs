@@ -3,15 +3,15 @@
 //! A call that the model cannot decode is never skipped. It is reported as an error with its line
 //! and field.
 
+pub(crate) mod independent;
 mod json;
 mod kafka;
-mod keyed;
-pub(crate) mod keys;
-pub(crate) mod names;
-mod plain;
+mod kv;
+mod numeric;
+pub(crate) mod value_names;
 
 pub use json::{Encoded, encode_json};
-pub(crate) use keyed::{is_delete, remove_unknown_reads};
+pub(crate) use kv::{is_delete, remove_unknown_reads};
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 use crate::history::{Completion, History, Operation};
@@ -86,9 +86,9 @@ pub fn decode<M: Codec>(
     fail: FailMeans,
 ) -> Result<History<M::Operation, M::Answer>, FormatError> {
     let mut history = History { operations: Vec::with_capacity(recording.calls.len()) };
-    let is_paired = M::HAS_KEYS && keys::has_keyed_values(recording);
+    let is_paired = M::HAS_KEYS && independent::has_keyed_values(recording);
     for call in &recording.calls {
-        let split_call = if is_paired { Some(keys::extract_key(call)?) } else { None };
+        let split_call = if is_paired { Some(independent::extract_key(call)?) } else { None };
         let call = split_call.as_ref().unwrap_or(call);
         let decoded = M::decode(call, fail)
             .map_err(|error| FormatError::in_field(call.line, error.field, error.problem))?;

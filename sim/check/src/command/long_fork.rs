@@ -1,11 +1,11 @@
 //! Jepsen's `long-fork` checker. Each key is written once, so two reads contradict each other if
 //! each sees a write that the other misses. Nothing else is checked.
 
-use super::telling::Reporter;
+use super::reporter::Reporter;
 use super::{CheckError, CheckOptions, CheckResult, CheckVerdict};
-use crate::fixed::FixedMap;
+use crate::escape::escape_for_terminal;
 use crate::format::{Call, ClientNames, Datum, FormatError, Outcome, Recording};
-use crate::text::escape_for_terminal;
+use crate::hashing::FixedMap;
 use serde_json::json;
 
 pub(super) const NAME: &str = "long-fork";

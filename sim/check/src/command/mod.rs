@@ -4,6 +4,8 @@
 //! is consistent, 1 for a violation, 2 for an unreadable file and 4 if undecided. With several
 //! files, the order of precedence is 1, 2, 4, 0.
 
+mod batch;
+mod consistency;
 mod drain;
 mod echo;
 mod erased;
@@ -13,15 +15,13 @@ mod long_fork;
 mod models;
 mod mutex;
 mod operations;
-mod promise;
+mod reporter;
 mod select;
-mod table;
-mod telling;
 mod transactions;
 
+pub use batch::{Batch, check_files, check_table, read_table};
+pub use consistency::ConsistencyModel;
 pub use models::{MODELS, canonical_model};
-pub use promise::ConsistencyModel;
-pub use table::{Batch, check_files, check_table, read_table};
 
 #[doc(hidden)]
 pub use crate::compat::command::*;
@@ -32,10 +32,10 @@ use crate::page::render_text_page;
 use crate::txn::{Assumptions, Level};
 use crate::verdict::{Budget, Verdict};
 use operations::{CheckInput, Findings};
+use reporter::{OutputStreams, Reporter};
 use select::read_and_check;
 use serde_json::json;
 use std::io::{self, Read, Write};
-use telling::{OutputStreams, Reporter};
 
 /// Options that control what is checked and how the result is reported.
 #[derive(Clone, Debug, Default)]

@@ -8,10 +8,10 @@ use super::operations::{
     CheckInput, Findings, check_bank_total, check_erased, check_kafka, check_set_final,
     check_set_full, check_specialized, check_total_queue,
 };
-use super::telling::Reporter;
+use super::reporter::Reporter;
 use super::{CheckError, ConsistencyModel, drain};
-use crate::codec::names::{InternMode, ValueNames};
-use crate::codec::{Codec, keys, remove_unknown_reads};
+use crate::codec::value_names::{InternMode, ValueNames};
+use crate::codec::{Codec, independent, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording, Transcript};
 use crate::kafka::Kafka;
 use crate::models::{
@@ -298,7 +298,7 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
     let has_all = |model: &&FileModel| functions.iter().all(|name| model.functions.contains(name));
     let candidates: Vec<&'static FileModel> = FILE_MODELS.iter().filter(has_all).collect();
     // Ignore the key of `[key value]` pairs, since it does not help to identify the model.
-    let is_paired = candidates.len() > 1 && keys::has_keyed_values(recording);
+    let is_paired = candidates.len() > 1 && independent::has_keyed_values(recording);
     let value = |datum| match Datum::list(datum) {
         Some([_, value]) if is_paired => value,
         _ => datum,
@@ -435,10 +435,10 @@ impl FileModel {
     ) -> Result<PreparedTranscript, FormatError> {
         let (mut names, mut notes) = (ValueNames::default(), Vec::new());
         if !matches!(self.kind, ModelKind::Logs | ModelKind::Other)
-            && keys::has_keyed_values(&transcript.recording)
+            && independent::has_keyed_values(&transcript.recording)
         {
             for call in &mut transcript.recording.calls {
-                *call = keys::extract_key(call)?;
+                *call = independent::extract_key(call)?;
             }
         }
         let mode = match self.kind {

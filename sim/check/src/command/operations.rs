@@ -3,27 +3,27 @@
 
 use super::erased::{ErasedModel, ErasedOperation, ErasedResult, erase_history};
 use super::models::FileModel;
-use super::telling::Reporter;
+use super::reporter::Reporter;
 use super::{
     CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
     format_thousands,
 };
-use crate::codec::names::ValueNames;
+use crate::bank_total::check_total_balance;
+use crate::codec::value_names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
 use crate::delivery::Delivery;
+use crate::escape::escape_for_terminal;
 use crate::final_read::check_final_read;
 use crate::format::{Call, ClientNames, FormatError, Recording, SourceLocation, Transcript};
 use crate::history::History;
 use crate::kafka::{Kafka, check_kafka_history};
 use crate::linear::{Explanation, Linearizability};
+use crate::message::HistoryPoint;
 use crate::model::{Growth, Model};
 use crate::models::{Bank, GrowingSet, Queue};
 use crate::page::{PageFormatter, render_page_with};
-use crate::sentence::HistoryPoint;
 use crate::sequential::sequential;
 use crate::survival::{ElementOutcome, check_survival};
-use crate::text::escape_for_terminal;
-use crate::totals::check_total_balance;
 use crate::verdict::{Budget, Evidence, OperationIndex, Verdict};
 use crate::verify::{
     Flaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential,

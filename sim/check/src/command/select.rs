@@ -3,7 +3,7 @@
 use super::isolation::{RequiredLevel, parse_levels};
 use super::models::{self, FileModel, PreparedTranscript, canonical_model};
 use super::operations::CheckInput;
-use super::telling::Reporter;
+use super::reporter::Reporter;
 use super::{
     CheckError, CheckOptions, CheckResult, ConsistencyModel, NilMeans, check_with_model,
     format_count, format_thousands, initial, transactions,

@@ -1,7 +1,7 @@
 //! Checks a transactional history against isolation levels, and formats the report.
 
 use super::isolation::RequiredLevel;
-use super::telling::Reporter;
+use super::reporter::Reporter;
 use super::{
     CheckError, CheckOptions, CheckResult, CheckVerdict, format_thousands, initial, long_fork,
 };

@@ -6,7 +6,7 @@
 
 use super::event::Event;
 use super::{Datum, Entry, EntryKind, FormatError};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::Process;
 
 /// The transaction id that Plume uses for an aborted write.

@@ -1,8 +1,8 @@
 //! The untyped values that appear in history files.
 
 use super::FormatError;
-use super::forms::parse_first_form;
-use crate::text::quote_string;
+use super::edn::parse_first_form;
+use crate::escape::quote_string;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

@@ -1,6 +1,6 @@
 //! Detects the format of a history file from its first bytes, before the rest is read.
 
-use super::log;
+use super::jepsen_log;
 use std::fmt;
 
 /// A history file format.
@@ -71,7 +71,7 @@ impl Format {
     pub(super) fn detect(text: &str) -> Option<Format> {
         let is_content = |line: &&str| !line.is_empty() && !line.starts_with(';');
         let first = text.lines().map(str::trim).find(is_content)?;
-        if first.starts_with(['{', '[', '(', '#']) && !log::is_entry(first) {
+        if first.starts_with(['{', '[', '(', '#']) && !jepsen_log::is_entry(first) {
             let entry: String = text.chars().take(ENTRY_MAX).collect();
             let has = |name: &str| entry.contains(name);
             return Some(match is_json(text) {
@@ -83,7 +83,8 @@ impl Format {
                 false => Format::Edn,
             });
         }
-        let is_jepsen_line = |line: &str| log::is_entry(line) || log::is_logged_by_jepsen(line);
+        let is_jepsen_line =
+            |line: &str| jepsen_log::is_entry(line) || jepsen_log::is_logged_by_jepsen(line);
         if text.lines().take(LINES_MAX).any(is_jepsen_line) {
             return Some(Format::JepsenLog);
         }

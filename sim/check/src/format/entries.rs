@@ -1,7 +1,9 @@
 //! Streams the entries of a history file without loading the whole file into memory.
 
 use super::event::{EntryFields, Event, Field, ProcessAllocator};
-use super::{CheckSettings, ClientNames, Entry, Format, FormatError, awdit, detect, forms, log};
+use super::{
+    CheckSettings, ClientNames, Entry, Format, FormatError, awdit, detect, edn, jepsen_log,
+};
 use flate2::bufread::MultiGzDecoder;
 use std::collections::VecDeque;
 use std::io::{BufRead, BufReader, Cursor, Read};
@@ -32,7 +34,7 @@ enum FormatParser<'s> {
     /// AWDIT's formats, with several lines per transaction.
     Awdit(LineReader<'s>, awdit::AwditParser),
     /// EDN or JSON, where an entry may span several lines.
-    Forms(forms::EdnParser<Source<'s>>),
+    Forms(edn::EdnParser<Source<'s>>),
 }
 
 /// Opens a history, decompressing it if it is gzipped. If `format` is `None`, the format is
@@ -56,7 +58,7 @@ pub fn read<'s>(
         Format::JepsenLog => FormatParser::Log(lines(source)),
         Format::Awdit => FormatParser::Awdit(lines(source), awdit::AwditParser::default()),
         Format::Squall | Format::Elle | Format::Edn | Format::PorcupineKv => {
-            FormatParser::Forms(forms::EdnParser::new(source, detect::is_json(&head)))
+            FormatParser::Forms(edn::EdnParser::new(source, detect::is_json(&head)))
         }
     };
     let (ready, processes) = (VecDeque::new(), ProcessAllocator::default());
@@ -157,7 +159,7 @@ impl Entries<'_> {
         let ready = &mut self.ready;
         match &mut self.parser {
             FormatParser::Log(lines) => match lines.next()? {
-                Some((line, text)) => ready.extend(log::parse_log_line(text, line)?),
+                Some((line, text)) => ready.extend(jepsen_log::parse_log_line(text, line)?),
                 None => self.ended = true,
             },
             FormatParser::Awdit(lines, parser) => match lines.next()? {

@@ -8,11 +8,11 @@ mod awdit;
 mod clients;
 mod datum;
 mod detect;
+mod edn;
 mod entries;
 mod event;
-mod forms;
 mod instant;
-mod log;
+mod jepsen_log;
 mod pair;
 mod settings;
 mod timestamp;
@@ -28,8 +28,8 @@ pub(crate) use pair::{PairingMode, SourceLocation, Transcript};
 pub use settings::CheckSettings;
 pub use write::{write_edn, write_edn_with_settings, write_json_lines};
 
+use crate::escape::escape_for_terminal;
 use crate::history::Process;
-use crate::text::escape_for_terminal;
 use std::fmt;
 
 /// The name of Jepsen's fault-injecting process. Its entries are not client operations.

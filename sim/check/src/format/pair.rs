@@ -3,7 +3,7 @@
 use super::event::Event;
 use super::instant::Instant;
 use super::{Datum, Entry, EntryKind, FormatError};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::Process;
 use std::fmt;
 

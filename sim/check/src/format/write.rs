@@ -5,7 +5,7 @@
 //! gets a new process number, as Knossos and Elle expect.
 
 use super::{Call, CheckSettings, Datum, EntryKind, Outcome, Recording, settings};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::Process;
 use serde_json::{Map, Value, json};
 use std::io::{self, Write};

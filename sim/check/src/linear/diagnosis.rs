@@ -3,14 +3,14 @@
 //! A named anomaly, such as `stale-read`, is reported only if it proves the violation on its own.
 //! All other violations are reported as `no-order`.
 
-use super::cells::{NO_VALUE, ValueConflict, ValueTable, ValueZone};
-use super::part::{NEVER, Partition, Step};
+use super::partition::{NEVER, Partition, Step};
 use super::search::SearchFailure;
 use super::source::OperationTiming;
-use super::{SearchJob, find_shortest_bad_prefix, growth, shelf};
-use crate::fixed::sort_by_u64_key;
+use super::values::{NO_VALUE, ValueConflict, ValueTable, ValueZone};
+use super::{SearchJob, containers, find_shortest_bad_prefix, grow_only};
+use crate::hashing::sort_by_u64_key;
+use crate::message::{MessageTemplate, escape_untrusted};
 use crate::model::Growth;
-use crate::sentence::{MessageTemplate, escape_untrusted};
 use crate::verdict::{Budget, Evidence, OperationIndex};
 
 /// A detected anomaly: its reason code, its description and the other operations involved.
@@ -81,16 +81,16 @@ pub(super) fn diagnose(
     match failure {
         SearchFailure::DeadEnd(at) => diagnose_dead_end(job, *at, budget),
         SearchFailure::Value(conflict) => diagnose_value_conflict(job.partition, conflict),
-        SearchFailure::Container(conflict) => shelf::diagnose(job.partition, conflict),
-        SearchFailure::Growth(conflict) => growth::diagnose(job.partition, conflict),
+        SearchFailure::Container(conflict) => containers::diagnose(job.partition, conflict),
+        SearchFailure::Growth(conflict) => grow_only::diagnose(job.partition, conflict),
     }
 }
 
 /// Explains why the search could not get past the return with index `stuck_at`.
 fn diagnose_dead_end(job: &SearchJob<'_, '_>, stuck_at: u32, budget: Budget) -> Evidence {
     let partition = job.partition;
-    if let Some(Err(conflict)) = growth::check_grow_only(partition) {
-        return growth::diagnose(partition, &conflict);
+    if let Some(Err(conflict)) = grow_only::check_grow_only(partition) {
+        return grow_only::diagnose(partition, &conflict);
     }
     let diagnoser = Diagnoser::new(partition);
     let end = (partition.returns.len() as u32).min(stuck_at + MAX_CANDIDATES);

@@ -5,7 +5,7 @@
 //! it. A minimal window becomes linearizable if any one of its operations is relaxed, that is,
 //! treated as having an unknown outcome.
 
-use super::part::{NEVER, Partition, PartitionIndex};
+use super::partition::{NEVER, Partition, PartitionIndex};
 use super::search::SearchFailure;
 use super::source::TypedSource;
 use super::{SearchJob, find_shortest_bad_prefix};

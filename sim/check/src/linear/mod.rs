@@ -6,16 +6,16 @@
 //! never does. An operation with an unknown outcome may take effect at any time after its
 //! invocation, or never.
 
-mod cells;
+mod containers;
 mod diagnosis;
 mod explain;
-mod growth;
+mod grow_only;
 mod mask;
-mod part;
+mod partition;
 mod search;
-mod shelf;
 mod source;
 mod states;
+mod values;
 
 use crate::history::History;
 use crate::model::Model;
@@ -23,12 +23,12 @@ use crate::verdict::{Budget, Evidence, Order, PartitionOrder, Verdict};
 pub(crate) use explain::minimize_failing_set;
 pub use explain::{Explanation, explain};
 
-use cells::ValueTable;
 use diagnosis::diagnose;
 use mask::WideMask;
-use part::{Partition, PartitionIndex};
+use partition::{Partition, PartitionIndex};
 use search::{Search, SearchFailure, SearchResult};
 use source::TypedSource;
+use values::ValueTable;
 
 /// A configurable linearizability checker, for cases where the defaults of [`linearizable`] are not
 /// suitable.
@@ -358,10 +358,10 @@ impl<'p, 's> SearchJob<'p, 's> {
         }
         self.tried_fast_paths = true;
         let partition = self.partition;
-        if let Some(result) = shelf::check_container(partition) {
+        if let Some(result) = containers::check_container(partition) {
             return Some(result.map_err(SearchFailure::Container));
         }
-        if let Some(result) = growth::check_grow_only(partition) {
+        if let Some(result) = grow_only::check_grow_only(partition) {
             return Some(result.map_err(SearchFailure::Growth));
         }
         let values = partition.values.get_or_init(|| ValueTable::new(partition));

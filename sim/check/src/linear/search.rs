@@ -6,13 +6,13 @@
 //! operations that ends with it. `visited` stores configurations in full rather than as hashes, and
 //! no configuration is searched twice.
 
-use super::cells::{NO_VALUE, ValueConflict, ValueTable};
-use super::growth::GrowthConflict;
+use super::containers::ContainerConflict;
+use super::grow_only::GrowthConflict;
 use super::mask::BitMask;
-use super::part::{NEVER, Partition, Step};
-use super::shelf::ContainerConflict;
+use super::partition::{NEVER, Partition, Step};
 use super::states::StateTable;
-use crate::fixed::hash_value;
+use super::values::{NO_VALUE, ValueConflict, ValueTable};
+use crate::hashing::hash_value;
 use hashbrown::HashTable;
 use std::collections::BTreeSet;
 

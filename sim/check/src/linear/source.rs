@@ -4,11 +4,11 @@
 //! Queries about a step are forwarded to the model with the step's operation and, unless the step
 //! is pending or relaxed, its result.
 
-use super::part::Step;
-use crate::fixed::Interner;
+use super::partition::Step;
+use crate::hashing::Interner;
 use crate::history::{Completion, History, Operation, Process};
+use crate::message::{HistoryPoint, escape_untrusted};
 use crate::model::{Access, Growth, Model, RemovalOrder, Transfer};
-use crate::sentence::{HistoryPoint, escape_untrusted};
 use crate::verdict::OperationIndex;
 
 /// The process of an operation, and the positions of its invocation and completion.

@@ -3,10 +3,10 @@
 //! Invariant: a cached transition is always the result that the model returned. An evicted
 //! transition is recomputed.
 
-use super::cells::{NO_VALUE, ValueTable};
-use super::part::{Partition, Step};
+use super::partition::{Partition, Step};
 use super::source::StateSpace;
-use crate::fixed::hash_value;
+use super::values::{NO_VALUE, ValueTable};
+use crate::hashing::hash_value;
 
 /// Sentinel state id for a step that the model rejects.
 const REJECTED: u32 = u32::MAX;

@@ -2,6 +2,7 @@
 
 mod audited_bank;
 mod bank;
+mod builtin;
 mod cas_register;
 mod containers;
 mod growing_list;
@@ -9,15 +10,15 @@ mod kv;
 mod locks;
 mod multi_register;
 mod numbers;
-mod ready;
 mod register;
 mod set;
 mod text_kv;
 mod transactions;
-mod whole;
+mod unpartitioned;
 
 pub use audited_bank::{AuditedBank, AuditedBankAnswer, AuditedBankOp, Balance};
 pub use bank::{Bank, BankAnswer, BankOp};
+pub use builtin::{BUILTIN_MODELS, BuiltinModel, Example, model_name};
 pub use cas_register::{CasRegister, CasRegisterAnswer, CasRegisterOp};
 pub use containers::{
     Container, ContainerAnswer, ContainerOp, Discipline, Fifo, Greatest, Lifo, PriorityQueue,
@@ -32,11 +33,10 @@ pub use multi_register::{MultiRegister, MultiRegisterAnswer, MultiRegisterOp};
 pub use numbers::{
     Counter, CounterAnswer, CounterOp, Id, Log, LogAnswer, LogOp, NextId, UniqueIds,
 };
-pub use ready::{BUILTIN_MODELS, BuiltinModel, Example, model_name};
 pub use register::{Register, RegisterAnswer, RegisterOp};
 pub use set::{GrowingSet, GrowingSetAnswer, GrowingSetOp, Set, SetAnswer, SetOp};
 pub use text_kv::{TextKv, TextKvAnswer, TextKvOp};
 pub use transactions::{
     Cell, List, ListAppend, RegisterTxn, Single, Transact, TransactAnswer, TransactOp, TransactStep,
 };
-pub use whole::Whole;
+pub use unpartitioned::Whole;

@@ -3,7 +3,7 @@
 //!
 //! Operations on different keys are independent, so each key is checked separately.
 
-use crate::fixed::hash_value;
+use crate::hashing::hash_value;
 use crate::model::{
     Access, Content, Generate, Kind, Model, OperationSource, Serve, step_by_serving,
 };

@@ -4,11 +4,11 @@
 //!
 //! The page uses no scripts or external files, and its content depends only on the input.
 
-mod draw;
-mod orders;
+mod linearizations;
+mod render;
 mod transactions;
 
-pub(crate) use draw::render_text_page;
+pub(crate) use render::render_text_page;
 pub(crate) use transactions::{format_micro_ops, render_transactions_page};
 
 use crate::history::{Completion, History};
@@ -126,7 +126,7 @@ pub(crate) fn render_page_with<M: Model>(
         (None, Verdict::Ok(_) | Verdict::Undecided) => &[],
     };
     let orders = match explanation {
-        Some(_) => orders::longest_linearizations::<M>(
+        Some(_) => linearizations::longest_linearizations::<M>(
             history,
             window,
             initial_state,

@@ -6,7 +6,7 @@
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::graph::{Edge, EdgeKind};
 use super::{Transactions, TxnOp, TxnOutcome};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 
 /// Maximum number of anti-dependency edges from readers to unread appends, per key.
 const PAIRS_MAX: usize = 1 << 16;

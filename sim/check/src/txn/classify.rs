@@ -8,7 +8,7 @@ use super::anomaly::{Anomaly, AnomalyKind, CycleScope};
 use super::graph::{
     Edge, EdgeKind, Graph, PROCESS, REALTIME, RW, WR, WW, strongly_connected_components,
 };
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use std::collections::VecDeque;
 
 /// Maximum number of edges to visit while searching for witness cycles.

@@ -4,9 +4,9 @@
 //! Keys and values are assigned ids in order of first appearance.
 
 use super::{NIL, Transactions, Txn, TxnName, TxnOp, TxnOutcome, Versions};
-use crate::fixed::FixedMap;
-use crate::fixed::Interner;
 use crate::format::{Call, Datum, Entry, EntryKind, Format, FormatError, Outcome, Recording};
+use crate::hashing::FixedMap;
+use crate::hashing::Interner;
 use crate::history::{Completion, History, Process};
 use crate::model::Model;
 use std::collections::BTreeMap;

@@ -112,7 +112,8 @@ impl Graph {
         within: impl Fn(u32) -> bool,
         budget: &mut u64,
     ) -> Option<Vec<Edge>> {
-        let mut parent_edges: crate::fixed::FixedMap<u32, Edge> = crate::fixed::FixedMap::default();
+        let mut parent_edges: crate::hashing::FixedMap<u32, Edge> =
+            crate::hashing::FixedMap::default();
         let mut queue = std::collections::VecDeque::from([from]);
         while let Some(node) = queue.pop_front() {
             for edge in self.outgoing_edges(node) {
@@ -134,7 +135,7 @@ impl Graph {
 
 /// Reconstructs the path from `from` to `to` from the parent edges of a breadth-first search.
 fn reconstruct_path(
-    parent_edges: &crate::fixed::FixedMap<u32, Edge>,
+    parent_edges: &crate::hashing::FixedMap<u32, Edge>,
     from: u32,
     to: u32,
 ) -> Vec<Edge> {

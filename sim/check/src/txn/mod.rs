@@ -6,31 +6,31 @@
 
 mod anomaly;
 mod append;
-mod certain;
 mod classify;
 mod decode;
-mod few;
+mod definite;
+mod exhaustive;
+mod generator;
 mod graph;
-mod guess;
 mod level;
 mod order;
 mod proof;
-mod recipe;
 mod register;
 mod repeats;
 mod report;
 mod serial;
 mod sources;
+mod unread_order;
 mod verify;
 mod weak;
 
 pub use anomaly::{Anomaly, AnomalyKind, CycleScope};
 pub use decode::{from_history, pair_leniently, transactions};
+pub use generator::{Isolation, TxnGenerator};
 pub(crate) use graph::Graph;
 pub use graph::{Edge, EdgeKind};
 pub use level::Level;
 pub use proof::TxnOrder;
-pub use recipe::{Isolation, TxnGenerator};
 pub use register::Versions;
 pub use report::{LevelReport, LevelVerdict, Report, analyze, analyze_with_versions, check_level};
 pub use sources::describe_ambiguity;

@@ -4,7 +4,7 @@
 
 use super::graph::{Edge, EdgeKind};
 use super::{Transactions, TxnOutcome};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 
 /// Adds process-order edges between the committed transactions that are marked in `live`.
 pub(super) fn add_process_edges(history: &Transactions, live: &[bool], edges: &mut Vec<Edge>) {

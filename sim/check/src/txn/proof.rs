@@ -8,7 +8,7 @@ use super::graph::{EdgeKind, Graph, PROCESS, REALTIME, RW, WR, WW, strongly_conn
 use super::level::Level;
 use super::weak::{self, VisibilityRule};
 use super::{Transactions, TxnOutcome};
-use crate::fixed::sorted_indices;
+use crate::hashing::sorted_indices;
 
 /// An order of the transactions that took effect, which proves that a history satisfies an
 /// isolation level.

@@ -7,7 +7,7 @@ use super::anomaly::AnomalyKind;
 use super::append::{InferredDependencies, Writer};
 use super::graph::{Edge, EdgeKind, Graph};
 use super::{Assumptions, Transactions, Txn, TxnOp, TxnOutcome};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The values of each key in installation order, for the keys whose version order is known.

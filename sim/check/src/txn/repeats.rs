@@ -8,7 +8,7 @@
 
 use super::register::Versions;
 use super::{Transactions, TxnOp, TxnOutcome};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use std::ops::Range;
 
 /// One write or append of a repeated value.

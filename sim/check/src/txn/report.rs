@@ -6,14 +6,14 @@
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::append::{self, InferredDependencies};
 use super::classify::{find_cycle_anomalies, find_nonadjacent_cycle};
-use super::few;
+use super::exhaustive;
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
-use super::guess::guess_dependency_graph;
 use super::level::Level;
 use super::order::{add_process_edges, add_realtime_edges};
 use super::proof::{TxnOrder, WitnessBuilder};
 use super::register::Versions;
 use super::repeats::RepeatedValues;
+use super::unread_order::guess_dependency_graph;
 use super::weak::{self, SINGLETON_SESSIONS_MAX, VisibilityRule};
 use super::{Assumptions, Transactions, register, serial, sources};
 use crate::verdict::Budget;
@@ -192,7 +192,7 @@ pub(super) fn analyze_distinct_values(
     let mut levels: Vec<(Level, LevelVerdict)> =
         Level::ALL.into_iter().map(|level| (level, verdict(level))).collect();
     let tried = match versions.is_empty() {
-        true => few::decide_exhaustively(history, assume, &mut levels, &mut anomalies),
+        true => exhaustive::decide_exhaustively(history, assume, &mut levels, &mut anomalies),
         false => Vec::new(),
     };
     anomalies.sort_by_key(|anomaly| anomaly.kind);

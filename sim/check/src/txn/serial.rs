@@ -8,7 +8,7 @@ use super::register::Versions;
 use super::repeats::longest_lists;
 use super::verify::verify_level;
 use super::{Assumptions, Transactions, Txn, TxnOp, TxnOutcome, append, register};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::{Completion, History, Operation};
 use crate::linear::{explain, linearizable};
 use crate::model::Model;

@@ -12,7 +12,7 @@ use super::repeats::{Choices, ObservationSlot, RepeatedValues, Source, end_time}
 use super::report::{LevelVerdict, Report, analyze_distinct_values, describe_anomalies};
 use super::verify::verify_level;
 use super::weak::SINGLETON_SESSIONS_MAX;
-use super::{Assumptions, Transactions, TxnOutcome, certain, few, serial};
+use super::{Assumptions, Transactions, TxnOutcome, definite, exhaustive, serial};
 use crate::verdict::Budget;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -58,7 +58,7 @@ pub(super) fn analyze_repeated_values(
     let levels = Level::ALL.map(|level| (level, LevelVerdict::Undecided)).to_vec();
     let report = Report { anomalies: Vec::new(), levels, orders: Vec::new() };
     let mut search = SourceSearch { repeats, requested, assume, report, steps_left: budget.0 };
-    search.add_anomalies(certain::find_definite_anomalies(repeats, assume));
+    search.add_anomalies(definite::find_definite_anomalies(repeats, assume));
     if !search.undecided_levels().is_empty() {
         search.try_choices(&guess_sources(repeats, &repeats.empty_choices()));
     }
@@ -137,7 +137,7 @@ impl SourceSearch<'_> {
     fn analyze_choices(&mut self, choices: &Choices) -> Report {
         let (history, versions) = self.repeats.resolve(choices);
         let pairs = history.txns.len().min(SINGLETON_SESSIONS_MAX).pow(2);
-        let is_small = few::non_aborted_txns(&history).len() <= SMALL_MAX;
+        let is_small = exhaustive::non_aborted_txns(&history).len() <= SMALL_MAX;
         let orders = if is_small { ORDER_STEPS } else { 0 };
         let cost = 16 * self.repeats.history.size() + pairs / 8;
         self.steps_left = self.steps_left.saturating_sub(cost as u64 + orders);

@@ -6,7 +6,7 @@
 use super::append::InferredDependencies;
 use super::graph::{Edge, EdgeKind, Graph, PROCESS, WR, WW};
 use super::{Transactions, TxnOp, TxnOutcome};
-use crate::fixed::{FixedMap, sorted_indices};
+use crate::hashing::{FixedMap, sorted_indices};
 
 /// The rule that determines which transactions must be visible to a read.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -184,7 +184,7 @@ fn verify_no_valid_order<'h, M: Model>(
     budget: Budget,
 ) -> Result<(), Flaw> {
     let mut stack: Vec<(BTreeSet<usize>, M::State)> = vec![(BTreeSet::new(), M::initial())];
-    let mut visited: crate::fixed::FixedMap<(BTreeSet<usize>, M::State), ()> = Default::default();
+    let mut visited: crate::hashing::FixedMap<(BTreeSet<usize>, M::State), ()> = Default::default();
     let mut steps_left = budget.0;
     while let Some((done, state)) = stack.pop() {
         if inside.is_subset(&done) {

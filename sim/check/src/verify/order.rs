@@ -5,7 +5,7 @@
 
 use super::weak::LinkVerifier;
 use super::{Flaw, WeakConsistency};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::{Completion, History};
 use crate::model::Model;
 use crate::verdict::{OperationIndex, Order, PartitionOrder};

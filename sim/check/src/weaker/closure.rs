@@ -2,7 +2,7 @@
 //!
 //! Invariant: the result is either a cycle of constraints or an order that satisfies all of them.
 
-use crate::fixed::sorted_indices;
+use crate::hashing::sorted_indices;
 use crate::txn::{Edge, EdgeKind, Graph};
 use crate::verdict::{Link, OperationIndex, OrderReason};
 

@@ -2,11 +2,11 @@
 //! to their partition completed are checked.
 
 use super::EventHistory;
-use super::gathered::check_final_reads;
-use crate::fixed::FixedMap;
+use super::grow_only::check_final_reads;
+use crate::erased_history::{ErasedHistory, ModelHistory};
+use crate::hashing::FixedMap;
 use crate::history::History;
 use crate::model::Model;
-use crate::said::{ErasedHistory, ModelHistory};
 use crate::verdict::{Order, Verdict};
 
 /// Checks convergence: for each partition, all reads invoked after every write completed must

@@ -6,15 +6,15 @@
 
 mod closure;
 mod convergence;
-mod gathered;
-mod tell;
+mod evidence;
+mod grow_only;
 
 pub use convergence::{check_convergence, check_convergence_since};
 
-use crate::fixed::FixedMap;
+use crate::erased_history::{CallInfo, ErasedHistory, ModelHistory};
+use crate::hashing::FixedMap;
 use crate::history::History;
 use crate::model::{Access, Content, Model};
-use crate::said::{CallInfo, ErasedHistory, ModelHistory};
 use crate::verdict::{Link, OperationIndex, Order, OrderReason, PartitionOrder, Verdict};
 use closure::{TransitiveClosure, new_link, shortest_path};
 use std::collections::{BTreeMap, BTreeSet};
@@ -509,6 +509,6 @@ impl EventHistory {
             })
             .collect();
         let involved: Vec<OperationIndex> = involved.iter().map(|&id| index(id)).collect();
-        Verdict::Violated(tell::build_evidence(history, &involved, links, reason))
+        Verdict::Violated(evidence::build_evidence(history, &involved, links, reason))
     }
 }

@@ -60,7 +60,7 @@ fn assert_anomalies(script: &str, want: Expect) {
         let proof = verify_anomaly(&history, Assumptions::default(), anomaly);
         proof.unwrap_or_else(|flaw| panic!("{flaw}: {anomaly:?}"));
     }
-    crate::levels::verify_level_proofs(&history, Assumptions::default(), &report)
+    crate::isolation_proofs::verify_level_proofs(&history, Assumptions::default(), &report)
         .expect("the orders should verify");
     let kinds: Vec<String> = report.counts_by_kind().keys().map(ToString::to_string).collect();
     let levels: Vec<&str> = report.strongest_levels().into_iter().map(Level::name).collect();

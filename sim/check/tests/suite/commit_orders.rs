@@ -364,7 +364,7 @@ fn compare_with_axioms(
                 assert!(proof.is_err(), "seed {seed}: the anomaly is not minimal: {anomaly:?}");
             }
         }
-        crate::levels::verify_level_proofs(&history, Assumptions::default(), &report)
+        crate::isolation_proofs::verify_level_proofs(&history, Assumptions::default(), &report)
             .unwrap_or_else(|problem| {
                 panic!("seed {seed}: {problem} {}", format_history(&history))
             });

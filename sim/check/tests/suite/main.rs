@@ -1,19 +1,19 @@
 //! Integration tests of `squall-check`, built as a single binary.
 
-mod agreement;
 mod anomalies;
-mod brute;
+mod append_only;
+mod brute_force;
 mod commit_orders;
+mod containers;
 mod dialects;
+mod differential;
 mod exports;
-mod files;
-mod grown;
-mod levels;
-mod linear;
-mod repeats;
-mod shelves;
-mod told;
-mod weaker;
+mod history_files;
+mod isolation_proofs;
+mod linearizability;
+mod repeated_values;
+mod txn_models;
+mod weak_consistency;
 
 /// Returns the number of histories to compare with brute force: `minimum`, or the value of the
 /// environment variable `SQUALL_HISTORIES` if that is larger.

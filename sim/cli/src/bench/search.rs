@@ -3,17 +3,17 @@
 use crate::catalogue::Catalogue;
 use crate::console::{Console, exiting_watchdog};
 use crate::exit::{CliError, Exit};
+use crate::formatting::format_number;
 use crate::inputs;
 use crate::json::VERSION;
 use crate::sweep::{StrategyName, available_cores};
-use crate::words::format_number;
 use serde_json::{Value, json};
 use squall_explore::campaign::{
     CampaignConfig, CampaignResults, HitCounts, measure_strategy, median_first_hit, wilson_interval,
 };
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, StrategyKind, SweepEnvironment, Variant};
-use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use std::time::Duration;
 
 /// Arguments of `squall bench search`.

@@ -1,12 +1,12 @@
 //! Compares the output of real programs in two runs and finds the first byte that differs.
 
-use crate::words::format_number;
+use crate::formatting::format_number;
 use serde::Deserialize;
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_engine::units::Span;
-use squall_explore::watch::cleanup;
+use squall_explore::watchdog::cleanup;
 use std::fs;
 use std::path::PathBuf;
 

@@ -2,8 +2,8 @@
 
 use crate::args::LimitArgs;
 use crate::exit::CliError;
+use crate::formatting::shell_quote;
 use crate::inputs;
-use crate::words::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
 use squall_explore::sweep::StrategyKind;

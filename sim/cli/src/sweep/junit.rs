@@ -3,7 +3,7 @@
 //! Each failure gets its own test case, because most CI systems show only one failure per case. The
 //! element's body repeats the message, because some systems ignore the `message` attribute.
 
-use super::files::has_unmet_expectations;
+use super::output::has_unmet_expectations;
 use squall_check::markup::escape_markup;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::{Failures, Gap, RunVerdict};
@@ -135,7 +135,7 @@ fn failure_test_case(
 }
 
 fn run_count(run_count: u64) -> String {
-    crate::words::format_count(run_count, "run")
+    crate::formatting::format_count(run_count, "run")
 }
 
 #[cfg(test)]

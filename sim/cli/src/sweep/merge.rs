@@ -3,19 +3,19 @@
 //! The merged results equal those of a single sweep over all seeds.
 
 use super::args::MergeArgs;
-use super::outside::SweepHost;
+use super::host::SweepHost;
 use super::recheck::{RecheckResults, ShardResult};
 use super::report::{ReportOptions, print_sweep_report};
 use super::shrinking::{Finalizer, ShrinkMode};
-use super::{NOT_DETERMINISTIC, available_cores, files, github};
+use super::{NOT_DETERMINISTIC, available_cores, github, output};
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
-use crate::words::{format_number, shell_quote, to_single_line};
+use crate::formatting::{format_number, shell_quote, to_single_line};
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
 };
-use squall_explore::watch::DEFAULT_TIMEOUT;
+use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use std::fs;
 use std::path::Path;
 
@@ -49,14 +49,14 @@ pub(crate) fn merge(
     (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
     let problems = describe_incomplete_shards(&shard_results, &merged.shards);
     let exit = match problems.is_empty() {
-        true => files::sweep_exit_code(&merged),
-        false => files::sweep_exit_code(&merged).max_severity(Exit::Undecided),
+        true => output::sweep_exit_code(&merged),
+        false => output::sweep_exit_code(&merged).max_severity(Exit::Undecided),
     };
     merged.exit = exit.code();
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
     let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
-        .and_then(|others| files::write_results(catalogue, &dir, &merged, &others, &host));
+        .and_then(|others| output::write_results(catalogue, &dir, &merged, &others, &host));
     let dirs = options.folders.iter().map(|name| shell_quote(name));
     let dirs = dirs.collect::<Vec<_>>().join(" ");
     let command = format!("{} merge {dirs} --out {}", console.program, shell_quote(&options.out));

@@ -3,11 +3,11 @@
 mod args;
 mod baseline;
 mod crash_points;
-mod files;
 mod github;
+mod host;
 mod junit;
 mod merge;
-mod outside;
+mod output;
 mod progress;
 mod recheck;
 mod report;
@@ -20,10 +20,10 @@ pub(crate) use merge::merge;
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::{CliError, Exit};
+use crate::formatting::{format_count, shell_quote};
 use crate::inputs::{self, SelectedScenario};
 use crate::repro_file;
-use crate::words::{format_count, shell_quote};
-use outside::SweepHost;
+use host::SweepHost;
 use progress::ProgressReporter;
 use report::{ReportOptions, print_sweep_report};
 use shrinking::{FinalGroups, Finalizer, ShrinkMode};
@@ -100,7 +100,7 @@ pub(crate) fn sweep(
         strategy: options.strategy.0.name().to_string(),
         sets: options.sets.clone(),
     };
-    let summary_builder = files::SummaryBuilder {
+    let summary_builder = output::SummaryBuilder {
         swept: &swept,
         shards: &[sweep.space.shard],
         variants: &sweep.lanes,
@@ -112,7 +112,7 @@ pub(crate) fn sweep(
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
     let finished = finalizer.finalize(&progress.findings, console)?;
     let summary = summary_builder.build_summary(&progress, finished, state);
-    let written = files::write_results(catalogue, &dir, &summary, &summary.groups, &host);
+    let written = output::write_results(catalogue, &dir, &summary, &summary.groups, &host);
     let written = written.and_then(|reproduced| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
             baseline::write_baseline(path, known, &summary.groups)?;
@@ -137,7 +137,7 @@ pub(crate) fn sweep(
     }
     Ok(match state {
         SweepStatus::Interrupted => Exit::Interrupted,
-        SweepStatus::Running | SweepStatus::Finished => files::sweep_exit_code(&summary),
+        SweepStatus::Running | SweepStatus::Finished => output::sweep_exit_code(&summary),
     })
 }
 
@@ -146,7 +146,7 @@ fn run_with_progress(
     sweep: &Sweep<'_>,
     strategy: &mut dyn Strategy,
     host: &SweepHost<'_>,
-    summary_builder: &files::SummaryBuilder<'_>,
+    summary_builder: &output::SummaryBuilder<'_>,
     settings: &SweepSettings,
     console: &mut Console<'_>,
 ) -> Result<Progress, CliError> {
@@ -348,7 +348,7 @@ fn rerun_repro(
     catalogue: &Catalogue,
     repro: &Repro,
     host: &SweepHost<'_>,
-    watchdog: &mut squall_explore::watch::Watchdog,
+    watchdog: &mut squall_explore::watchdog::Watchdog,
 ) -> Result<Option<Finding>, CliError> {
     let Some(subject) = catalogue.subject(&repro.plan.scenario.protocol) else { return Ok(None) };
     let run = host.run(subject, repro.plan.clone(), None, watchdog)?;

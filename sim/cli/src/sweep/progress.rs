@@ -2,7 +2,7 @@
 //! otherwise.
 
 use crate::console::Console;
-use crate::words::{format_count, format_number, format_rate, format_ratio};
+use crate::formatting::{format_count, format_number, format_rate, format_ratio};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use squall_explore::sweep::Progress;
 use std::time::Duration;

@@ -1,13 +1,13 @@
 //! Reruns the failures saved by each shard before merging, because the protocol may have changed
 //! since the sweep.
 
-use super::outside::SweepHost;
+use super::host::SweepHost;
 use super::rerun_saved_repros;
 use super::shrinking::sample_stem;
 use crate::catalogue::Catalogue;
 use crate::exit::CliError;
+use crate::formatting::format_count;
 use crate::repro_file;
-use crate::words::format_count;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, StoredSweep, SweepEnvironment, SweepStatus};
 use squall_explore::{Executor, FinishedRun};

@@ -1,13 +1,13 @@
 //! Prints the final report of a sweep, as text or JSON.
 
-use super::files::{has_unmet_expectations, sweep_exit_code};
+use super::output::{has_unmet_expectations, sweep_exit_code};
 use crate::console::{Console, OutputStyle};
 use crate::exit::{CliError, Exit};
+use crate::formatting::{format_count, format_duration, format_number, shell_quote};
 use crate::json::VERSION;
 use crate::shrink::format_changed_settings;
 use crate::tally;
 use crate::verdict::format_row;
-use crate::words::{format_count, format_duration, format_number, shell_quote};
 use serde_json::{Value, json};
 use squall_explore::sweep::{Finding, ShrinkSummary, Summary, SweepStatus, VariantSummary};
 use squall_explore::{RunVerdict, Tally};

@@ -1,6 +1,6 @@
 //! Shrinks the shortest failing runs of a sweep and writes them as repro files.
 
-use super::outside::SweepHost;
+use super::host::SweepHost;
 use crate::catalogue::Catalogue;
 use crate::console::Console;
 use crate::exit::CliError;

@@ -6,11 +6,11 @@
 //! more than a minority of any kind of node at the same time.
 
 mod arrivals;
-mod room;
+mod capacity;
 mod swarm;
 
 pub(crate) use arrivals::Arrivals;
-pub(crate) use room::Capacity;
+pub(crate) use capacity::Capacity;
 pub(crate) use swarm::{Intensity, sample_swarm_table};
 
 use crate::ids::NodeId;

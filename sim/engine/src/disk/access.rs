@@ -4,7 +4,7 @@
 use super::{Bytes, Change, Disk, DiskError, FileName, Log, Slot, SyncOutcome, Ticket};
 use crate::effect::{PlainEffect, PlainOutbox};
 use crate::faults::slowed_duration;
-use crate::seat::{NodeEnv, halt};
+use crate::node_env::{NodeEnv, halt};
 use crate::units::Span;
 
 /// A handler's access to its node's disk. Reads include the changes that the handler has staged.

@@ -7,22 +7,22 @@
 
 mod access;
 mod backup;
+mod faults;
 mod frame;
 mod image;
 mod log;
 mod replay;
 mod slot;
-mod trouble;
 
 pub use access::DiskAccess;
+pub use faults::SyncOutcome;
 pub use log::Log;
 pub use replay::Replay;
 pub use slot::Slot;
-pub use trouble::SyncOutcome;
 
 #[doc(hidden)]
 pub use crate::compat::disk::*;
-pub(crate) use trouble::ActiveDiskFault;
+pub(crate) use faults::ActiveDiskFault;
 
 use crate::ids::{EventId, Time};
 use crate::scenario::fault::Unsynced;

@@ -4,7 +4,7 @@ use super::Plan;
 use crate::chaos;
 use crate::consistency::add_read_only_phases;
 use crate::misuse::blame_planner;
-use crate::scenario::facts::ProtocolInfo;
+use crate::scenario::protocol_info::ProtocolInfo;
 use crate::scenario::roster::Roster;
 use crate::scenario::tables::Scenario;
 use crate::scenario::{Document, ScenarioError};

@@ -3,10 +3,10 @@
 //!
 //! Invariant: only [`Document::set`] and [`Document::vary`] change the contents of a document.
 
+use super::deserialize::{DeserializeError, ValueDeserializer, describe_table};
 use super::error::{Position, ScenarioError, suggest_fix as suggest};
 use super::fault::Fault;
 use super::path;
-use super::read::{DeserializeError, ValueDeserializer, describe_table};
 use super::tables::Scenario;
 use super::tree::{self, Entry, PathSegment, SourceLocation, Table, Value, ValueKind, steps};
 use super::vary::{self, LocatedError};

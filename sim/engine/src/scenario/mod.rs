@@ -4,17 +4,17 @@ pub mod bound;
 pub mod budget;
 pub mod document;
 pub mod error;
-pub mod facts;
+pub mod protocol_info;
 pub mod roster;
 pub mod schema;
 pub mod tables;
 pub mod target;
 pub mod validate;
 
+mod deserialize;
 pub(crate) mod forms;
 mod path;
 pub(crate) mod ranges;
-mod read;
 pub(crate) mod tree;
 mod trigger;
 mod vary;
@@ -22,7 +22,7 @@ mod waiver;
 
 pub use document::{CELLS_MAX, Document, GridCell};
 pub use error::{Position, ScenarioError};
-pub use facts::ProtocolInfo;
+pub use protocol_info::ProtocolInfo;
 pub use roster::Roster;
 pub use tables::Scenario;
 pub use validate::validate;

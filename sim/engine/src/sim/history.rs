@@ -11,7 +11,7 @@ use crate::host::Host;
 use crate::ids::{EventId, Time};
 use crate::monitor::PropertyFailure;
 use crate::protocol::Protocol;
-use crate::scenario::facts::ISOLATION;
+use crate::scenario::protocol_info::ISOLATION;
 use crate::scenario::tables::{Consistency, Isolation};
 use squall_check::txn::{
     Anomaly, Assumptions, Level, LevelVerdict, Transactions, check_level, describe_ambiguity,

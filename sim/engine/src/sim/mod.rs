@@ -12,36 +12,36 @@ mod effects;
 mod extension;
 mod handlers;
 mod history;
-mod look;
+mod inspect;
+mod monitors;
 mod nodes;
 mod outcome;
-mod oversights;
 mod pending;
-mod post;
 mod process;
 mod progress;
 mod queue;
-mod redraw;
+mod reseed;
 mod roles;
-mod sends;
+mod send_log;
 mod service;
 mod sessions;
 mod stats;
 mod steps;
 mod storm;
 mod timers;
-mod watch;
+mod transmit;
+mod warnings;
 
 pub use crate::storm::Injection;
+pub use monitors::{Progress, PropertyStatus, Violation};
 pub(crate) use outcome::FinalChecks;
-pub use oversights::ProtocolWarning;
 pub use pending::PendingEntry;
-pub use sends::SentMessage;
+pub use send_log::SentMessage;
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,
 };
-pub use watch::{Progress, PropertyStatus, Violation};
+pub use warnings::ProtocolWarning;
 
 #[doc(hidden)]
 pub use crate::compat::sim::*;
@@ -51,13 +51,13 @@ use self::queue::Entry;
 use crate::decider::{Decider, SeededDecider};
 use crate::effect::StagedEffects;
 use crate::event::Event;
+use crate::handler_tracker::HandlerTracker;
 use crate::host::{Host, MessageOf, NativeHost, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
 use crate::network::NetworkModel;
 use crate::plan::Plan;
 use crate::prefetch::prefetch;
 use crate::protocol::{Protocol, ProtocolConstants};
-use crate::pulse::HandlerTracker;
 use crate::slab::Slab;
 use crate::storm::{Alarm, HandlerInput, Storm};
 use std::rc::Rc;
@@ -125,7 +125,7 @@ pub struct Sim<P: Protocol, D: Decider = SeededDecider, H: Host<P> = NativeHost<
     /// Whether sends must take the slow path, because there is a network model, a message override
     /// or send recording.
     slow_send_path: bool,
-    monitors: watch::Monitors<P>,
+    monitors: monitors::Monitors<P>,
     /// Effects that the running handler has requested so far.
     staged: StagedEffects<MessageOf<P>, TimerOf<P>>,
     /// The running handler's input, recorded only if a fault trigger inspects it.
@@ -164,7 +164,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let mut sim = Sim {
             slow_send_path: model.is_some() || core.sends.is_some(),
             model,
-            monitors: watch::Monitors::new(P::properties(&config), &mut core),
+            monitors: monitors::Monitors::new(P::properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
             sessions: sessions::Sessions::new(core.plan.network.stream),
             messages: Slab::new(),

@@ -5,15 +5,15 @@
 
 use super::Scheduled;
 use super::core::Core;
-use crate::chance::FaultPoints;
 use crate::decider::Decider;
 use crate::disk::CompletedSync;
+use crate::fault_points::FaultPoints;
 use crate::ids::{EventId, NodeId, Time};
 use crate::node::Session;
+use crate::node_env::{Membership, NodeEnv};
 use crate::plan::Plan;
 use crate::prefetch::prefetch;
 use crate::scenario::roster::Roster;
-use crate::seat::{Membership, NodeEnv};
 #[cfg(test)]
 use std::cell::Cell;
 use std::collections::VecDeque;

@@ -5,13 +5,13 @@ use super::core::Core;
 use super::{Overflow, Sim, bounds};
 use crate::decider::Decider;
 use crate::event::Event;
+use crate::handler_tracker::Callback;
 use crate::host::Host;
 use crate::ids::Time;
 use crate::monitor::PropertyFailure;
+use crate::node_env::TooManyEffects;
 use crate::protocol::Protocol;
-use crate::pulse::Callback;
 use crate::run::{Ending, Outcome};
-use crate::seat::TooManyEffects;
 use crate::storm::Storm;
 use std::any::Any;
 

@@ -7,7 +7,7 @@ use crate::host::Host;
 use crate::ids::{EventId, NodeId, Time};
 use crate::monitor::{Moment, PropertyFailure, PropertyKind};
 use crate::protocol::Protocol;
-use crate::scenario::facts::ROLES;
+use crate::scenario::protocol_info::ROLES;
 use crate::scenario::tables::{Checks, RoleBounds};
 
 /// State of the role check.

@@ -9,7 +9,7 @@ use crate::host::Host;
 use crate::ids::Time;
 use crate::monitor::{PropertyFailure, PropertyKind};
 use crate::protocol::Protocol;
-use crate::scenario::facts::SERVICE;
+use crate::scenario::protocol_info::SERVICE;
 use crate::units::Span;
 
 /// State of the service check.

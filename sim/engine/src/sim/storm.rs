@@ -3,12 +3,13 @@
 
 use super::core::Core;
 use super::{InFlight, Scheduled, Sim};
-use crate::chance::EnabledPoint;
 use crate::clock::Clock;
 use crate::decider::Decider;
 use crate::disk::{ActiveDiskFault, Disk};
 use crate::effect::{Effect, PlainEffect};
 use crate::event::EventKind;
+use crate::fault_points::EnabledPoint;
+use crate::handler_tracker::Callback;
 use crate::host::{Host, Input, MessageOf, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
 use crate::misuse::blame_protocol;
@@ -16,7 +17,6 @@ use crate::monitor::Moment;
 use crate::network::Network;
 use crate::node::{Node, Session};
 use crate::protocol::{Change, Protocol};
-use crate::pulse::Callback;
 use crate::scenario::fault::{self, Fault, Unsynced};
 use crate::scenario::roster::Roster;
 use crate::storm::{Alarm, HandlerInput, Slowness, Step, Storm, System};

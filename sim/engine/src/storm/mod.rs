@@ -4,21 +4,21 @@
 //! [`System`] trait. Each fault has its own random streams, so randomising its start time, targets
 //! or duration affects nothing else. Faults end when the calm phase begins.
 
-mod aim;
 mod budget;
-mod effect;
-mod operator;
 #[cfg(test)]
-mod paper;
+mod mock;
+mod no_effect;
+mod operator;
 mod pin;
 mod system;
+mod targeting;
 mod trigger;
 
-pub(crate) use aim::{ResolvedTargets, TargetResolver, describe_cut};
-pub(crate) use operator::{Operator, PendingChange};
 #[cfg(test)]
-pub(crate) use paper::run_faults_on_mock;
+pub(crate) use mock::run_faults_on_mock;
+pub(crate) use operator::{Operator, PendingChange};
 pub use system::{Alarm, Slowness, System};
+pub(crate) use targeting::{ResolvedTargets, TargetResolver, describe_cut};
 pub use trigger::{HandlerInput, Step};
 
 #[doc(hidden)]
@@ -423,7 +423,7 @@ impl Storm {
         // on the nodes' disks.
         let duration = fault.length().map(|range| state.timing.span(range));
         self.injections[state.injection_index].no_effect =
-            effect::no_effect_reason(&fault, &targets, duration, system).map(String::from);
+            no_effect::no_effect_reason(&fault, &targets, duration, system).map(String::from);
         pinned.set_length(duration.map(SpanRange::exactly));
         self.pinned.push(pinned);
         let end = duration.map(|duration| system.now() + duration);

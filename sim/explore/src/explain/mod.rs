@@ -1,20 +1,20 @@
 //! Explains a violation: the events that led to it, which faults, operations and messages it needs,
 //! when it became inevitable, and the nearest passing run.
 
-pub(crate) mod anew;
-mod nearest;
-pub(crate) mod need;
+pub(crate) mod ablation;
+mod nearest_pass;
+pub(crate) mod reseed;
 
-pub use anew::{FailureRateJump, FailureRateSample};
-pub use nearest::{EventLine, NearestPassingRun};
-pub use need::{Ingredient, IngredientKind, RemovalResult};
+pub use ablation::{Ingredient, IngredientKind, RemovalResult};
+pub use nearest_pass::{EventLine, NearestPassingRun};
+pub use reseed::{FailureRateJump, FailureRateSample};
 
 #[doc(hidden)]
 pub use crate::compat::explain::*;
 
+use crate::causal_history::{CausalHistoryReader, Step, StepKind};
 use crate::executor::rerun_for_decisions;
 use crate::fingerprint::Fingerprint;
-use crate::past::{CausalHistoryReader, Step, StepKind};
 use crate::shrink::{Run, RunMany, ShrinkError};
 use crate::{FinishedRun, Symptom, panics};
 use serde::{Deserialize, Serialize};
@@ -155,7 +155,7 @@ fn build_explanation<'b>(
     let (symptom, report) = (finished.symptom(), finished.report);
     let (Ending::Violated(violation), Some(symptom)) = (report.outcome.ending.clone(), symptom)
     else {
-        let ending = crate::judgement::ending_name(&report.outcome.ending);
+        let ending = crate::verdict::ending_name(&report.outcome.ending);
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
     let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);

@@ -14,7 +14,7 @@ use super::{
     Fingerprint, faults_before_violation, is_missed_deadline, leading_letters, message_kind,
     strip_numbers,
 };
-use crate::past::{CausalHistoryReader, Step, StepKind, step_kind};
+use crate::causal_history::{CausalHistoryReader, Step, StepKind, step_kind};
 use crate::symptom::panic_message;
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};

@@ -6,8 +6,8 @@
 //! to the end of the storm is never less than in the original plan.
 
 use super::Shrinker;
-use super::class::ViolationClass;
 use super::operations;
+use super::violation_class::ViolationClass;
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::subject::Report;

@@ -6,17 +6,17 @@
 
 mod candidate;
 mod changes;
-mod class;
 mod duration;
-mod effort;
-mod few;
+mod limits;
 mod lists;
-mod load;
+mod measure_bounds;
 mod network;
 mod operations;
 mod participants;
 mod pool;
-mod simpler;
+mod settings;
+mod subset_search;
+mod violation_class;
 
 #[doc(hidden)]
 pub use crate::compat::shrink::*;
@@ -27,13 +27,12 @@ mod trial;
 
 pub use crate::executor::Run;
 pub use changes::SettingChange;
-pub use effort::{RunMany, ShrinkLimits, StopReason};
+pub use limits::{RunMany, ShrinkLimits, StopReason};
 pub(crate) use network::has_constant_network;
 
 use crate::fingerprint::{Fingerprint, compute_fingerprint};
 use crate::{Symptom, panics};
 use candidate::CandidateKey;
-use class::ViolationClass;
 use duration::Slack;
 use lists::PlanList;
 use network::MessageKey;
@@ -45,6 +44,7 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::{PlanError, Report, Subject};
 use squall_engine::units::SpanRange;
 use std::collections::{BTreeMap, BTreeSet};
+use violation_class::ViolationClass;
 
 /// Maximum number of alternative seeds to try for a candidate.
 const RETRIES: u64 = 48;
@@ -243,7 +243,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         let finished = run(plan, None).map_err(ShrinkError::Plan)?;
         let (symptom, report) = (finished.symptom(), finished.report);
         let (Ending::Violated(violation), Some(symptom)) = (&report.outcome.ending, symptom) else {
-            let ending = crate::judgement::ending_name(&report.outcome.ending);
+            let ending = crate::verdict::ending_name(&report.outcome.ending);
             return Err(ShrinkError::Nothing(ending.to_string()));
         };
         let events = report.outcome.events;
@@ -311,7 +311,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         }
         self.shorten_run();
         self.pin_operations();
-        self.search_operation_subsets(few::ROUNDS);
+        self.search_operation_subsets(subset_search::ROUNDS);
         self.minimise_faults();
         self.minimise_operations(CHUNKS_MAX);
         // Run these passes before pinning the faults. A fault that targets a role hits the right
@@ -330,7 +330,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             self.minimise_faults();
             self.minimise_operations(CHUNKS_MAX);
             if PlanList::Operations.len(&self.best) > FEW_OPERATIONS {
-                self.search_operation_subsets(few::ROUNDS_SHORT);
+                self.search_operation_subsets(subset_search::ROUNDS_SHORT);
             }
             self.minimise_overrides();
             self.remove_participants();

@@ -2,7 +2,7 @@
 //! messages that matter.
 
 use super::Shrinker;
-use super::class::ViolationClass;
+use super::violation_class::ViolationClass;
 use squall_engine::ids::{NodeId, Time};
 use squall_engine::network::Loss;
 use squall_engine::plan::{NamedDelivery, Override, Plan};

@@ -4,8 +4,8 @@
 //! removed participant is removed from the plan.
 
 use super::Shrinker;
-use super::class::ViolationClass;
 use super::operations::{flatten_operations, set_operations};
+use super::violation_class::ViolationClass;
 use serde_json::Value;
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;

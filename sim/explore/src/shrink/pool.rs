@@ -3,9 +3,9 @@
 //! Invariant: sampled operations keep their start times, and the samples depend only on the plan.
 
 use super::Shrinker;
-use super::class::ViolationClass;
 use super::network::{constant_network, has_constant_network, typical_latency};
 use super::operations::{earliest_start, flatten_operations, set_operations};
+use super::violation_class::ViolationClass;
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::scenario::tables::Network;

@@ -3,8 +3,8 @@
 //! Invariant: faults and operations keep their order. For a liveness violation, operations in the
 //! calm are not moved, and nothing starts later or lasts longer.
 
-use super::class::ViolationClass;
 use super::duration::storm_end;
+use super::violation_class::ViolationClass;
 use super::{PlanList, Shrinker};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;

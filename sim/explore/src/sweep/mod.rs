@@ -3,24 +3,24 @@
 //! Invariant: a run's index determines its plan, regardless of the number of threads or their
 //! scheduling. Memory grows with the number of findings, not with the number of runs.
 
-mod divide;
+mod baseline;
 mod findings;
-mod folder;
-mod known;
+mod output_dir;
 mod sample;
 mod space;
+mod split;
 mod strategy;
 mod summary;
 mod validate;
 mod workers;
 
-pub use divide::{FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split};
+pub use baseline::{KnownFailures, KnownGroup};
 pub use findings::{Finding, Findings, Sample, ShrinkSummary};
-pub use folder::{
+pub use output_dir::{
     EARLIER_SUFFIX, OutputDir, OutputDirError, RecoveredSweep, StoredSweep, read_output_dir,
 };
-pub use known::{KnownFailures, KnownGroup};
 pub use space::{RunSpace, Shard, Task};
+pub use split::{FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split};
 pub use strategy::{CrashPointResult, CrashPoints, RunFeedback, Strategy, StrategyKind};
 pub use summary::{SUMMARY_VERSION, Summary, SweepParams, SweepStatus, VariantSummary};
 pub use workers::{Progress, Sweep, SweepEnvironment, SweepError, sweep};

@@ -7,7 +7,7 @@ use super::{Finding, Findings, RunFeedback, RunSpace, StateCollector, Strategy, 
 use crate::panics::catch_internal;
 use crate::repro::Repro;
 use crate::threads::{lock, run_on_threads};
-use crate::watch::Watchdog;
+use crate::watchdog::Watchdog;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;

@@ -1,7 +1,7 @@
 //! Formats the message of a failing test: the problem, the seed and the command that reproduces it.
 
+use super::diagnostics::Diagnostics;
 use super::environment;
-use super::evidence::Diagnostics;
 use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::sim::ProtocolWarning;

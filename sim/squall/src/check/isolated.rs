@@ -6,7 +6,7 @@
 use super::environment;
 use squall_engine::subject::Subject;
 use squall_explore::isolated::{Isolated, RunRequest, handle_request};
-use squall_explore::watch::DEFAULT_TIMEOUT;
+use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use squall_explore::worker::{WorkerFailure, exit_on_hang_watchdog, format_response, read_request};
 use std::io::Write;
 use std::process::Command;

@@ -1,7 +1,7 @@
 //! The test harness, which runs a protocol in a scenario under many seeds.
 
+mod diagnostics;
 mod environment;
-mod evidence;
 mod failure;
 mod isolated;
 mod regressions;
@@ -263,7 +263,7 @@ impl Check {
             seeds[0],
             &mut runs::new_executor(prepared.planner.subject()),
         )?;
-        let first_events = evidence::format_first_events(prepared.planner.subject(), &first);
+        let first_events = diagnostics::format_first_events(prepared.planner.subject(), &first);
         let failure = Failure::vacuous(&first.plan.name, &format!("{} seeds", seeds.len()), &gaps);
         Err(prepared.attach_diagnostics(&first, failure.with_first_events(seeds[0], first_events)))
     }
@@ -505,6 +505,10 @@ impl PreparedCheck {
             sets: self.settings.clone(),
             text: self.planner.document().text().to_string(),
         };
-        failure.with_diagnostics(evidence::collect_diagnostics(self.planner.subject(), run, origin))
+        failure.with_diagnostics(diagnostics::collect_diagnostics(
+            self.planner.subject(),
+            run,
+            origin,
+        ))
     }
 }

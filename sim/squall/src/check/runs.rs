@@ -5,7 +5,7 @@
 use super::failure::Failure;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{PlanError, Planner, Subject};
-use squall_explore::watch::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, FinishedRun, WorkerPool};
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {
 fn aborting_watchdog() -> Watchdog {
     Watchdog::new(DEFAULT_TIMEOUT, |stuck| {
         eprintln!("squall: {stuck}");
-        squall_explore::watch::cleanup::run();
+        squall_explore::watchdog::cleanup::run();
         std::process::abort();
     })
 }

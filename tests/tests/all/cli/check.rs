@@ -1,7 +1,7 @@
 //! Tests of `squall check`, which checks externally recorded histories.
 
-use super::desk::{TempDir, run_cli_with_input, run_squall};
-use super::office::catalogue;
+use super::fixture_protocol::catalogue;
+use super::harness::{TempDir, run_cli_with_input, run_squall};
 use expect_test::{Expect, expect};
 
 const STALE_READ_HISTORY: &str = "\

@@ -2,7 +2,7 @@
 //! exit with code 2 and report the file and line. `SQUALL_MUTATIONS` sets the number of seeded
 //! mutations per format.
 
-use super::desk::{CommandOutput, TempDir};
+use super::harness::{CommandOutput, TempDir};
 use super::mutator::Mutator;
 use super::released::{FORMATS, files_with_suffix, read_json, run_squall};
 use serde_json::{Value, json};

@@ -1,6 +1,6 @@
 //! End-to-end tests of the text and JSON output of `squall explain`, using a known bug.
 
-use super::desk::{CliEnv, TempDir, WIDE_REPRO, run_cli_with_env, run_squall};
+use super::harness::{CliEnv, TempDir, WIDE_REPRO, run_cli_with_env, run_squall};
 use serde_json::Value;
 
 /// Shrinks a run with the stale-read bug and returns the path of the repro.

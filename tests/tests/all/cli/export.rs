@@ -2,7 +2,7 @@
 
 mod round_trip;
 
-use super::desk::{TempDir, run_squall};
+use super::harness::{TempDir, run_squall};
 use serde_json::Value;
 
 fn export_run(format: &str, run: &str) -> String {

@@ -1,8 +1,8 @@
 //! Checks that a panic in squall's own code exits with code 70, while API misuse by a protocol is
 //! reported as a violation.
 
-use super::desk::TempDir;
-use super::mirror::{MirrorProtocol, SCENARIO, run_squall};
+use super::harness::TempDir;
+use super::mirror_protocol::{MirrorProtocol, SCENARIO, run_squall};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 const PANIC_MESSAGE: &str = ": a valid fault has exactly one kind, at ";

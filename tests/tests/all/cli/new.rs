@@ -1,8 +1,8 @@
 //! Tests of `squall new`, the built-in guide, and loading a catalogue from a directory, as a
 //! generated crate does.
 
-use super::desk::{CliEnv, run_cli, run_cli_with_env};
-use super::office::catalogue;
+use super::fixture_protocol::catalogue;
+use super::harness::{CliEnv, run_cli, run_cli_with_env};
 use squall::Catalogue;
 use squall_tests::workspace::root;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Tests of the output for runs with phases: the phase table, the JSON fields and the time series.
 
-use super::desk::run_cli;
+use super::harness::run_cli;
 use serde_json::Value;
 
 const RUN: &str = "run balancing/bugs/retry-storm --seed 0";

@@ -1,6 +1,6 @@
 //! Tests of `--pin`, which writes a repro file that reproduces a run exactly.
 
-use super::desk::{TempDir, run_squall};
+use super::harness::{TempDir, run_squall};
 
 fn extract_digest(out: &str) -> &str {
     let at = out.find("digest ").expect("a verdict has a digest");

@@ -1,7 +1,7 @@
 //! Backward compatibility tests. Files written by earlier releases, stored in `tests/released`,
 //! must still open and keep their meaning.
 
-use super::desk::{CommandOutput, TempDir, run_cli};
+use super::harness::{CommandOutput, TempDir, run_cli};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::fs;
@@ -215,6 +215,6 @@ fn missed_deadline_still_matches_released_baseline() {
          --baseline released/7ece5b9/deadline.json",
         dir.path().display()
     );
-    let output = super::desk::run_cli(&squall_scenarios::catalogue(), &sweep);
+    let output = super::harness::run_cli(&squall_scenarios::catalogue(), &sweep);
     assert!(output.exit == 0 && output.out.contains("progress/livelock, known"), "{}", output.out);
 }

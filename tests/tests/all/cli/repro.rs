@@ -1,6 +1,6 @@
 //! Tests of edited repros, which must still run and report how they differ from the recorded run.
 
-use super::desk::{TempDir, run_squall};
+use super::harness::{TempDir, run_squall};
 use serde_json::Value;
 
 /// Pins a run of `office/storm`, applies `change` to the repro and returns the new file's path.

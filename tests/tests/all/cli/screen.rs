@@ -3,7 +3,7 @@
 //!
 //! Every test starts from the initial screen and navigates with key presses only.
 
-use super::desk::{TempDir, mask_digests, run_squall};
+use super::harness::{TempDir, mask_digests, run_squall};
 use expect_test::{ExpectFile, expect_file};
 use squall_replay::{
     ColorDepth, Key, Recording, Session, Theme, View, frame_to_text, parse_keys, read_trace,

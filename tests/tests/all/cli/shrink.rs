@@ -1,8 +1,8 @@
 //! End-to-end tests of `squall shrink`. The result must be small, fail in the same way, and contain
 //! no unnecessary faults or operations.
 
-use super::desk::{TempDir, run_cli, run_squall};
-use super::office::catalogue;
+use super::fixture_protocol::catalogue;
+use super::harness::{TempDir, run_cli, run_squall};
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;

@@ -1,8 +1,8 @@
 //! Tests of `squall sweep`: failure groups, the output directory, sharding and merging, and
 //! baselines.
 
-use super::desk::{CliEnv, CommandOutput, TempDir, run_cli_with_env, run_squall};
-use super::office::{QUIET, catalogue};
+use super::fixture_protocol::{QUIET, catalogue};
+use super::harness::{CliEnv, CommandOutput, TempDir, run_cli_with_env, run_squall};
 use expect_test::{ExpectFile, expect_file};
 use serde_json::Value;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Tests of trace files, which are written either completely or not at all.
 
-use super::desk::{TempDir, run_squall};
+use super::harness::{TempDir, run_squall};
 use squall_engine::trace::Line;
 use std::process::Command;
 

@@ -3,7 +3,7 @@
 //! The verifier tries every order by executing the transactions on a map.
 
 use super::{AnomalyFlaw, AnomalyVerifier, OrderFlaw, verify_level, wrote_value};
-use crate::txn::{Level, TxnOp, TxnOrder, TxnOutcome, few};
+use crate::txn::{Level, TxnOp, TxnOrder, TxnOutcome, exhaustive};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The step budget of the search for an order.
@@ -14,8 +14,8 @@ type RegisterValues = BTreeMap<u32, u32>;
 impl AnomalyVerifier<'_> {
     /// Verifies that no commit order of the whole history satisfies `level`.
     pub(super) fn verify_level_unsatisfiable(&self, level: Level) -> Result<(), AnomalyFlaw> {
-        let present = few::non_aborted_txns(self.history);
-        if present.len() > few::EXHAUSTIVE_TXNS_MAX {
+        let present = exhaustive::non_aborted_txns(self.history);
+        if present.len() > exhaustive::EXHAUSTIVE_TXNS_MAX {
             return Err(AnomalyFlaw::Undecided);
         }
         let mut flaw = AnomalyFlaw::Unfounded;
@@ -27,7 +27,7 @@ impl AnomalyVerifier<'_> {
             }
             verdict.is_ok()
         };
-        few::find_commit_order(self.history, level, &present, &mut satisfies)
+        exhaustive::find_commit_order(self.history, level, &present, &mut satisfies)
             .map_or(Ok(()), |_| Err(flaw))
     }
 

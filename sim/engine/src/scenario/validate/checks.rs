@@ -4,7 +4,7 @@ use super::Validator;
 use crate::consistency::read_only_start;
 use crate::scenario::bound::{Bound, Unit};
 use crate::scenario::error::ScenarioError;
-use crate::scenario::facts::{LATENCY, PropertyKind};
+use crate::scenario::protocol_info::{LATENCY, PropertyKind};
 use crate::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_enabled};
 use crate::scenario::tree::steps;
 use crate::units::Span;

@@ -17,7 +17,7 @@ pub(crate) use table::TableValidator;
 
 use super::document::Document;
 use super::error::{ScenarioError, suggest_fix};
-use super::facts::ProtocolInfo;
+use super::protocol_info::ProtocolInfo;
 use super::roster::Roster;
 use super::tables::{Nodes, Scenario};
 use super::tree::{PathSegment, steps};

@@ -2,8 +2,8 @@
 
 use super::Validator;
 use crate::scenario::error::ScenarioError;
-use crate::scenario::facts::ProtocolInfo;
 use crate::scenario::fault::{Fault, Target};
+use crate::scenario::protocol_info::ProtocolInfo;
 use crate::scenario::roster::Roster;
 use crate::scenario::target::Selector;
 use crate::scenario::tree::{PathSegment, steps};

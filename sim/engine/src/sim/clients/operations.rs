@@ -4,12 +4,12 @@
 use super::{NextOperation, OperationOutcome, WakeResult};
 use crate::decider::Decider;
 use crate::event::EventKind;
+use crate::handler_tracker::Callback;
 use crate::host::Host;
 use crate::ids::{EventId, NodeId};
 use crate::node::Node;
 use crate::plan::{Plan, PlannedOperation};
 use crate::protocol::{Cluster, Protocol, Reply, ReplyStatus, RequestOf};
-use crate::pulse::Callback;
 use crate::sim::Sim;
 use squall_check::{Completion, Generate, History, Model, Operation, OperationSource, Process};
 use std::cell::{Cell, RefCell};

@@ -7,7 +7,7 @@ use crate::decider::Decider;
 use crate::host::Host;
 use crate::monitor::PropertyFailure;
 use crate::protocol::Protocol;
-use crate::scenario::facts::FINAL_READS;
+use crate::scenario::protocol_info::FINAL_READS;
 use crate::sim::clients::OperationOf;
 use crate::sim::core::Core;
 use crate::sim::progress::stable_hash;

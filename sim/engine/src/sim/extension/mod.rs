@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::ids::{NodeId, Time};
 use crate::monitor::{PropertyFailure, PropertyKind};
 use crate::protocol::Protocol;
-use crate::scenario::facts::FINAL_READS;
+use crate::scenario::protocol_info::FINAL_READS;
 
 /// The state of a run's extension.
 #[derive(Default)]

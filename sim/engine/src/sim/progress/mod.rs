@@ -1,8 +1,8 @@
 //! The progress check: every operation in the calm must complete within a time limit. Node activity
 //! is recorded only while some operation has been waiting for at least half of that limit.
 
-mod hindrance;
-mod turns;
+mod cycles;
+mod diagnosis;
 
 use super::core::Core;
 use super::{Scheduled, Sim};
@@ -12,13 +12,13 @@ use crate::host::{Host, TimerOf};
 use crate::ids::{EventId, NodeId, Time};
 use crate::monitor::PropertyKind;
 use crate::protocol::Protocol;
-use crate::scenario::facts::PROGRESS;
+use crate::scenario::protocol_info::PROGRESS;
 use crate::sim::{Progress, PropertyStatus};
 use crate::units::Span;
-pub(super) use hindrance::BlockedNodes;
+use cycles::CycleDetector;
+pub(super) use diagnosis::BlockedNodes;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
-use turns::CycleDetector;
 
 /// State of the progress check.
 #[derive(Debug, Default)]

@@ -4,9 +4,9 @@
 //! messages. A message is never delivered in a later session, or after its sender or destination
 //! has left the session.
 
-mod ends;
+mod endpoints;
 
-pub(super) use ends::Sessions;
+pub(super) use endpoints::Sessions;
 
 use super::nodes::QueuedInput;
 use super::{InFlight, Overflow, Scheduled, Sim};
@@ -18,7 +18,7 @@ use crate::network::{Envelope, Loss, Transit};
 use crate::node::Session;
 use crate::protocol::{Links, Protocol};
 use crate::stream::philox_hash;
-use ends::{Packet, Payload, Segment};
+use endpoints::{Packet, Payload, Segment};
 
 /// Salts for deriving the random values of a message's retransmissions and of its acknowledgement
 /// or reset.

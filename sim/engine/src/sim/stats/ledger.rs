@@ -1,8 +1,8 @@
 //! Takes snapshots of a run's counters at predetermined times: at the end of each window and phase,
 //! and when a bound starts to apply. Between snapshots, counting costs a single addition.
 
-use super::over_time::TimeSeriesBuilder;
 use super::phases::PhaseRecorder;
+use super::time_series::TimeSeriesBuilder;
 use super::windows::{BoundWindow, BoundWindows};
 use super::{DerivedValue, Stats, Totals};
 use crate::derived::{DerivedMeasure, Formula, Quantity, built_in_measures};

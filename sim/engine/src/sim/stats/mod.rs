@@ -3,15 +3,15 @@
 //! Invariant: memory use does not grow with the length of the run.
 
 mod ledger;
-mod over_time;
 mod phases;
-mod sums;
+mod time_series;
+mod totals;
 mod windows;
 
 pub(crate) use ledger::StatsAggregator;
-pub use over_time::{MeasureSeries, SampleSummary, TimeSeries};
 pub use phases::{PhaseStats, PhaseValue};
-pub use sums::Totals;
+pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};
+pub use totals::Totals;
 pub use windows::Tally;
 
 use crate::derived::Quantity;

@@ -6,7 +6,7 @@ use expect_test::expect;
 
 mod crash;
 mod handler;
-mod sight;
+mod visibility;
 
 /// Runs the script and returns the transcript lines that contain `pattern`.
 fn filter_transcript(script: &str, pattern: &str) -> String {

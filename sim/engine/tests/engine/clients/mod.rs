@@ -4,7 +4,7 @@
 mod arrivals;
 mod clocks;
 mod final_reads;
-mod granted;
+mod leases;
 
 use crate::script::{ScriptRun, plan, run_plan};
 use expect_test::{Expect, expect};

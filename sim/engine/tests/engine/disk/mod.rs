@@ -1,9 +1,9 @@
 //! Tests of the simulated disk: which writes survive a crash, and the order in which syncs
 //! complete.
 
+mod crash_recovery;
+mod faults;
 mod replay;
-mod survival;
-mod trouble;
 
 use crate::script::{assert_transcript, run};
 use expect_test::expect;

@@ -1,9 +1,9 @@
 //! Tests of the design laws listed in `ARCHITECTURE.md`, and their shared fixtures.
 
 mod bounded;
+mod determinism;
 mod order;
 mod pinned;
-mod pure;
 mod streams;
 
 use crate::script::{ScriptRun, new_sim, plan, run_plan};

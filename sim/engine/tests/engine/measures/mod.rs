@@ -1,8 +1,8 @@
 //! Tests of measures and their bounds.
 
-mod made;
-mod parts;
-mod seen;
+mod custom;
+mod derived;
+mod validation;
 
 use crate::support::{SingleRegister, plan};
 use squall_engine::run::{Ending, run_plan};

@@ -1,16 +1,16 @@
 //! Tests of scenario file parsing, validation and error messages.
 
 mod accepted;
-mod kinds;
-mod linked;
+mod chaos;
 mod measures;
-mod names;
-mod options;
-mod starts;
-mod storms;
-mod struck;
+mod network;
+mod node_faults;
+mod overrides;
+mod schema;
+mod start_conditions;
+mod syntax;
 mod tables;
-mod text;
+mod validation;
 mod values;
 
 use proptest::test_runner::{Config as ProptestConfig, RngSeed};
@@ -18,7 +18,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_check::Kind;
 use squall_engine::scenario::bound::Unit;
-use squall_engine::scenario::facts::{MeasureInfo, PropertyInfo, PropertyKind};
+use squall_engine::scenario::protocol_info::{MeasureInfo, PropertyInfo, PropertyKind};
 use squall_engine::scenario::tables::Consistency;
 use squall_engine::scenario::{Document, ProtocolInfo, Scenario, ScenarioError, validate};
 use squall_engine::units::{Span, SpanRange};

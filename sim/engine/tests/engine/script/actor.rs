@@ -1,6 +1,6 @@
 //! The scripted node. Each handler looks up its steps in the script and executes them.
 
-use super::around::{PanickingRegister, TamperingNetwork, route_request};
+use super::environment::{PanickingRegister, TamperingNetwork, route_request};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use squall_check::{RegisterAnswer, RegisterOp};

@@ -6,7 +6,7 @@
 //! previous line.
 
 mod actor;
-mod around;
+mod environment;
 
 pub use actor::{Config, Script, ScriptProtocol, ScriptedNode};
 

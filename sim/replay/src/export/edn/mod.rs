@@ -14,7 +14,7 @@ use squall_check::format::{self, Call, CheckSettings, Datum, Outcome, write_edn_
 use squall_check::txn::Level;
 use squall_check::{Budget, Completion, History, Operation, Process, encode_json};
 use squall_engine::ids::Time;
-use squall_engine::scenario::facts::ProtocolInfo;
+use squall_engine::scenario::protocol_info::ProtocolInfo;
 use squall_engine::scenario::tables::{Consistency, Isolation};
 use squall_engine::trace::{OperationRecord, RawJson};
 use std::error::Error;

@@ -6,7 +6,7 @@ use crate::recording::Recording;
 use serde_json::Value;
 use squall_check::command::{CheckOptions, CheckResult, CheckVerdict, check_file};
 use squall_engine::run::Ending;
-use squall_engine::scenario::facts::{ISOLATION, ProtocolInfo};
+use squall_engine::scenario::protocol_info::{ISOLATION, ProtocolInfo};
 use squall_engine::scenario::tables::Consistency;
 use squall_engine::sim::Violation;
 use std::fmt;

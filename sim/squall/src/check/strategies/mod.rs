@@ -27,10 +27,10 @@
 //! [`Check::faults`] and [`Check::workloads`] generate only one part of a plan, for use with
 //! [`Case::with_faults`] and [`Case::with_workload`].
 
-mod census;
+mod case_coverage;
 
 use super::{Check, runs, vacuity};
-use census::CallSite;
+use case_coverage::CallSite;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{TestCaseError, TestRunner};
 use squall_engine::plan::{Plan, PlannedOperation};
@@ -167,7 +167,7 @@ impl Case {
     pub fn holds(&self) -> Result<(), TestCaseError> {
         let ending = self.outcome()?.ending;
         if let Some(site) = self.site {
-            census::record_assertion(site, ending == Ending::Passed);
+            case_coverage::record_assertion(site, ending == Ending::Passed);
         }
         match ending {
             Ending::Passed => Ok(()),
@@ -242,9 +242,12 @@ impl Strategy for Plans {
             coverage.add_run(&run);
             let case_result = (&coverage, run.report.outcome.ending == Ending::Passed);
             // Panic, because returning an error would only make proptest generate another case.
-            if let Err(failure) =
-                census::record_case(self.site, &run.plan.name, case_result, runner.config().cases)
-            {
+            if let Err(failure) = case_coverage::record_case(
+                self.site,
+                &run.plan.name,
+                case_result,
+                runner.config().cases,
+            ) {
                 panic!("{failure}");
             }
         }

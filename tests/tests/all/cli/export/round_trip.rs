@@ -1,8 +1,8 @@
 //! Checks that `export --format jepsen-edn | check -` reproduces the verdict of the run, unless
 //! `export` rejects the run.
 
-use crate::cli::desk::{CommandOutput, TempDir, run_cli, run_cli_with_input};
-use crate::cli::office;
+use crate::cli::fixture_protocol;
+use crate::cli::harness::{CommandOutput, TempDir, run_cli, run_cli_with_input};
 use squall::Catalogue;
 
 fn export_edn(catalogue: &Catalogue, run: &str) -> CommandOutput {
@@ -29,7 +29,7 @@ fn assert_export_rejected(catalogue: &Catalogue, run: &str, reason: &str) {
 
 #[test]
 fn register_export_keeps_initial_value_and_consistency_level() {
-    let catalogue = office::catalogue();
+    let catalogue = fixture_protocol::catalogue();
     assert_round_trip(&catalogue, "office/quiet --seed 4", 0, "linearizable");
     let stale = "office/bugs/stale --seed 4";
     assert_round_trip(&catalogue, stale, 1, "not linearizable as cas-register: stale-read");
@@ -63,7 +63,7 @@ fn stale_reads_violate_linearizability_but_not_convergence() {
 
 #[test]
 fn export_warns_if_history_does_not_show_violation() {
-    let output = export_edn(&office::catalogue(), "office/panics --seed 1");
+    let output = export_edn(&fixture_protocol::catalogue(), "office/panics --seed 1");
     assert_eq!(output.exit, 0, "{}", output.err);
     let note = "note: the run violated `panic`, which is not a consistency or isolation check: the \
                 history does not show this violation\n";
@@ -86,7 +86,10 @@ fn trace_export_does_not_need_protocol_code() {
     let runs = [("office/bugs/stale", 1, "not linearizable"), ("office/quiet", 0, "linearizable")];
     for (scenario, exit, verdict) in runs {
         let trace = dir.path().join(format!("{exit}.trace")).display().to_string();
-        run_cli(&office::catalogue(), &format!("run {scenario} --seed 4 --trace {trace}"));
+        run_cli(
+            &fixture_protocol::catalogue(),
+            &format!("run {scenario} --seed 4 --trace {trace}"),
+        );
         assert_round_trip(&other_catalogue, &trace, exit, verdict);
     }
 }

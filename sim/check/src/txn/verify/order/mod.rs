@@ -4,10 +4,10 @@
 //! database. Weaker levels are verified by comparing each read with the writes that must be visible
 //! to it.
 
-mod sees;
+mod visibility;
 
 use super::{accessed_versions, repeated, txn_writes};
-use crate::fixed::FixedMap;
+use crate::hashing::FixedMap;
 use crate::history::Process;
 use crate::txn::repeats::RepeatedValues;
 use crate::txn::{Assumptions, Level, Transactions, Txn, TxnOp, TxnOrder, TxnOutcome, Versions};

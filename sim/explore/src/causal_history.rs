@@ -1,0 +1,490 @@
+//! Computes the causal history of a violation: the events that led to it, filtered down to the
+//! relevant steps.
+//!
+//! Every step is an event from the run, and is listed after all of its causes.
+
+use crate::text::to_single_line;
+use serde::{Deserialize, Serialize};
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::network::Loss;
+use squall_engine::sim::Violation;
+use squall_engine::trace::{Reader, RunState};
+use squall_engine::view::View;
+use std::collections::{BTreeMap, BTreeSet};
+
+#[doc(hidden)]
+pub use crate::compat::causal_history::*;
+
+/// The category of a step in a causal history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum StepKind {
+    /// A node processed a message.
+    Delivery,
+    /// A message was lost.
+    Loss,
+    /// A timer fired.
+    Timer,
+    /// A client invoked or retried an operation.
+    Call,
+    /// A client received a response.
+    Answer,
+    /// A fault began.
+    Fault,
+    /// A fault ended.
+    FaultEnd,
+    /// A node booted.
+    Boot,
+    /// A node crashed.
+    Crash,
+    /// A node was paused.
+    Pause,
+    /// A paused node resumed.
+    Resume,
+    /// Any other event.
+    Other,
+}
+
+/// A change to one field of a node's view.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ViewChange {
+    /// The name of the field.
+    pub field: String,
+    /// The previous value, or an empty string if the field is new.
+    pub before: String,
+    /// The new value.
+    pub after: String,
+}
+
+/// An event that led to the violation.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Step {
+    /// The id of the event.
+    pub event: EventId,
+    /// The simulated time of the event, in nanoseconds.
+    pub at: Time,
+    /// The participant at which the event occurred, or `None` for an event of the fault injector.
+    pub place: Option<String>,
+    /// The sender of a delivered message, or the recipient of a lost message.
+    pub peer: Option<String>,
+    /// The category of the step.
+    pub kind: StepKind,
+    /// A description of the message, timer, operation or fault.
+    pub text: String,
+    /// The node's new role, if the step changed it.
+    pub role: Option<String>,
+    /// The term or epoch in the node's view, or 0 if there is none.
+    pub term: u64,
+    /// If a message caused the role change, the kind of that message and the nodes that sent that
+    /// kind since the previous role change.
+    pub with: Option<(String, Vec<String>)>,
+    /// The fields of the node's view that the step changed.
+    pub changes: Vec<ViewChange>,
+    /// The step's immediate causal predecessors among the other steps.
+    pub causes: Vec<EventId>,
+    /// For a delivered or lost message, the event that sent it.
+    pub sent_by: Option<EventId>,
+}
+
+/// A reader that records a run's events in order to compute the causal history of a violation.
+#[derive(Debug, Default)]
+pub struct CausalHistoryReader {
+    records: Vec<EventRecord>,
+    latest: BTreeMap<NodeId, usize>,
+    views: BTreeMap<NodeId, View>,
+    names: BTreeMap<NodeId, String>,
+}
+
+/// An event, together with the resulting changes to its node's view.
+#[derive(Debug)]
+struct EventRecord {
+    event: Event,
+    /// Index of the previous event at the same participant.
+    previous: Option<usize>,
+    changes: Vec<ViewChange>,
+    role: Option<String>,
+    term: u64,
+}
+
+/// Maximum number of causes listed for a step.
+const CAUSES_MAX: usize = 8;
+
+impl Reader for CausalHistoryReader {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
+        let index = self.records.len();
+        let (mut previous, mut changes, mut role, mut term) = (None, Vec::new(), None, 0);
+        let peer = match event.kind {
+            EventKind::Deliver { from, .. } => Some(from),
+            EventKind::Lost { from, to, .. } => {
+                self.names.entry(from).or_insert_with(|| state.name(from));
+                Some(to)
+            }
+            _ => None,
+        };
+        for id in event.place.into_iter().chain(peer) {
+            self.names.entry(id).or_insert_with(|| state.name(id));
+        }
+        // A lost message does not affect any participant.
+        let touched = event.place.filter(|_| !matches!(event.kind, EventKind::Lost { .. }));
+        if let Some(participant) = touched {
+            previous = self.latest.insert(participant, index);
+            let is_node = !participant.is_client() && !matches!(event.kind, EventKind::Crash);
+            if let Some(view) = state.view(participant).filter(|_| is_node) {
+                // After a restart, the node's view is compared with its view before the crash.
+                let old = self.views.insert(participant, view.clone()).unwrap_or_default();
+                changes = diff_views(&old, &view);
+                let boots = matches!(event.kind, EventKind::Start { .. });
+                let role_changed = boots || old.shown_role() != view.shown_role();
+                role = role_changed.then(|| view.shown_role().to_string());
+                term = view.term();
+            }
+        }
+        self.records.push(EventRecord { event: event.clone(), previous, changes, role, term });
+    }
+}
+
+fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
+    let before: BTreeMap<&str, &str> = old.fields().collect();
+    // Skip fields that hold program output, since the event's own text already includes it.
+    let is_output = |name: &str| name.starts_with("print") || name == "said so far";
+    let changed =
+        new.fields().filter(|(name, value)| before.get(name) != Some(value) && !is_output(name));
+    let change = |(field, after): (&str, &str)| ViewChange {
+        field: field.to_string(),
+        before: before.get(field).map(|value| (*value).to_string()).unwrap_or_default(),
+        after: after.to_string(),
+    };
+    changed.map(change).collect()
+}
+
+impl CausalHistoryReader {
+    /// Returns the steps that led to a violation, in chronological order. The violation and its
+    /// witnesses are always included.
+    #[must_use]
+    pub fn causal_history(&self, violation: &Violation) -> Vec<Step> {
+        self.causal_history_with(violation, &[])
+    }
+
+    /// Like [`CausalHistoryReader::causal_history`], but always includes `events` among the steps.
+    #[must_use]
+    pub fn causal_history_with(&self, violation: &Violation, events: &[EventId]) -> Vec<Step> {
+        let required: BTreeSet<usize> = std::iter::once(violation.event)
+            .chain(violation.witnesses.iter().copied())
+            .chain(events.iter().copied())
+            .filter_map(|id| self.event_index(id))
+            .chain(self.last_changes_of_named_nodes(violation))
+            .collect();
+        let last = required.iter().next_back().map_or(0, |last| last + 1);
+        let is_ancestor = self.mark_causal_ancestors(&required);
+        let kept: Vec<bool> = (0..last)
+            .map(|index| required.contains(&index) || self.is_relevant(index, is_ancestor[index]))
+            .collect();
+        let nearest = self.nearest_kept_ancestors(&kept);
+        let kept = (0..last).filter(|index| kept[*index]);
+        kept.map(|index| self.build_step(index, &nearest[index])).collect()
+    }
+
+    /// For each node named in the violation message, returns the index of the last event that
+    /// changed its view, up to the violation.
+    fn last_changes_of_named_nodes(&self, violation: &Violation) -> Vec<usize> {
+        let named: BTreeSet<&str> =
+            violation.sentence.split(|c: char| !c.is_alphanumeric()).collect();
+        let nodes =
+            self.names.iter().filter(|(id, name)| !id.is_client() && named.contains(name.as_str()));
+        let last = self.event_index(violation.event).map_or(0, |index| index + 1);
+        let changed_view =
+            |record: &EventRecord| record.role.is_some() || !record.changes.is_empty();
+        let latest = |id: NodeId| {
+            (0..last).rev().find(|index| {
+                let record = &self.records[*index];
+                record.event.place == Some(id) && changed_view(record)
+            })
+        };
+        nodes.filter_map(|(id, _)| latest(*id)).collect()
+    }
+
+    /// Returns the time of an event and a one-line description that includes its participants.
+    #[must_use]
+    pub fn event_line(&self, event: EventId) -> Option<(Time, String)> {
+        let record = &self.records[self.event_index(event)?];
+        Some((record.event.at, self.format_event(&record.event)))
+    }
+
+    /// Returns the id and time of every event.
+    pub fn events(&self) -> impl Iterator<Item = (EventId, Time)> {
+        self.records.iter().map(|record| (record.event.id, record.event.at))
+    }
+
+    /// Returns every event, paired with its node's new role, or with `""` if the role did not
+    /// change.
+    pub(crate) fn events_and_roles(&self) -> impl Iterator<Item = (&Event, &str)> {
+        self.records
+            .iter()
+            .map(|record| (&record.event, record.role.as_deref().unwrap_or_default()))
+    }
+
+    /// Returns the entry of [`CausalHistoryReader::events_and_roles`] for the event `id`.
+    pub(crate) fn event_and_role(&self, id: EventId) -> Option<(&Event, &str)> {
+        self.events_and_roles().nth(self.event_index(id)?)
+    }
+
+    /// Returns the event that delivered the message sent from `from` to `to` during the event
+    /// `sent`, if any.
+    #[must_use]
+    pub fn find_delivery(&self, sent: EventId, from: NodeId, to: NodeId) -> Option<EventId> {
+        let arrives = |record: &&EventRecord| {
+            let here = record.event.place == Some(to) && record.event.cause == sent;
+            here && matches!(record.event.kind, EventKind::Deliver { from: by, .. } if by == from)
+        };
+        self.records.iter().find(arrives).map(|record| record.event.id)
+    }
+
+    fn event_index(&self, id: EventId) -> Option<usize> {
+        let index = id.0.checked_sub(1)? as usize;
+        (index < self.records.len()).then_some(index)
+    }
+
+    fn causal_parents(&self, index: usize) -> impl Iterator<Item = usize> {
+        let record = &self.records[index];
+        self.event_index(record.event.cause).into_iter().chain(record.previous)
+    }
+
+    /// Marks the `required` events and all events that happened before them, following causes and
+    /// the order of events at each participant (Lamport, CACM 1978).
+    fn mark_causal_ancestors(&self, required: &BTreeSet<usize>) -> Vec<bool> {
+        let mut is_ancestor = vec![false; self.records.len()];
+        required.iter().for_each(|index| is_ancestor[*index] = true);
+        for index in (0..self.records.len()).rev() {
+            if is_ancestor[index] {
+                self.causal_parents(index).for_each(|parent| is_ancestor[parent] = true);
+            }
+        }
+        is_ancestor
+    }
+
+    /// Returns true if an event belongs in the story. Faults, client requests and responses, and
+    /// changes to a node's view are relevant.
+    fn is_relevant(&self, index: usize, is_ancestor: bool) -> bool {
+        let record = &self.records[index];
+        match record.event.kind {
+            EventKind::Begin { .. } | EventKind::Turn { .. } | EventKind::End { .. } => true,
+            EventKind::Crash | EventKind::Pause | EventKind::Resume => true,
+            EventKind::Lost { loss, .. } => loss == Loss::Dropped,
+            EventKind::Start { restarts } => is_ancestor && restarts > 0,
+            EventKind::Invoke => is_ancestor,
+            EventKind::Deliver { .. } if record.event.place.is_some_and(NodeId::is_client) => {
+                is_ancestor
+            }
+            EventKind::Deliver { .. }
+            | EventKind::Timer
+            | EventKind::Synced
+            | EventKind::Effect
+            | EventKind::Idle
+            | EventKind::Session { .. } => {
+                is_ancestor && (record.role.is_some() || !record.changes.is_empty())
+            }
+            EventKind::Resend { .. }
+            | EventKind::TimedOut
+            | EventKind::Retry
+            | EventKind::Skip { .. }
+            | EventKind::Operate
+            | EventKind::Calm => false,
+        }
+    }
+
+    /// Returns the nearest kept causal ancestors of each event, skipping over events that are not
+    /// kept.
+    fn nearest_kept_ancestors(&self, kept: &[bool]) -> Vec<Vec<usize>> {
+        let mut nearest: Vec<Vec<usize>> = Vec::with_capacity(kept.len());
+        for index in 0..kept.len() {
+            let mut found = BTreeSet::new();
+            for parent in self.causal_parents(index) {
+                match kept[parent] {
+                    true => {
+                        found.insert(parent);
+                    }
+                    false => found.extend(nearest[parent].iter().copied()),
+                }
+            }
+            nearest.push(found.into_iter().rev().take(CAUSES_MAX).collect());
+        }
+        nearest
+    }
+
+    fn build_step(&self, index: usize, causes: &[usize]) -> Step {
+        let EventRecord { event, changes, role, term, .. } = &self.records[index];
+        let name = |id: NodeId| self.names[&id].clone();
+        let (participant, peer) = match event.kind {
+            EventKind::Deliver { from, .. } => (event.place.map(name), Some(name(from))),
+            EventKind::Lost { from, to, .. } => (Some(name(from)), Some(name(to))),
+            _ => (event.place.map(name), None),
+        };
+        let is_message = matches!(event.kind, EventKind::Deliver { .. } | EventKind::Lost { .. });
+        let mut causes: Vec<EventId> =
+            causes.iter().map(|cause| self.records[*cause].event.id).collect();
+        causes.sort_unstable();
+        Step {
+            event: event.id,
+            at: event.at,
+            place: participant,
+            peer,
+            kind: step_kind(event),
+            text: match event.kind {
+                EventKind::TimedOut => "times out".to_string(),
+                EventKind::Retry => "again".to_string(),
+                EventKind::Start { restarts: 0 } => "boots".to_string(),
+                EventKind::Start { .. } => "restarts".to_string(),
+                _ => to_single_line(event.text.as_deref().unwrap_or_default()),
+            },
+            role: role.clone(),
+            term: *term,
+            with: self.role_change_trigger(index),
+            changes: changes.clone(),
+            causes,
+            sent_by: is_message.then_some(event.cause),
+        }
+    }
+
+    /// If a message caused a role change at `index`, returns the kind of that message and the nodes
+    /// that sent that kind since the previous role change.
+    fn role_change_trigger(&self, index: usize) -> Option<(String, Vec<String>)> {
+        let record = &self.records[index];
+        record.role.as_ref()?;
+        // A new role becomes visible only with the handler's last effect, so go back to the event
+        // that ran the handler.
+        let handler = match record.event.kind {
+            EventKind::Effect | EventKind::Idle => self.event_index(record.event.cause)?,
+            _ => index,
+        };
+        let EventKind::Deliver { .. } = self.records[handler].event.kind else { return None };
+        let message_kind = |record: &EventRecord| {
+            first_word(record.event.text.as_deref().unwrap_or_default()).to_string()
+        };
+        let wanted = message_kind(&self.records[handler]);
+        let mut senders = Vec::new();
+        let mut at = Some(handler);
+        while let Some(record) = at.map(|at| &self.records[at]) {
+            if record.role.is_some() && record.event.id != self.records[index].event.id {
+                break;
+            }
+            if let EventKind::Deliver { from, .. } = record.event.kind
+                && message_kind(record) == wanted
+            {
+                senders.push(from);
+            }
+            at = record.previous;
+        }
+        senders.sort_unstable();
+        senders.dedup();
+        Some((wanted, senders.into_iter().map(|id| self.names[&id].clone()).collect()))
+    }
+
+    fn format_event(&self, event: &Event) -> String {
+        let name = |id: NodeId| self.names.get(&id).map_or("", String::as_str);
+        let participant = match (event.kind, event.place) {
+            (EventKind::Deliver { from, .. }, Some(to)) | (EventKind::Lost { from, to, .. }, _) => {
+                format!("{} -> {}", name(from), name(to))
+            }
+            (_, Some(participant)) => name(participant).to_string(),
+            (_, None) => "storm".to_string(),
+        };
+        format!("{participant}  {}", event.words())
+    }
+}
+
+pub(crate) fn step_kind(event: &Event) -> StepKind {
+    match event.kind {
+        EventKind::Deliver { .. } if event.place.is_some_and(NodeId::is_client) => StepKind::Answer,
+        EventKind::Deliver { .. } => StepKind::Delivery,
+        EventKind::Lost { .. } => StepKind::Loss,
+        EventKind::Timer => StepKind::Timer,
+        EventKind::Invoke | EventKind::Retry => StepKind::Call,
+        EventKind::Begin { .. } | EventKind::Turn { .. } => StepKind::Fault,
+        EventKind::End { .. } => StepKind::FaultEnd,
+        EventKind::Start { .. } => StepKind::Boot,
+        EventKind::Crash => StepKind::Crash,
+        EventKind::Pause => StepKind::Pause,
+        EventKind::Resume => StepKind::Resume,
+        EventKind::Synced
+        | EventKind::Effect
+        | EventKind::Idle
+        | EventKind::Session { .. }
+        | EventKind::Resend { .. }
+        | EventKind::TimedOut
+        | EventKind::Skip { .. }
+        | EventKind::Operate
+        | EventKind::Calm => StepKind::Other,
+    }
+}
+
+impl Step {
+    /// Describes the step, for example `n4 becomes leader, term 4 after Vote from n3, n5`.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let participant = self.place.as_deref().unwrap_or("the storm");
+        let peer = self.peer.as_deref().unwrap_or("nobody");
+        let name = self.first_word();
+        let because = match (&self.with, self.kind) {
+            (Some((message, senders)), _) => {
+                format!(" after {message} from {}", senders.join(", "))
+            }
+            (None, StepKind::Timer) => format!(" when its {name} timer fires"),
+            (None, _) => String::new(),
+        };
+        let role = self.role.as_ref().filter(|_| self.kind != StepKind::Boot);
+        if let Some(role) = role.filter(|role| !role.is_empty()) {
+            let term = if self.term > 0 { format!(", term {}", self.term) } else { String::new() };
+            return format!("{participant} becomes {role}{term}{because}");
+        }
+        let changed = self.format_changes();
+        match self.kind {
+            StepKind::Fault | StepKind::FaultEnd => self.text.clone(),
+            StepKind::Delivery => format!("{participant} receives {name} from {peer}{changed}"),
+            StepKind::Loss => format!("{name} from {participant} to {peer} is lost"),
+            StepKind::Timer => format!("{participant}'s {name} timer fires{changed}"),
+            StepKind::Call => format!("{participant} invokes {}", self.text),
+            StepKind::Answer => format!("{peer} replies to {participant}: {}", self.text),
+            StepKind::Boot => format!("{participant} {}{changed}", self.text),
+            StepKind::Crash => format!("{participant} crashes"),
+            StepKind::Pause => format!("{participant} pauses"),
+            StepKind::Resume => format!("{participant} resumes"),
+            StepKind::Other if self.text.is_empty() => {
+                format!("{participant} updates its state{changed}")
+            }
+            StepKind::Other => format!("{participant} {}{changed}", self.text),
+        }
+    }
+
+    /// Returns true if this step is a fault whose description already covers the crash step
+    /// `other`.
+    #[must_use]
+    pub fn implies_crash(&self, other: &Step) -> bool {
+        if (self.kind, other.kind) != (StepKind::Fault, StepKind::Crash) || self.at != other.at {
+            return false;
+        }
+        let mut words = self.text.split(|c: char| !c.is_alphanumeric());
+        words.any(|word| Some(word) == other.place.as_deref())
+    }
+
+    /// Returns the first word of the step's text, which is the message kind or timer name.
+    #[must_use]
+    pub fn first_word(&self) -> &str {
+        first_word(&self.text)
+    }
+
+    /// Formats up to four view changes, for example `: term 3 -> 4, vote n1 -> n4`.
+    fn format_changes(&self) -> String {
+        let format_change = |change: &ViewChange| match change.before.as_str() {
+            "" => format!("{} {}", change.field, change.after),
+            before => format!("{} {before} -> {}", change.field, change.after),
+        };
+        let all: Vec<String> = self.changes.iter().take(4).map(format_change).collect();
+        if all.is_empty() { String::new() } else { format!(": {}", all.join(", ")) }
+    }
+}
+
+fn first_word(text: &str) -> &str {
+    let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
+    &text[..end.unwrap_or(text.len())]
+}

@@ -1,0 +1,336 @@
+//! Shrinks the shortest runs of each failure group after a sweep, and splits groups whose runs
+//! shrink to different fingerprints.
+//!
+//! Invariant: the result depends only on the runs, unless the time limit interrupts shrinking,
+//! which is then reported.
+
+use super::baseline::KnownFailures;
+use super::findings::{Finding, Findings, Sample, ShrinkSummary, severity_key};
+use super::sample::{ShrunkSample, shrink_sample};
+use super::workers::SweepEnvironment;
+use crate::fingerprint::Fingerprint;
+use crate::repro::Repro;
+use crate::shrink::{ShrinkLimits, ShrinkResult, StopReason};
+use crate::threads::{lock, run_on_threads};
+use crate::verdict::RunVerdict;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use squall_engine::trace::Reader;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+/// Number of runs to shrink in a group whose violation is expected.
+const EXPECTED_SAMPLES: usize = 1;
+
+/// A failure group with its repro and shrunk plan.
+#[derive(Clone, Debug)]
+pub struct FailureGroup {
+    /// The failure group.
+    pub finding: Finding,
+    /// The repro of the original failing run.
+    pub repro: Arc<Repro>,
+    /// The shrunk plan, if the run was shrunk.
+    pub smaller: Option<Plan>,
+}
+
+/// The failure groups of a sweep after shrinking and splitting.
+#[derive(Clone, Debug)]
+pub struct SplitGroups {
+    /// The failure groups, most severe first.
+    pub groups: Vec<FailureGroup>,
+    /// Number of runs scheduled for shrinking, excluding runs that no longer reproduce their
+    /// failure.
+    pub wanted: u64,
+    /// Number of runs whose shrinking finished before the time limit.
+    pub done: u64,
+}
+
+/// Configuration for shrinking the failures of a sweep.
+pub struct ShrinkOptions<'a> {
+    /// Number of runs to shrink in parallel.
+    pub jobs: usize,
+    /// Looks up the protocol for a plan.
+    pub subject: &'a (dyn Fn(&Plan) -> Option<&'a dyn Subject> + Sync),
+    /// The host that provides the clock and the stop signal.
+    pub outside: &'a dyn SweepEnvironment,
+}
+
+/// Shrinks the shortest runs of each group and splits the groups by fingerprint. Calls
+/// `on_progress` periodically with the number of finished runs and the total.
+pub fn shrink_and_split(
+    findings: &Findings,
+    options: &ShrinkOptions<'_>,
+    on_progress: &mut dyn FnMut(u64, u64),
+) -> SplitGroups {
+    let groups = findings.groups_with_samples();
+    let tasks = list_shrink_tasks(&groups);
+    let shared = SharedState {
+        options,
+        baseline: findings.baseline(),
+        groups: &groups,
+        tasks: &tasks,
+        next: AtomicUsize::new(0),
+        done: AtomicU64::new(0),
+        shrunk: Mutex::new(BTreeMap::new()),
+    };
+    let jobs = options.jobs.clamp(1, tasks.len().max(1));
+    run_on_threads(jobs, &|thread| run_shrink_worker(&shared, thread), &mut || {
+        on_progress(shared.done.load(Ordering::Relaxed), tasks.len() as u64);
+    });
+    let mut shrunk = std::mem::take(&mut *lock(&shared.shrunk));
+    let done =
+        shrunk.values().filter(|sample| sample.shrunk.ended != StopReason::Stopped).count() as u64;
+    let changed = shared.done.load(Ordering::Relaxed) - shrunk.len() as u64;
+    let mut split: Vec<FailureGroup> = Vec::new();
+    for (index, (finding, samples)) in groups.iter().enumerate() {
+        let results: Vec<Option<ShrunkSample>> =
+            (0..samples.len()).map(|sample| shrunk.remove(&(index, sample))).collect();
+        let legacy = results.iter().flatten().filter(|sample| sample.has_legacy_entry);
+        let legacy: Vec<Fingerprint> = legacy.map(|sample| sample.shrunk.fingerprints.1).collect();
+        let results = results.into_iter().map(|sample| Some(sample?.shrunk)).collect();
+        for mut group in split_group(finding, samples, results) {
+            // A group shrunk by an earlier sweep has already been compared with that sweep's
+            // baseline.
+            if finding.shrunk.is_none() && group.finding.shrunk.is_some() {
+                let finding = &mut group.finding;
+                let is_legacy =
+                    finding.fingerprint().is_some_and(|fingerprint| legacy.contains(&fingerprint));
+                finding.known = is_legacy || findings.is_known(finding);
+            }
+            split.push(group);
+        }
+    }
+    split.sort_by_key(|group| severity_key(&group.finding));
+    SplitGroups { groups: split, wanted: tasks.len() as u64 - changed, done }
+}
+
+/// A group index and the index of a sample within the group.
+type ShrinkTask = (usize, usize);
+
+/// Lists the runs to shrink in priority order: the shortest run of every group (most severe group
+/// first), then the second shortest, and so on.
+fn list_shrink_tasks(groups: &[(Finding, Vec<Sample>)]) -> Vec<ShrinkTask> {
+    let max_samples = groups.iter().map(|(_, samples)| samples.len()).max().unwrap_or(0);
+    let wanted = |(finding, samples): &(Finding, Vec<Sample>)| match finding.judgement {
+        _ if finding.shrunk.is_some() => 0,
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => 0,
+        RunVerdict::AsExpected => samples.len().min(EXPECTED_SAMPLES),
+        // Shrink known failures too, because a new bug may have the same signature.
+        RunVerdict::Violated | RunVerdict::Otherwise => samples.len(),
+        RunVerdict::Passed | RunVerdict::NotCome => 0,
+    };
+    let row = |sample: usize| {
+        let rows = groups.iter().enumerate().filter(move |(_, group)| sample < wanted(group));
+        rows.map(move |(index, _)| (index, sample))
+    };
+    (0..max_samples).flat_map(row).collect()
+}
+
+/// State shared by the shrinking threads.
+struct SharedState<'a, 'b> {
+    options: &'a ShrinkOptions<'b>,
+    baseline: &'a KnownFailures,
+    groups: &'a [(Finding, Vec<Sample>)],
+    tasks: &'a [ShrinkTask],
+    next: AtomicUsize,
+    done: AtomicU64,
+    shrunk: Mutex<BTreeMap<ShrinkTask, ShrunkSample>>,
+}
+
+/// Shrinks queued runs until the queue is empty or the host requests a stop.
+fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize) {
+    let host = shared.options.outside;
+    let mut watchdog = host.watchdog(thread);
+    while !host.enough() {
+        let index = shared.next.fetch_add(1, Ordering::Relaxed);
+        let Some(task) = shared.tasks.get(index) else { break };
+        let sample = &shared.groups[task.0].1[task.1];
+        let Some(subject) = (shared.options.subject)(&sample.repro.plan) else { continue };
+        let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
+            host.run(subject, plan.clone(), reader, &mut watchdog)
+        };
+        let limits = ShrinkLimits { stop: &|| host.enough(), ..ShrinkLimits::SHORT };
+        let baseline_fingerprints = shared.baseline.fingerprints(&sample.finding);
+        // If the run no longer fails, the code has changed or is nondeterministic. The caller
+        // determines which.
+        if let Some(shrunk) =
+            shrink_sample(subject, sample, &baseline_fingerprints, limits, &mut run)
+        {
+            lock(&shared.shrunk).insert(*task, shrunk);
+        }
+        shared.done.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// Splits a group into one group per fingerprint of its shrunk runs. Runs whose shrinking timed out
+/// have no fingerprint. Every run is counted exactly once; unshrunk runs count towards the first
+/// group.
+fn split_group(
+    finding: &Finding,
+    samples: &[Sample],
+    shrunk: Vec<Option<ShrinkResult>>,
+) -> Vec<FailureGroup> {
+    let ended = shrunk.iter().flatten().filter(|result| result.ended != StopReason::Stopped);
+    let total = ended.clone().count() as u64;
+    let mut by_fingerprint: BTreeMap<Fingerprint, (u64, usize, &ShrinkResult)> = BTreeMap::new();
+    for (index, result) in shrunk.iter().enumerate() {
+        let Some(result) = result.as_ref().filter(|result| result.ended != StopReason::Stopped)
+        else {
+            continue;
+        };
+        let entry = by_fingerprint.entry(result.fingerprints.1).or_insert((0, index, result));
+        entry.0 += 1;
+        if size_key(result) < size_key(entry.2) {
+            (entry.1, entry.2) = (index, result);
+        }
+    }
+    if by_fingerprint.is_empty() {
+        let first = shrunk.first().and_then(Option::as_ref);
+        let Some(first) = first else {
+            let repro = samples[0].repro.clone();
+            return vec![FailureGroup { finding: finding.clone(), repro, smaller: None }];
+        };
+        return vec![build_shrunk_group(finding, &samples[0], first, (0, 0))];
+    }
+    let mut by_fingerprint: Vec<(u64, usize, &ShrinkResult)> =
+        by_fingerprint.into_values().collect();
+    by_fingerprint.sort_by_key(|(matching, index, result)| {
+        (std::cmp::Reverse(*matching), size_key(result), *index)
+    });
+    let others: u64 = by_fingerprint.iter().skip(1).map(|(matching, ..)| matching).sum();
+    let build_group =
+        |(position, (matching, index, result)): (usize, (u64, usize, &ShrinkResult))| {
+            let mut group = build_shrunk_group(finding, &samples[index], result, (matching, total));
+            if position > 0 {
+                group.finding.stem.push_str(&format!("+{}", result.fingerprints.1));
+                group.finding.runs = matching;
+            } else {
+                group.finding.runs = finding.runs.saturating_sub(others);
+            }
+            group
+        };
+    by_fingerprint.into_iter().enumerate().map(build_group).collect()
+}
+
+fn size_key(result: &ShrinkResult) -> (u64, u64, u64) {
+    (result.after.operations + result.after.faults, result.after.events, result.before.events)
+}
+
+/// Builds the group that represents a shrunk sample.
+fn build_shrunk_group(
+    group: &Finding,
+    sample: &Sample,
+    shrunk: &ShrinkResult,
+    (matching, total): (u64, u64),
+) -> FailureGroup {
+    let run = &sample.finding;
+    let finding = Finding {
+        seed: run.seed,
+        varied: run.varied.clone(),
+        panicked_at: run.panicked_at.clone(),
+        events: shrunk.after.events,
+        sentence: shrunk.sentence.clone(),
+        shrunk: Some(ShrinkSummary {
+            fingerprint: (shrunk.ended != StopReason::Stopped).then_some(shrunk.fingerprints.1),
+            before: shrunk.before,
+            after: shrunk.after,
+            alike: matching,
+            of: total,
+            complete: shrunk.ended == StopReason::Complete,
+            changed: shrunk.changed.clone(),
+        }),
+        ..group.clone()
+    };
+    FailureGroup { finding, repro: sample.repro.clone(), smaller: Some(shrunk.plan.clone()) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shrink::Size;
+    use crate::sweep::findings::tests::{example_finding, example_repro};
+
+    fn shrink_result(fingerprint: u64, events: u64, ended: StopReason) -> Option<ShrinkResult> {
+        let size = Size {
+            events,
+            faults: 1,
+            operations: 2,
+            nodes: 3,
+            clients: 1,
+            messages: 0,
+            simulated_ns: 7,
+        };
+        Some(ShrinkResult {
+            plan: example_repro().plan,
+            signature: "p/r".to_string(),
+            before: Size { events: 900, ..size },
+            after: size,
+            fingerprints: (Fingerprint(0), Fingerprint(fingerprint)),
+            runs: 1,
+            sentence: format!("after {events}"),
+            ended,
+            changed: Vec::new(),
+        })
+    }
+
+    /// Fingerprint, event count, (matching runs, shrunk runs), and file stem suffix.
+    type ExpectedGroup<'a> = (Option<u64>, u64, (u64, u64), &'a str);
+
+    fn assert_split(shrunk: Vec<Option<ShrinkResult>>, want: &[ExpectedGroup<'_>]) {
+        let mut findings = Findings::default();
+        for (seed, _) in shrunk.iter().enumerate() {
+            findings.add(example_finding("p/r", seed as u64, 900), example_repro);
+        }
+        let [(group, samples)] = findings.groups_with_samples().try_into().expect("one group");
+        let groups = split_group(&group, &samples, shrunk);
+        let actual = groups.iter().map(|FailureGroup { finding, .. }| {
+            let summary = finding.shrunk.as_ref().expect("the run was shrunk");
+            let fingerprint = summary.fingerprint.map(|fingerprint| fingerprint.0);
+            let suffix = finding.stem.strip_prefix(&group.stem).expect("the stem keeps its prefix");
+            (fingerprint, finding.events, (summary.alike, summary.of), suffix)
+        });
+        assert_eq!(actual.collect::<Vec<_>>(), want);
+    }
+
+    #[test]
+    fn same_fingerprint_yields_one_group_with_smallest_run() {
+        let all = [30, 20, 40].map(|events| shrink_result(5, events, StopReason::Complete));
+        assert_split(all.into(), &[(Some(5), 20, (3, 3), "")]);
+    }
+
+    #[test]
+    fn different_fingerprints_yield_separate_groups() {
+        let all = [(5, 30), (6, 10), (5, 20)];
+        let all = all
+            .map(|(fingerprint, events)| shrink_result(fingerprint, events, StopReason::Complete));
+        let want = [(Some(5), 20, (2, 3), ""), (Some(6), 10, (1, 3), "+0000000000000006")];
+        assert_split(all.into(), &want);
+    }
+
+    #[test]
+    fn split_preserves_total_run_count() {
+        let mut findings = Findings::default();
+        for seed in 0..100 {
+            findings.add(example_finding("p/r", seed, 900), example_repro);
+        }
+        let [(group, samples)] = findings.groups_with_samples().try_into().expect("one group");
+        let shrunk =
+            [6, 5, 5].map(|fingerprint| shrink_result(fingerprint, 20, StopReason::Complete));
+        let runs = split_group(&group, &samples, shrunk.into()).into_iter();
+        assert_eq!(runs.map(|group| group.finding.runs).collect::<Vec<_>>(), [99, 1]);
+    }
+
+    #[test]
+    fn interrupted_shrink_has_no_fingerprint() {
+        assert_split(
+            vec![shrink_result(5, 30, StopReason::Stopped), None],
+            &[(None, 30, (0, 0), "")],
+        );
+        let all = vec![
+            shrink_result(5, 30, StopReason::Stopped),
+            shrink_result(6, 40, StopReason::Spent),
+        ];
+        assert_split(all, &[(Some(6), 40, (1, 1), "")]);
+    }
+}

@@ -1,0 +1,119 @@
+//! Tests of repros that pass only because their run has diverged from the recording. In that case,
+//! the original unshrunk run determines the verdict.
+
+use super::fixture_protocol::QUIET;
+use super::harness::{TempDir, run_squall};
+use serde_json::{Value, json};
+
+/// Writes a shrunk repro with its operations removed, to simulate a code change that made the run
+/// diverge. `change` edits the repro's `origin`, which describes the unshrunk run.
+fn write_diverged_repro(dir: &TempDir, change: impl Fn(&mut Value)) -> String {
+    let scenario = dir.write_file("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
+    let path = dir.path().join("small.json").display().to_string();
+    let output = run_squall(&format!("shrink {scenario} --seed 4 --out {path}"));
+    assert_eq!(output.exit, 0, "{}", output.err);
+    let text = std::fs::read_to_string(&path).expect("the repro was written");
+    let mut repro: Value = serde_json::from_str(&text).expect("valid JSON");
+    repro["plan"]["operations"] = json!([]);
+    change(&mut repro["origin"]);
+    dir.write_file("small.json", repro.to_string())
+}
+
+fn remove_bug(origin: &mut Value) {
+    let text = origin["text"].as_str().expect("scenario text").replace("bug = ", "# ");
+    origin["text"] = text.into();
+}
+
+#[test]
+fn diverged_repro_fails_if_original_run_still_fails() {
+    let dir = TempDir::new("strayed");
+    let path = write_diverged_repro(&dir, |_| {});
+    let output = run_squall(&format!("run {path}"));
+    assert_eq!(output.exit, 1, "{}", output.out);
+    assert!(output.out.contains("\nseed 4 · "), "{}", output.out);
+    assert!(output.out.contains("\nVIOLATED: linearizable at #"), "{}", output.out);
+    // The passing run is reported after the violation.
+    let position = |text: &str| output.out.find(text).expect("text is in the output");
+    assert!(position("VIOLATED") < position("(passed: the run in "), "{}", output.out);
+    assert!(output.err.contains("no longer the recorded run ("), "{}", output.err);
+
+    let twice = run_squall(&format!("run {path} {path}"));
+    let lines: Vec<&str> = twice.out.lines().skip(1).collect();
+    let reports_violation =
+        |line: &&str| line.contains("small.json  original run VIOLATED  linearizable at ");
+    assert!(
+        twice.exit == 1 && lines.len() == 2 && lines.iter().all(reports_violation),
+        "{}",
+        twice.out
+    );
+}
+
+/// The commands suggested by `run` must refer to the run that it reported.
+#[test]
+fn follow_up_commands_use_the_failing_run() {
+    let dir = TempDir::new("strayed-next");
+    let path = write_diverged_repro(&dir, |_| {});
+    let out = run_squall(&format!("run {path}")).out;
+    let commands = out.lines().filter_map(|line| line.split_once(" squall "));
+    let commands: Vec<&str> = commands.map(|(_, command)| command).collect();
+    assert_eq!(commands.len(), 4, "{out}");
+    for command in commands {
+        let headless = if command.starts_with("replay") { " --headless" } else { "" };
+        let output = run_squall(&format!("{command}{headless}"));
+        assert_eq!(output.exit, u8::from(command.starts_with("run")), "{command}: {}", output.err);
+        assert!(output.out.contains("linearizable"), "{command}: {}", output.out);
+    }
+}
+
+#[test]
+fn json_output_includes_original_run() {
+    let dir = TempDir::new("strayed-json");
+    let run = |path: String| -> Value {
+        let output = run_squall(&format!("run {path} --json"));
+        let run: Value = serde_json::from_str(&output.out).expect("a single JSON object");
+        assert_eq!(run["exit"], output.exit, "{run}");
+        run
+    };
+    let failed = run(write_diverged_repro(&dir, |_| {}));
+    let original = &failed["original"];
+    assert_eq!((&failed["outcome"], &failed["exit"]), (&json!("passed"), &json!(1)));
+    assert_eq!((&original["outcome"], &original["seed"]), (&json!("violated"), &json!("4")));
+    let passed = run(write_diverged_repro(&dir, remove_bug));
+    assert_eq!((&passed["original"]["outcome"], &passed["exit"]), (&json!("passed"), &json!(0)));
+    let lost = run(write_diverged_repro(&dir, |origin| origin["text"] = "".into()));
+    assert_eq!((lost.get("original"), &lost["exit"]), (Some(&Value::Null), &json!(0)));
+    let path = dir.path().join("recorded.json").display().to_string();
+    run_squall(&format!("run office/bugs/stale --seed 4 --pin {path}"));
+    assert_eq!(run(path).get("original"), None);
+}
+
+#[test]
+fn passing_repro_reports_whether_fix_is_confirmed() {
+    let dir = TempDir::new("strayed-passes");
+    let stdout_of = |path: String| {
+        let output = run_squall(&format!("run {path}"));
+        assert_eq!(output.exit, 0, "{}", output.out);
+        output.out.split_whitespace().collect::<Vec<_>>().join(" ")
+    };
+    let both = stdout_of(write_diverged_repro(&dir, remove_bug));
+    assert!(both.contains("The violation no longer occurs: not in the original run"), "{both}");
+    let without_origin = stdout_of(write_diverged_repro(&dir, |origin| origin["text"] = "".into()));
+    assert!(
+        without_origin.contains("this does not show that the bug is gone."),
+        "{without_origin}"
+    );
+}
+
+/// A scenario embedded in a test may omit its format, protocol and duration.
+#[test]
+fn original_run_is_checked_for_inline_test_scenario() {
+    let dir = TempDir::new("strayed-test");
+    let path = write_diverged_repro(&dir, |origin| {
+        origin["scenario"] = "scenario".into();
+        origin["text"] = "[cluster]\nnodes = 3\nclients = 2\n[workload]\noperations = 200\n\
+                          [config]\nbug = \"stale\"\n"
+            .into();
+    });
+    let output = run_squall(&format!("run {path}"));
+    assert!(output.exit == 1 && output.out.contains("\nVIOLATED: linearizable"), "{}", output.out);
+}
