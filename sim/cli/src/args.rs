@@ -1,11 +1,11 @@
 //! The clap definition of the command line, used for parsing, help, completions and the man page.
 
-use crate::bench::BenchArgs;
-use crate::exit::CliError;
-use crate::formatting::shell_quote;
-use crate::inputs;
-use crate::new::NewArgs;
-use crate::sweep::{MergeArgs, SweepArgs};
+use crate::commands::bench::BenchArgs;
+use crate::commands::new::NewArgs;
+use crate::commands::sweep::{MergeArgs, SweepArgs};
+use crate::host::exit::CliError;
+use crate::ops::inputs;
+use crate::output::formatting::shell_quote;
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand, ValueEnum};
@@ -93,11 +93,11 @@ pub(crate) enum Command {
     /// Create a crate with a protocol, a scenario and a test.
     New(NewArgs),
     /// Reduce a failing run to a small one that fails in the same way.
-    Shrink(crate::shrink::ShrinkArgs),
+    Shrink(crate::commands::shrink::ShrinkArgs),
     /// Explain what caused a violation and when it became inevitable.
-    Explain(crate::explain::ExplainArgs),
+    Explain(crate::commands::explain::ExplainArgs),
     /// Run a program written for Maelstrom, with Maelstrom's options.
-    Maelstrom(Box<crate::maelstrom::MaelstromArgs>),
+    Maelstrom(Box<crate::commands::maelstrom::MaelstromArgs>),
     /// Check whether this machine can run real programs, and suggest fixes.
     Doctor,
     /// Print the JSON schema of scenario files, for editors.
@@ -135,8 +135,8 @@ impl Command {
         let (isolation, timeout) = match self {
             Command::Run(RunArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })
-            | Command::Shrink(crate::shrink::ShrinkArgs { limit, .. })
-            | Command::Explain(crate::explain::ExplainArgs { limit, .. }) => {
+            | Command::Shrink(crate::commands::shrink::ShrinkArgs { limit, .. })
+            | Command::Explain(crate::commands::explain::ExplainArgs { limit, .. }) => {
                 (&limit.isolation, limit.parse_handler_timeout())
             }
             Command::Replay(ReplayArgs { source, .. })

@@ -2,8 +2,8 @@
 //!
 //! Names are unique and are stored in alphabetical order.
 
-use crate::console::exit_on_stuck_handler;
-use crate::worker;
+use crate::host::console::exit_on_stuck_handler;
+use crate::ops::worker;
 use squall_engine::protocol::Protocol;
 use squall_engine::subject::{ProtocolSubject, Subject};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};

@@ -6,55 +6,23 @@
 #![allow(clippy::disallowed_methods, reason = "a command line reads clock and environment")]
 
 mod args;
-mod bench;
 mod catalogue;
-mod check;
+mod commands;
 mod compat;
-mod completions;
-mod console;
-mod describe;
-mod determinism;
-mod doctor;
-mod event_log;
-mod exit;
-mod explain;
-mod export;
-mod formatting;
-mod guide;
-mod inputs;
-mod invocation;
-mod json;
-mod list;
-mod maelstrom;
-mod manual;
-mod multi_run;
-mod new;
-mod new_program;
-mod replay;
-mod report;
-mod repro_file;
-mod run;
-mod shrink;
-mod signals;
-mod slow_property;
-mod space_time;
-mod stale_repro;
-mod sweep;
-mod tally;
-mod verdict;
-mod what_if;
-mod worker;
+mod host;
+mod ops;
+mod output;
 
 pub use catalogue::{BenchmarkFn, Catalogue};
-pub use console::Console;
-pub use exit::Exit;
+pub use host::console::Console;
+pub use host::exit::Exit;
 
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
 use args::{Command, ParsedArgs};
-use console::OutputStyle;
-use exit::CliError;
+use host::console::OutputStyle;
+use host::exit::CliError;
 use squall_explore::panics::{catch_internal, catch_panic};
 use std::ffi::OsString;
 
@@ -77,7 +45,7 @@ pub fn run_command(
             })
         }
         ParsedArgs::HelpOrVersion(text) => console.print(&text).map(|()| Exit::Fine),
-        ParsedArgs::Guide(page) => guide::print_guide(page.as_deref(), console),
+        ParsedArgs::Guide(page) => commands::guide::print_guide(page.as_deref(), console),
         ParsedArgs::MissingCommand(help) => {
             console.eprint_line(help.trim_end());
             Ok(Exit::Usage)
@@ -103,40 +71,42 @@ fn dispatch(
     let catalogue = isolated.as_ref().unwrap_or(catalogue);
     match command {
         Command::List { pattern, json } => {
-            list::list(catalogue, pattern.as_deref(), *json, console)
+            commands::list::list(catalogue, pattern.as_deref(), *json, console)
         }
         Command::Describe { name, toml: true } => {
-            describe::print_scenario_toml(catalogue, name, console)
+            commands::describe::print_scenario_toml(catalogue, name, console)
         }
-        Command::Describe { name, .. } => describe::describe(catalogue, name, console),
-        Command::Maelstrom(options) => maelstrom::run_maelstrom_test(catalogue, options, console),
-        Command::Doctor => doctor::run_doctor(catalogue, console),
-        Command::Run(options) => run::run(catalogue, options, console),
-        Command::Shrink(options) => shrink::shrink(catalogue, options, console),
-        Command::Explain(options) => explain::explain(catalogue, options, console),
-        Command::Sweep(options) => sweep::sweep(catalogue, options, console),
-        Command::Merge(options) => sweep::merge(catalogue, options, console),
-        Command::Replay(options) => replay::replay(catalogue, options, console),
-        Command::Bench(options) => bench::run_benchmark(catalogue, options, console),
-        Command::Report(options) => report::write_report(catalogue, options, console),
-        Command::Export(options) => export::export(catalogue, options, console),
-        Command::Worker { compare } => worker::run_worker(catalogue, *compare, console),
-        Command::Check(options) => check::check(options, console),
-        Command::New(options) => new::create_project(options, console),
+        Command::Describe { name, .. } => commands::describe::describe(catalogue, name, console),
+        Command::Maelstrom(options) => {
+            commands::maelstrom::run_maelstrom_test(catalogue, options, console)
+        }
+        Command::Doctor => commands::doctor::run_doctor(catalogue, console),
+        Command::Run(options) => commands::run::run(catalogue, options, console),
+        Command::Shrink(options) => commands::shrink::shrink(catalogue, options, console),
+        Command::Explain(options) => commands::explain::explain(catalogue, options, console),
+        Command::Sweep(options) => commands::sweep::sweep(catalogue, options, console),
+        Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
+        Command::Replay(options) => commands::replay::replay(catalogue, options, console),
+        Command::Bench(options) => commands::bench::run_benchmark(catalogue, options, console),
+        Command::Report(options) => commands::report::write_report(catalogue, options, console),
+        Command::Export(options) => commands::export::export(catalogue, options, console),
+        Command::Worker { compare } => ops::worker::run_worker(catalogue, *compare, console),
+        Command::Check(options) => commands::check::check(options, console),
+        Command::New(options) => commands::new::create_project(options, console),
         Command::Schema { protocol, repro } => {
-            manual::print_schema(catalogue, protocol.as_deref(), *repro, console)
+            commands::manual::print_schema(catalogue, protocol.as_deref(), *repro, console)
         }
         Command::Completions { shell } => {
-            completions::print_completions(catalogue, *shell, console)
+            commands::completions::print_completions(catalogue, *shell, console)
         }
-        Command::Man { command } => manual::print_man_page(command.as_deref(), console),
+        Command::Man { command } => commands::manual::print_man_page(command.as_deref(), console),
     }
 }
 
 /// Runs the command line with the real arguments, streams, clock and entropy of the process.
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
     let run = || {
-        console::with_process_console(|console| {
+        host::console::with_process_console(|console| {
             run_command(catalogue, std::env::args_os(), console)
         })
     };

@@ -1,92 +1,95 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
-use crate::clock::Strobe;
-use crate::decider::{Decider, SeededDecider};
-use crate::disk::Disk;
-use crate::event::Event;
-use crate::fault_points::FaultPointStats;
-use crate::handler_tracker::HandlerTracker;
-use crate::harness::Harness;
-use crate::host::{Host, MessageOf};
-use crate::ids::{EventId, NodeId, Time};
-use crate::monitor::{
+use crate::api::decider::{Decider, SeededDecider};
+use crate::api::event::Event;
+use crate::api::fault_points::FaultPointStats;
+use crate::api::harness::Harness;
+use crate::api::host::{Host, MessageOf};
+use crate::api::monitor::{
     Gauge, HistoryOf, HistoryVerdict, Moment, Properties, PropertyFailure, PropertyKind,
     RunHistory, World,
 };
-use crate::network::{Cut, Degradation, LinkOutcome, LinkOverrides, LinkSet, Network, Transit};
-use crate::node::Session;
-use crate::plan::Plan;
-use crate::protocol::{Cluster, Protocol, Reconfigured};
-use crate::scenario::budget::{Budget, BudgetCategory, BudgetExcess};
-use crate::scenario::fault::{
+use crate::api::node::Session;
+use crate::api::protocol::{Cluster, Protocol, Reconfigured};
+use crate::base::handler_tracker::HandlerTracker;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::stream::Stream;
+use crate::base::units::{Rate, Ratio, Span, SpanRange};
+use crate::config::plan::Plan;
+use crate::config::scenario::budget::{Budget, BudgetCategory, BudgetExcess};
+use crate::config::scenario::fault::{
     Clock, Degrade, Fault, FaultKind, LinkEndpoints, Partition, Shape, Target,
 };
-use crate::scenario::protocol_info::PropertyInfo;
-use crate::scenario::tables::{ChaosClock, ChaosDegrade, Consistency, RoleBounds};
-use crate::scenario::{Document, GridCell, Position, ProtocolInfo, Roster, ScenarioError};
+use crate::config::scenario::protocol_info::PropertyInfo;
+use crate::config::scenario::tables::{ChaosClock, ChaosDegrade, Consistency, RoleBounds};
+use crate::config::scenario::{Document, GridCell, Position, ProtocolInfo, Roster, ScenarioError};
+use crate::env::clock::Strobe;
+use crate::env::disk::Disk;
+use crate::env::network::{
+    Cut, Degradation, LinkOutcome, LinkOverrides, LinkSet, Network, Transit,
+};
+use crate::faults::storm::{Alarm, HandlerInput, Step, Storm, System};
 use crate::sim::{Injection, PropertyStatus, ProtocolWarning, Sim};
-use crate::storm::{Alarm, HandlerInput, Step, Storm, System};
-use crate::stream::Stream;
 use crate::subject::Finding;
 use crate::trace::{Recorder, RunState};
-use crate::units::{Rate, Ratio, Span, SpanRange};
 use std::rc::Rc;
 
 pub(crate) mod root {
     #[doc(hidden)]
-    pub use crate::{fault_points as chance, handler_tracker as pulse};
+    pub use crate::api::fault_points as chance;
+    pub use crate::base::handler_tracker as pulse;
 }
 
 pub(crate) mod fault_points {
     #[doc(hidden)]
-    pub use crate::fault_points::FaultPointStats as Chances;
+    pub use crate::api::fault_points::FaultPointStats as Chances;
 }
 
 pub(crate) mod chaos {
     #[doc(hidden)]
-    pub use crate::chaos::generate_faults as storm;
+    pub use crate::faults::chaos::generate_faults as storm;
 }
 
 pub(crate) mod clock {
     #[doc(hidden)]
-    pub use crate::clock::{MAX_DRIFT as FASTEST, MIN_DRIFT as SLOWEST};
+    pub use crate::env::clock::{MAX_DRIFT as FASTEST, MIN_DRIFT as SLOWEST};
 }
 
 pub(crate) mod decider {
     #[doc(hidden)]
-    pub use crate::decider::SeededDecider as Seeded;
+    pub use crate::api::decider::SeededDecider as Seeded;
 }
 
 pub(crate) mod derived {
     #[doc(hidden)]
-    pub use crate::derived::{
+    pub use crate::config::derived::{
         CLIENT_MEASURES as OF_CLIENTS, DerivedMeasure as Derived, NODE_MEASURES as OF_NODES,
     };
 }
 
 pub(crate) mod disk {
     #[doc(hidden)]
-    pub use crate::disk::SyncOutcome as SyncFate;
+    pub use crate::env::disk::SyncOutcome as SyncFate;
 }
 
 pub(crate) mod effect {
     #[doc(hidden)]
-    pub use crate::effect::{StagedEffects as Staged, TimedEffect as Timed};
+    pub use crate::api::effect::{StagedEffects as Staged, TimedEffect as Timed};
 }
 
 pub(crate) mod host {
     #[doc(hidden)]
-    pub use crate::host::{NativeHost as Native, NodeEnv as Seat};
+    pub use crate::api::host::{NativeHost as Native, NodeEnv as Seat};
 }
 
 pub(crate) mod latency {
     #[doc(hidden)]
-    pub use crate::latency::sample_exponential as exponential;
+    pub use crate::env::latency::sample_exponential as exponential;
 }
 
 pub(crate) mod monitor {
     #[doc(hidden)]
-    pub use crate::monitor::{
+    pub use crate::api::monitor::{
         HistoryVerdict as Opinion, PropertyFailure as Breach, PropertyKind as Form,
         RunHistory as Past,
     };
@@ -94,7 +97,7 @@ pub(crate) mod monitor {
 
 pub(crate) mod network {
     #[doc(hidden)]
-    pub use crate::network::{
+    pub use crate::env::network::{
         Degradation as Worsening, DeliveryDecision as Fate, LinkOutcome as Course,
         LinkOverrides as Partial, Transit as Passage,
     };
@@ -102,12 +105,12 @@ pub(crate) mod network {
 
 pub(crate) mod plan {
     #[doc(hidden)]
-    pub use crate::plan::NamedDelivery as NamedFate;
+    pub use crate::config::plan::NamedDelivery as NamedFate;
 }
 
 pub(crate) mod handler_tracker {
     #[doc(hidden)]
-    pub use crate::handler_tracker::{Callback as Outside, HandlerTracker as Pulse};
+    pub use crate::base::handler_tracker::{Callback as Outside, HandlerTracker as Pulse};
 }
 
 pub(crate) mod run {
@@ -117,12 +120,14 @@ pub(crate) mod run {
 
 pub(crate) mod scenario {
     #[doc(hidden)]
-    pub use crate::scenario::{GridCell as Cell, ProtocolInfo as Facts, protocol_info as facts};
+    pub use crate::config::scenario::{
+        GridCell as Cell, ProtocolInfo as Facts, protocol_info as facts,
+    };
 }
 
 pub(crate) mod scenario_budget {
     #[doc(hidden)]
-    pub use crate::scenario::budget::{
+    pub use crate::config::scenario::budget::{
         BudgetCategory as Claim, BudgetExcess as Excess, CHAOS_PREFIX as DRAWN,
         budget_categories as claims,
     };
@@ -130,17 +135,17 @@ pub(crate) mod scenario_budget {
 
 pub(crate) mod scenario_document {
     #[doc(hidden)]
-    pub use crate::scenario::document::GridCell as Cell;
+    pub use crate::config::scenario::document::GridCell as Cell;
 }
 
 pub(crate) mod scenario_error {
     #[doc(hidden)]
-    pub use crate::scenario::error::closest_match as nearest;
+    pub use crate::config::scenario::error::closest_match as nearest;
 }
 
 pub(crate) mod scenario_protocol_info {
     #[doc(hidden)]
-    pub use crate::scenario::protocol_info::{
+    pub use crate::config::scenario::protocol_info::{
         MeasureInfo as MeasureFact, PropertyInfo as PropertyFact, PropertyKind as Form,
         ProtocolInfo as Facts,
     };
@@ -148,14 +153,14 @@ pub(crate) mod scenario_protocol_info {
 
 pub(crate) mod scenario_fault {
     #[doc(hidden)]
-    pub use crate::scenario::fault::{
+    pub use crate::config::scenario::fault::{
         HANDLER_EVENTS as TOLD, LinkEndpoints as Ends, assign_default_names as name_faults,
     };
 }
 
 pub(crate) mod scenario_schema {
     #[doc(hidden)]
-    pub use crate::scenario::schema::{
+    pub use crate::config::scenario::schema::{
         common_fault_key_docs as fault_keys, config_key_docs as config_keys,
         fault_kind_docs as fault_kinds, table_docs as tables,
     };
@@ -163,12 +168,12 @@ pub(crate) mod scenario_schema {
 
 pub(crate) mod scenario_tables {
     #[doc(hidden)]
-    pub use crate::scenario::tables::{GroupBy as By, ScenarioHeader as Heading};
+    pub use crate::config::scenario::tables::{GroupBy as By, ScenarioHeader as Heading};
 }
 
 pub(crate) mod scenario_target {
     #[doc(hidden)]
-    pub use crate::scenario::target::Selector as Word;
+    pub use crate::config::scenario::target::Selector as Word;
 }
 
 pub(crate) mod sim {
@@ -183,12 +188,12 @@ pub(crate) mod sim {
 
 pub(crate) mod storm {
     #[doc(hidden)]
-    pub use crate::storm::Injection as Strike;
+    pub use crate::faults::storm::Injection as Strike;
 }
 
 pub(crate) mod stream {
     #[doc(hidden)]
-    pub use crate::stream::{keyed_random_values as keyed_words, philox_hash as hashed};
+    pub use crate::base::stream::{keyed_random_values as keyed_words, philox_hash as hashed};
 }
 
 pub(crate) mod subject {
@@ -205,7 +210,7 @@ pub(crate) mod trace {
 
 pub(crate) mod units {
     #[doc(hidden)]
-    pub use crate::units::{FACTOR_ONE as ONCE, scale_span as stretched};
+    pub use crate::base::units::{FACTOR_ONE as ONCE, scale_span as stretched};
 }
 
 impl Budget {
@@ -251,7 +256,7 @@ impl ChaosDegrade {
     }
 }
 
-impl crate::clock::Clock {
+impl crate::env::clock::Clock {
     #[doc(hidden)]
     pub fn steady(&mut self, number: u32) {
         self.stop_strobe(number);
@@ -295,7 +300,7 @@ impl Disk {
     }
 }
 
-impl crate::scenario::fault::Disk {
+impl crate::config::scenario::fault::Disk {
     #[doc(hidden)]
     #[must_use]
     pub fn loses(&self) -> bool {

@@ -1,46 +1,27 @@
 //! The simulation kernel of squall. It executes one run of a protocol under faults determined by a
 //! seed.
 
-pub mod chaos;
-pub mod clock;
+mod api;
+mod base;
 mod compat;
-mod consistency;
-pub mod decider;
-pub mod derived;
-pub mod digest;
-pub mod disk;
-pub mod effect;
-pub mod event;
-pub mod fault_points;
+mod config;
+mod env;
 mod faults;
-pub mod handler_tracker;
-pub mod harness;
-pub mod host;
-pub mod ids;
-pub mod latency;
-pub mod measure;
-#[doc(hidden)]
-pub mod misuse;
-pub mod monitor;
-pub mod network;
-pub mod node;
-mod node_env;
-pub mod plan;
-mod prefetch;
-#[doc(hidden)]
-pub mod processes;
-pub mod protocol;
-mod reused;
+mod planner;
 pub mod run;
-pub mod scenario;
 pub mod sim;
-mod slab;
-pub mod storm;
-pub mod stream;
 pub mod subject;
 pub mod trace;
-pub mod units;
-pub mod view;
+
+#[doc(hidden)]
+pub use api::processes;
+pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
+#[doc(hidden)]
+pub use base::misuse;
+pub use base::{digest, handler_tracker, ids, measure, stream, units, view};
+pub use config::{derived, plan, scenario};
+pub use env::{clock, disk, latency, network};
+pub use faults::{chaos, storm};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

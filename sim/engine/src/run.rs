@@ -1,14 +1,14 @@
 //! Runs a simulation to completion. The outcome depends only on the protocol and the plan, not on
 //! the observer.
 
-use crate::decider::Decider;
-use crate::digest::Digest;
-use crate::event::Event;
-use crate::fault_points::FaultPointStats;
-use crate::host::Host;
-use crate::ids::Time;
-use crate::plan::Plan;
-use crate::protocol::Protocol;
+use crate::api::decider::Decider;
+use crate::api::event::Event;
+use crate::api::fault_points::FaultPointStats;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::digest::Digest;
+use crate::base::ids::Time;
+use crate::config::plan::Plan;
 use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};

@@ -1,30 +1,30 @@
 //! [`Subject`], the type-erased interface that the command line uses to plan, run and describe any
 //! protocol.
 
-use crate::decider::Decider;
-use crate::digest::Digest;
-use crate::event::Event;
-use crate::host::Host;
-use crate::ids::{EventId, NodeId};
-use crate::misuse::blame_protocol;
-use crate::monitor::Properties;
-pub use crate::plan::Planner;
+use crate::api::decider::Decider;
+use crate::api::event::Event;
+use crate::api::host::Host;
+use crate::api::monitor::Properties;
+use crate::base::digest::Digest;
+use crate::base::ids::{EventId, NodeId};
+use crate::base::misuse::blame_protocol;
+pub use crate::config::plan::Planner;
 
+use crate::api::protocol::{ConfigError, Measure, Protocol, ProtocolConstants};
+use crate::base::handler_tracker::HandlerTracker;
+use crate::base::view::View;
 #[doc(hidden)]
 pub use crate::compat::subject::*;
-use crate::handler_tracker::HandlerTracker;
-use crate::plan::{Override, Plan, PlannedOperation};
-use crate::protocol::{ConfigError, Measure, Protocol, ProtocolConstants};
+use crate::config::plan::{Override, Plan, PlannedOperation};
+use crate::config::scenario::fault::Fault;
+use crate::config::scenario::protocol_info::{MeasureInfo, PropertyInfo, ProtocolInfo};
+use crate::config::scenario::roster::Roster;
+use crate::config::scenario::tables::{Consistency, Scenario};
+use crate::config::scenario::tree::{PathSegment, steps};
+use crate::config::scenario::{Document, ScenarioError, ranges};
 use crate::run::{Ending, NullObserver, Observer, Outcome, run};
-use crate::scenario::fault::Fault;
-use crate::scenario::protocol_info::{MeasureInfo, PropertyInfo, ProtocolInfo};
-use crate::scenario::roster::Roster;
-use crate::scenario::tables::{Consistency, Scenario};
-use crate::scenario::tree::{PathSegment, steps};
-use crate::scenario::{Document, ScenarioError, ranges};
 use crate::sim::{SentMessage, Sim};
 use crate::trace::{OperationRecord, RawJson, Reader, RunState};
-use crate::view::View;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_check::{Completion, Model, Operation, model_name};
@@ -269,7 +269,7 @@ pub trait Subject: Send + Sync {
     fn schema(&self) -> Value;
 
     /// Returns the documentation of the `[config]` keys.
-    fn config_keys(&self) -> crate::scenario::schema::TableDoc;
+    fn config_keys(&self) -> crate::config::scenario::schema::TableDoc;
 
     /// Returns the cost of a run with `events` events, measured in events of an in-process
     /// protocol. Callers that try many runs use this to limit their work.
@@ -359,7 +359,7 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
         let scenario = document.scenario()?;
         let config: P::Config = document.config()?;
-        crate::scenario::validate(document, &scenario, &self.facts())?;
+        crate::config::scenario::validate(document, &scenario, &self.facts())?;
         let roster = Roster::new(&scenario.cluster, P::KINDS);
         let schema = enforced_schema::<P>();
         let check = |config: &P::Config, steps: &[PathSegment]| {
@@ -382,7 +382,7 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     }
 
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
-        crate::scenario::validate_plan(name, plan, &self.facts())?;
+        crate::config::scenario::validate_plan(name, plan, &self.facts())?;
         let result =
             parse_config::<P>(plan).and_then(|_| check_operations(plan, &validate_operation::<P>));
         let result = result.and_then(|()| check_names(plan, P::KINDS));
@@ -440,11 +440,11 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     }
 
     fn schema(&self) -> Value {
-        crate::scenario::schema::schema::<P::Config>().into()
+        crate::config::scenario::schema::schema::<P::Config>().into()
     }
 
-    fn config_keys(&self) -> crate::scenario::schema::TableDoc {
-        crate::scenario::schema::config_key_docs::<P::Config>()
+    fn config_keys(&self) -> crate::config::scenario::schema::TableDoc {
+        crate::config::scenario::schema::config_key_docs::<P::Config>()
     }
 }
 

@@ -1,14 +1,14 @@
 //! The trace format. A trace holds a run's events with their causes and text, the views of idle
 //! nodes, the client history and the outcome. It can be read without the protocol's code.
 
-use crate::digest::Digest;
-use crate::event::{Event, EventKind};
-use crate::ids::{EventId, NodeId};
-use crate::misuse::blame_protocol;
-use crate::plan::Plan;
+use crate::api::event::{Event, EventKind};
+use crate::base::digest::Digest;
+use crate::base::ids::{EventId, NodeId};
+use crate::base::misuse::blame_protocol;
+use crate::base::view::View;
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
 use crate::run::Outcome;
-use crate::scenario::roster::Roster;
-use crate::view::View;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_check::format::Datum;

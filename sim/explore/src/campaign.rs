@@ -5,11 +5,11 @@
 //! the number of threads.
 
 use crate::RunVerdict;
+use crate::exec::threads::parallel_map;
+use crate::exec::watchdog::Watchdog;
 use crate::sweep::{
     StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task, Variant,
 };
-use crate::threads::parallel_map;
-use crate::watchdog::Watchdog;
 use squall_engine::trace::Reader;
 
 #[doc(hidden)]

@@ -1,16 +1,16 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
-use crate::causal_history::{CausalHistoryReader, Step};
-use crate::panics::CaughtPanic;
-use crate::repro::{DigestRecorder, DigestTrail, Divergence, Origin, Repro, ReproError};
+use crate::exec::panics::CaughtPanic;
+use crate::exec::watchdog::{HangReport, Watchdog};
+use crate::results::causal_history::{CausalHistoryReader, Step};
+use crate::results::story::{Story, StoryBuilder};
 use crate::shrink::Size;
-use crate::story::{Story, StoryBuilder};
+use crate::store::repro::{DigestRecorder, DigestTrail, Divergence, Origin, Repro, ReproError};
+use crate::store::trace_file::{TraceError, TraceFile};
 use crate::sweep::{
     Finding, Findings, KnownFailures, OutputDir, OutputDirError, Progress, RecoveredSweep,
     RunSpace, Sample, Strategy, StrategyKind, Sweep, Variant,
 };
-use crate::trace_file::{TraceError, TraceFile};
-use crate::watchdog::{HangReport, Watchdog};
 use crate::{Coverage, FinishedRun, MissingCoverage, RunVerdict, Symptom, Tally};
 use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::ids::{EventId, NodeId, Time};
@@ -24,10 +24,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 pub(crate) mod root {
+    pub use crate::exec::watchdog as watch;
+    pub use crate::results::{causal_history as past, verdict as judgement};
     #[doc(hidden)]
     pub use crate::{
-        FinishedRun as Ran, MissingCoverage as Missing, RunVerdict as Judgement,
-        WorkerPool as Crew, causal_history as past, verdict as judgement, watchdog as watch,
+        FinishedRun as Ran, MissingCoverage as Missing, RunVerdict as Judgement, WorkerPool as Crew,
     };
 }
 
@@ -41,7 +42,7 @@ pub(crate) mod campaign {
 
 pub(crate) mod coverage {
     #[doc(hidden)]
-    pub use crate::coverage::{CoverageCount as Seen, MissingCoverage as Missing};
+    pub use crate::results::coverage::{CoverageCount as Seen, MissingCoverage as Missing};
 }
 
 pub(crate) mod explain {
@@ -54,29 +55,31 @@ pub(crate) mod explain {
 
 pub(crate) mod files {
     #[doc(hidden)]
-    pub use crate::files::{format_read_error as cannot_read, format_write_error as cannot_write};
+    pub use crate::store::files::{
+        format_read_error as cannot_read, format_write_error as cannot_write,
+    };
 }
 
 pub(crate) mod fingerprint {
     #[doc(hidden)]
-    pub use crate::fingerprint::compute_fingerprint as fingerprint;
+    pub use crate::results::fingerprint::compute_fingerprint as fingerprint;
 }
 
 pub(crate) mod isolated {
     #[doc(hidden)]
-    pub use crate::isolated::{
+    pub use crate::exec::isolated::{
         RunReply as Answer, RunRequest as Asked, handle_request as answered,
     };
 }
 
 pub(crate) mod verdict {
     #[doc(hidden)]
-    pub use crate::verdict::{RunVerdict as Judgement, ending_name as ending_word};
+    pub use crate::results::verdict::{RunVerdict as Judgement, ending_name as ending_word};
 }
 
 pub(crate) mod panics {
     #[doc(hidden)]
-    pub use crate::panics::{
+    pub use crate::exec::panics::{
         CaughtPanic as Panicked, catch_panic as caught, catch_silently as quietly,
         payload_message as words,
     };
@@ -84,12 +87,14 @@ pub(crate) mod panics {
 
 pub(crate) mod causal_history {
     #[doc(hidden)]
-    pub use crate::causal_history::{CausalHistoryReader as PastReader, ViewChange as Change};
+    pub use crate::results::causal_history::{
+        CausalHistoryReader as PastReader, ViewChange as Change,
+    };
 }
 
 pub(crate) mod repro {
     #[doc(hidden)]
-    pub use crate::repro::{
+    pub use crate::store::repro::{
         DigestRecorder as TrailReader, DigestTrail as Trail, Divergence as Parting,
     };
 }
@@ -106,7 +111,7 @@ pub(crate) mod shrink {
 
 pub(crate) mod story {
     #[doc(hidden)]
-    pub use crate::story::{
+    pub use crate::results::story::{
         FirstEvents as Beginning, StoryBuilder as Teller, format_event_location as place,
     };
 }
@@ -126,7 +131,7 @@ pub(crate) mod sweep {
 
 pub(crate) mod symptom {
     #[doc(hidden)]
-    pub use crate::symptom::strip_line_and_column as lasting;
+    pub use crate::results::symptom::strip_line_and_column as lasting;
 }
 
 pub(crate) mod text {
@@ -139,7 +144,7 @@ pub(crate) mod text {
 
 pub(crate) mod watchdog {
     #[doc(hidden)]
-    pub use crate::watchdog::{DEFAULT_TIMEOUT as PATIENCE, HangReport as Stuck};
+    pub use crate::exec::watchdog::{DEFAULT_TIMEOUT as PATIENCE, HangReport as Stuck};
 }
 
 pub(crate) mod what_if {
@@ -152,7 +157,7 @@ pub(crate) mod what_if {
 
 pub(crate) mod worker {
     #[doc(hidden)]
-    pub use crate::worker::{
+    pub use crate::exec::worker::{
         WorkerFailure as Lost, call_worker as ask, exit_on_hang_watchdog as watchdog,
         format_response as answer, read_request as asked,
     };

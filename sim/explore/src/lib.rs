@@ -2,46 +2,29 @@
 //! This crate does not depend on a terminal.
 
 pub mod campaign;
-pub mod capture;
-pub mod causal_history;
 mod compat;
-pub mod coverage;
-mod decimal;
-pub mod determinism;
-mod executor;
+mod exec;
 pub mod explain;
-pub mod files;
-pub mod fingerprint;
-mod finished_run;
-pub mod isolated;
-mod json;
-pub mod panics;
-pub mod repro;
+mod results;
 pub mod seeds;
 pub mod shrink;
-pub mod story;
+mod store;
 pub mod sweep;
-pub mod symptom;
-mod tally;
 pub mod text;
-mod threads;
-pub mod trace_file;
-pub mod vacuity;
-pub mod verdict;
-pub mod watchdog;
 pub mod what_if;
-pub mod worker;
-mod worker_pool;
 
-pub use coverage::{Coverage, MissingCoverage};
-pub use executor::{Executor, Readers, Run, execute};
-pub use finished_run::FinishedRun;
-pub use json::pretty;
-pub use symptom::Symptom;
-pub use tally::{Failures, Tally};
-pub use vacuity::Gap;
-pub use verdict::RunVerdict;
-pub use worker_pool::WorkerPool;
+pub use exec::executor::{Executor, Readers, Run, execute};
+pub use exec::finished_run::FinishedRun;
+pub use exec::worker_pool::WorkerPool;
+pub use exec::{capture, determinism, isolated, panics, watchdog, worker};
+pub use results::coverage::{Coverage, MissingCoverage};
+pub use results::symptom::Symptom;
+pub use results::tally::{Failures, Tally};
+pub use results::vacuity::Gap;
+pub use results::verdict::RunVerdict;
+pub use results::{causal_history, coverage, fingerprint, story, symptom, vacuity, verdict};
+pub use store::json::pretty;
+pub use store::{files, repro, trace_file};
 
 #[doc(hidden)]
 pub use crate::compat::root::*;

@@ -3,7 +3,7 @@
 //! Invariant: the new run is identical to the original up to that event, or up to the send of the
 //! changed message.
 
-use crate::executor::rerun_for_decisions;
+use crate::exec::executor::rerun_for_decisions;
 use crate::explain::ablation::{arrival_time, with_delivery_override};
 use crate::explain::reseed::{generate_storm, reseeded_plan};
 use squall_engine::event::{Event, EventKind};

@@ -10,10 +10,10 @@ use super::operations::{
 };
 use super::reporter::Reporter;
 use super::{CheckError, ConsistencyModel, drain};
+use crate::checkers::kafka::Kafka;
 use crate::codec::value_names::{InternMode, ValueNames};
 use crate::codec::{Codec, independent, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording, Transcript};
-use crate::kafka::Kafka;
 use crate::models::{
     Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Lease, Lifo, Lock, Log,
     MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,

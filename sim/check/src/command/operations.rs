@@ -8,29 +8,29 @@ use super::{
     CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
     format_thousands,
 };
-use crate::bank_total::check_total_balance;
+use crate::checkers::bank_total::check_total_balance;
+use crate::checkers::delivery::Delivery;
+use crate::checkers::final_read::check_final_read;
+use crate::checkers::kafka::{Kafka, check_kafka_history};
+use crate::checkers::linear::{Explanation, Linearizability};
+use crate::checkers::sequential::sequential;
+use crate::checkers::survival::{ElementOutcome, check_survival};
+use crate::checkers::weaker::{
+    check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee,
+};
 use crate::codec::value_names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
-use crate::delivery::Delivery;
 use crate::escape::escape_for_terminal;
-use crate::final_read::check_final_read;
 use crate::format::{Call, ClientNames, FormatError, Recording, SourceLocation, Transcript};
 use crate::history::History;
-use crate::kafka::{Kafka, check_kafka_history};
-use crate::linear::{Explanation, Linearizability};
 use crate::message::HistoryPoint;
 use crate::model::{Growth, Model};
 use crate::models::{Bank, GrowingSet, Queue};
 use crate::page::{PageFormatter, render_page_with};
-use crate::sequential::sequential;
-use crate::survival::{ElementOutcome, check_survival};
 use crate::verdict::{Budget, Evidence, OperationIndex, Verdict};
 use crate::verify::{
     Flaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential,
     verify_sequential_window, verify_weak_consistency, verify_window,
-};
-use crate::weaker::{
-    check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee,
 };
 use serde_json::{Value, json};
 

@@ -11,8 +11,8 @@ mod transactions;
 pub(crate) use render::render_text_page;
 pub(crate) use transactions::{format_micro_ops, render_transactions_page};
 
+use crate::checkers::linear::Explanation;
 use crate::history::{Completion, History};
-use crate::linear::Explanation;
 use crate::model::Model;
 use crate::verdict::{OperationIndex, Verdict};
 

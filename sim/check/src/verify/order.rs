@@ -5,11 +5,11 @@
 
 use super::weak::LinkVerifier;
 use super::{Flaw, WeakConsistency};
+use crate::checkers::weaker::Guarantee;
 use crate::hashing::FixedMap;
 use crate::history::{Completion, History};
 use crate::model::Model;
 use crate::verdict::{OperationIndex, Order, PartitionOrder};
-use crate::weaker::Guarantee;
 use std::collections::BTreeSet;
 
 /// Verifies that `witness` proves that `history` is sequentially consistent.

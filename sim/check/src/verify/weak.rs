@@ -5,10 +5,10 @@
 //! before it.
 
 use super::Flaw;
+use crate::checkers::weaker::Guarantee;
 use crate::history::{Completion, History};
 use crate::model::{Access, Content, Model};
 use crate::verdict::{Evidence, Link, OperationIndex, OrderReason};
-use crate::weaker::Guarantee;
 use std::collections::BTreeSet;
 
 /// A consistency model that is weaker than linearizability.

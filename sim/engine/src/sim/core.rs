@@ -1,32 +1,32 @@
 //! The part of a run that does not depend on the message type: time, events, nodes, links, clients
 //! and statistics. It is compiled once for all protocols.
 
+use super::checks::monitors::PropertyTracker;
+use super::checks::progress::ProgressCheck;
+use super::checks::roles::RoleCheck;
+use super::checks::service::ServiceCheck;
+use super::checks::warnings::Warnings;
 use super::clients::Clients;
 use super::extension::Extension;
-use super::monitors::PropertyTracker;
 use super::nodes::{NodeState, Nodes};
-use super::progress::ProgressCheck;
 use super::queue::Queue;
-use super::roles::RoleCheck;
 use super::send_log::SendTracker;
-use super::service::ServiceCheck;
 use super::stats::{Stats, StatsAggregator};
-use super::warnings::Warnings;
 use super::{Overflow, Scheduled, Violation};
-use crate::decider::Decider;
-use crate::digest::{Digest, FixedHasher};
-use crate::event::{Event, EventKind};
-use crate::fault_points::FaultPoints;
-use crate::handler_tracker::{Callback, HandlerTracker};
-use crate::ids::{EventId, NodeId, Time};
-use crate::monitor::PropertyFailure;
-use crate::network::Network;
-use crate::node_env::Membership;
-use crate::plan::Plan;
-use crate::protocol::ProtocolConstants;
-use crate::scenario::fault::Wipe;
-use crate::scenario::roster::Roster;
-use crate::units::Span;
+use crate::api::decider::Decider;
+use crate::api::event::{Event, EventKind};
+use crate::api::fault_points::FaultPoints;
+use crate::api::monitor::PropertyFailure;
+use crate::api::node_env::Membership;
+use crate::api::protocol::ProtocolConstants;
+use crate::base::digest::{Digest, FixedHasher};
+use crate::base::handler_tracker::{Callback, HandlerTracker};
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::units::Span;
+use crate::config::plan::Plan;
+use crate::config::scenario::fault::Wipe;
+use crate::config::scenario::roster::Roster;
+use crate::env::network::Network;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::hash::{Hash, Hasher};
@@ -360,10 +360,10 @@ impl Core {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::decider::SeededDecider;
-    use crate::protocol::{NoClients, ProtocolConstants};
-    use crate::scenario::Document;
-    use crate::scenario::tables::{Consistency, Isolation};
+    use crate::api::decider::SeededDecider;
+    use crate::api::protocol::{NoClients, ProtocolConstants};
+    use crate::config::scenario::Document;
+    use crate::config::scenario::tables::{Consistency, Isolation};
 
     /// Creates a `Core` for a scenario, with no protocol and an empty event queue.
     pub(in crate::sim) fn test_core(scenario: &str) -> Core {

@@ -7,15 +7,15 @@
 use super::core::Core;
 use super::nodes::DeferredEffect;
 use super::{Scheduled, Sim};
-use crate::decider::Decider;
-use crate::effect::{Effect, PlainEffect, PlainOutbox, StagedEffects, TimedEffect};
-use crate::event::EventKind;
-use crate::host::{Host, MessageOf, TimerOf};
-use crate::ids::{EventId, NodeId};
-use crate::monitor::{Moment, PropertyFailure};
-use crate::node::{Node, Peers};
-use crate::protocol::Protocol;
-use crate::units::Span;
+use crate::api::decider::Decider;
+use crate::api::effect::{Effect, PlainEffect, PlainOutbox, StagedEffects, TimedEffect};
+use crate::api::event::EventKind;
+use crate::api::host::{Host, MessageOf, TimerOf};
+use crate::api::monitor::{Moment, PropertyFailure};
+use crate::api::node::{Node, Peers};
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, NodeId};
+use crate::base::units::Span;
 
 impl Core {
     /// Performs a [`PlainEffect::Change`].

@@ -2,17 +2,17 @@
 
 use super::core::Core;
 use super::{Injection, Overflow, ProtocolWarning, SentMessage, Sim, Stats};
-use crate::decider::Decider;
-use crate::digest::Digest;
-use crate::fault_points::FaultPointStats;
-use crate::handler_tracker::Callback;
-use crate::host::Host;
-use crate::ids::{EventId, NodeId, Time};
-use crate::network::Network;
-use crate::plan::Plan;
-use crate::protocol::Protocol;
-use crate::scenario::roster::Roster;
-use crate::view::View;
+use crate::api::decider::Decider;
+use crate::api::fault_points::FaultPointStats;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::digest::Digest;
+use crate::base::handler_tracker::Callback;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::view::View;
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
+use crate::env::network::Network;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns the time at which the storm ends and the calm begins, or the end of the run if there
@@ -162,7 +162,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// # Panics
     /// Panics if the node does not exist.
     #[must_use]
-    pub fn disk(&self, node: NodeId) -> &crate::disk::Disk {
+    pub fn disk(&self, node: NodeId) -> &crate::env::disk::Disk {
         &self.core.nodes[node.index()].env.disk
     }
 }

@@ -4,36 +4,30 @@
 //! Invariant: a step executes only the next scheduled entry, so an observer between two steps sees
 //! every node at the same simulated time. A run is a loop over [`Sim::step`].
 
-mod bounds;
-mod cause;
+mod checks;
 mod clients;
 mod core;
 mod effects;
 mod extension;
 mod handlers;
-mod history;
 mod inspect;
-mod monitors;
 mod nodes;
 mod outcome;
 mod pending;
 mod process;
-mod progress;
 mod queue;
 mod reseed;
-mod roles;
 mod send_log;
-mod service;
 mod sessions;
 mod stats;
 mod steps;
 mod storm;
 mod timers;
 mod transmit;
-mod warnings;
 
-pub use crate::storm::Injection;
-pub use monitors::{Progress, PropertyStatus, Violation};
+pub use crate::faults::storm::Injection;
+pub use checks::monitors::{Progress, PropertyStatus, Violation};
+pub use checks::warnings::ProtocolWarning;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;
@@ -41,25 +35,24 @@ pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,
 };
-pub use warnings::ProtocolWarning;
 
 #[doc(hidden)]
 pub use crate::compat::sim::*;
 
 use self::core::Core;
 use self::queue::Entry;
-use crate::decider::{Decider, SeededDecider};
-use crate::effect::StagedEffects;
-use crate::event::Event;
-use crate::handler_tracker::HandlerTracker;
-use crate::host::{Host, MessageOf, NativeHost, TimerOf};
-use crate::ids::{EventId, NodeId, Time};
-use crate::network::NetworkModel;
-use crate::plan::Plan;
-use crate::prefetch::prefetch;
-use crate::protocol::{Protocol, ProtocolConstants};
-use crate::slab::Slab;
-use crate::storm::{Alarm, HandlerInput, Storm};
+use crate::api::decider::{Decider, SeededDecider};
+use crate::api::effect::StagedEffects;
+use crate::api::event::Event;
+use crate::api::host::{Host, MessageOf, NativeHost, TimerOf};
+use crate::api::protocol::{Protocol, ProtocolConstants};
+use crate::base::handler_tracker::HandlerTracker;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::prefetch::prefetch;
+use crate::base::slab::Slab;
+use crate::config::plan::Plan;
+use crate::env::network::NetworkModel;
+use crate::faults::storm::{Alarm, HandlerInput, Storm};
 use std::rc::Rc;
 
 /// A message that has been sent but not yet delivered.
@@ -125,7 +118,7 @@ pub struct Sim<P: Protocol, D: Decider = SeededDecider, H: Host<P> = NativeHost<
     /// Whether sends must take the slow path, because there is a network model, a message override
     /// or send recording.
     slow_send_path: bool,
-    monitors: monitors::Monitors<P>,
+    monitors: checks::monitors::Monitors<P>,
     /// Effects that the running handler has requested so far.
     staged: StagedEffects<MessageOf<P>, TimerOf<P>>,
     /// The running handler's input, recorded only if a fault trigger inspects it.
@@ -164,7 +157,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let mut sim = Sim {
             slow_send_path: model.is_some() || core.sends.is_some(),
             model,
-            monitors: monitors::Monitors::new(P::properties(&config), &mut core),
+            monitors: checks::monitors::Monitors::new(P::properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
             sessions: sessions::Sessions::new(core.plan.network.stream),
             messages: Slab::new(),

@@ -5,15 +5,15 @@
 
 use super::Scheduled;
 use super::core::Core;
-use crate::decider::Decider;
-use crate::disk::CompletedSync;
-use crate::fault_points::FaultPoints;
-use crate::ids::{EventId, NodeId, Time};
-use crate::node::Session;
-use crate::node_env::{Membership, NodeEnv};
-use crate::plan::Plan;
-use crate::prefetch::prefetch;
-use crate::scenario::roster::Roster;
+use crate::api::decider::Decider;
+use crate::api::fault_points::FaultPoints;
+use crate::api::node::Session;
+use crate::api::node_env::{Membership, NodeEnv};
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::prefetch::prefetch;
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
+use crate::env::disk::CompletedSync;
 #[cfg(test)]
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -308,13 +308,13 @@ impl Core {
 
 #[cfg(test)]
 mod tests {
-    use crate::ids::{NodeId, Time};
-    use crate::node::{Context, Node};
-    use crate::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
-    use crate::scenario::Document;
+    use crate::api::node::{Context, Node};
+    use crate::api::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request};
+    use crate::base::ids::{NodeId, Time};
+    use crate::base::units::Span;
+    use crate::config::scenario::Document;
     use crate::sim::Sim;
     use crate::subject::{Planner, ProtocolSubject};
-    use crate::units::Span;
 
     /// A protocol in which ten nodes forward messages to each other and all other nodes stay idle.
     struct TenActiveNodes;

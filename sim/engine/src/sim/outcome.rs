@@ -1,18 +1,19 @@
 //! Runs the end-of-run checks and builds the run's outcome.
 
-use super::cause::{Cause, UndecidedCheck};
+use super::checks::bounds;
+use super::checks::cause::{Cause, UndecidedCheck};
 use super::core::Core;
-use super::{Overflow, Sim, bounds};
-use crate::decider::Decider;
-use crate::event::Event;
-use crate::handler_tracker::Callback;
-use crate::host::Host;
-use crate::ids::Time;
-use crate::monitor::PropertyFailure;
-use crate::node_env::TooManyEffects;
-use crate::protocol::Protocol;
+use super::{Overflow, Sim};
+use crate::api::decider::Decider;
+use crate::api::event::Event;
+use crate::api::host::Host;
+use crate::api::monitor::PropertyFailure;
+use crate::api::node_env::TooManyEffects;
+use crate::api::protocol::Protocol;
+use crate::base::handler_tracker::Callback;
+use crate::base::ids::Time;
+use crate::faults::storm::Storm;
 use crate::run::{Ending, Outcome};
-use crate::storm::Storm;
 use std::any::Any;
 
 /// Results of the end-of-run checks, other than a violation.

@@ -2,11 +2,11 @@
 
 use super::queue::Entry;
 use super::{Scheduled, Sim};
-use crate::decider::Decider;
-use crate::event::Event;
-use crate::host::Host;
-use crate::ids::{NodeId, Time};
-use crate::protocol::Protocol;
+use crate::api::decider::Decider;
+use crate::api::event::Event;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::ids::{NodeId, Time};
 
 /// A scheduled entry that has not been executed yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -3,16 +3,16 @@
 use super::core::Core;
 use super::nodes::QueuedInput;
 use super::{Scheduled, Sim};
-use crate::decider::Decider;
-use crate::event::EventKind;
-use crate::handler_tracker::Callback;
-use crate::host::Host;
-use crate::ids::{EventId, NodeId, Time};
-use crate::monitor::Moment;
-use crate::protocol::Protocol;
-use crate::scenario::fault::Unsynced;
-use crate::stream::Stream;
-use crate::units::Span;
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::api::host::Host;
+use crate::api::monitor::Moment;
+use crate::api::protocol::Protocol;
+use crate::base::handler_tracker::Callback;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::stream::Stream;
+use crate::base::units::Span;
+use crate::config::scenario::fault::Unsynced;
 use std::collections::VecDeque;
 
 /// Delay before the simulated supervisor restarts a node that halted itself.

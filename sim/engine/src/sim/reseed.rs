@@ -6,12 +6,12 @@
 use super::Sim;
 use super::core::Core;
 use super::storm::disk_fault_stream_name;
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::network::Network;
-use crate::plan::Reseed;
-use crate::protocol::Protocol;
-use crate::stream::{StreamKind, name_id};
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::stream::{StreamKind, name_id};
+use crate::config::plan::Reseed;
+use crate::env::network::Network;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Restarts every random stream with the new seed.

@@ -4,10 +4,10 @@
 //! Invariant: sending has no overhead if the plan has no overrides and recording is disabled.
 
 use super::core::Core;
-use crate::ids::{EventId, NodeId, Time};
-use crate::network::{LinkOutcome, Loss, Transit};
-use crate::plan::{NamedDelivery, Override, Plan};
-use crate::scenario::roster::Roster;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::config::plan::{NamedDelivery, Override, Plan};
+use crate::config::scenario::roster::Roster;
+use crate::env::network::{LinkOutcome, Loss, Transit};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

@@ -4,11 +4,11 @@
 //! Invariant: a step is counted when it is performed, so a step dropped by a crash is not counted.
 
 use super::Sim;
-use crate::decider::Decider;
-use crate::effect::Effect;
-use crate::host::{Host, MessageOf, TimerOf};
-use crate::ids::EventId;
-use crate::protocol::Protocol;
+use crate::api::decider::Decider;
+use crate::api::effect::Effect;
+use crate::api::host::{Host, MessageOf, TimerOf};
+use crate::api::protocol::Protocol;
+use crate::base::ids::EventId;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Returns true if a fault or trigger is waiting for a step of this node.

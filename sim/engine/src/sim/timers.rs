@@ -5,15 +5,15 @@
 //! Instead, an entry that is popped too early is pushed again with the sequence number assigned
 //! when the timer was armed.
 
+use super::checks::progress::stable_hash;
 use super::nodes::QueuedInput;
-use super::progress::stable_hash;
 use super::{Scheduled, Sim};
-use crate::decider::Decider;
-use crate::event::EventKind;
-use crate::host::{Host, Input, TimerOf};
-use crate::ids::{EventId, LocalTime, NodeId, Time};
-use crate::protocol::Protocol;
-use crate::units::Span;
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::api::host::{Host, Input, TimerOf};
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, LocalTime, NodeId, Time};
+use crate::base::units::Span;
 use std::collections::BTreeSet;
 use std::hash::Hash;
 

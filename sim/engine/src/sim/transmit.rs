@@ -5,13 +5,13 @@
 
 use super::core::Core;
 use super::{InFlight, Overflow, Scheduled, Sim};
-use crate::decider::Decider;
-use crate::host::{Host, MessageOf};
-use crate::ids::{EventId, NodeId, Time};
-use crate::network::{DeliveryDecision, Envelope, LinkOutcome, Loss, Transit};
-use crate::node::Node;
-use crate::protocol::Protocol;
-use crate::stream::philox_hash;
+use crate::api::decider::Decider;
+use crate::api::host::{Host, MessageOf};
+use crate::api::node::Node;
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::stream::philox_hash;
+use crate::env::network::{DeliveryDecision, Envelope, LinkOutcome, Loss, Transit};
 
 /// Salt for deriving the random values that corrupt a message.
 const CORRUPTION_SALT: u64 = 0x636f_7272_7570_7432;

@@ -6,7 +6,7 @@
 
 use super::{Explainer, Scope};
 use crate::FinishedRun;
-use crate::causal_history::{Step, StepKind};
+use crate::results::causal_history::{Step, StepKind};
 use crate::shrink::has_constant_network;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::{EventId, Time};

@@ -12,11 +12,12 @@ pub use reseed::{FailureRateJump, FailureRateSample};
 #[doc(hidden)]
 pub use crate::compat::explain::*;
 
-use crate::causal_history::{CausalHistoryReader, Step, StepKind};
-use crate::executor::rerun_for_decisions;
-use crate::fingerprint::Fingerprint;
+use crate::exec::executor::rerun_for_decisions;
+use crate::exec::panics;
+use crate::results::causal_history::{CausalHistoryReader, Step, StepKind};
+use crate::results::fingerprint::Fingerprint;
 use crate::shrink::{Run, RunMany, ShrinkError};
-use crate::{FinishedRun, Symptom, panics};
+use crate::{FinishedRun, Symptom};
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
 use squall_engine::plan::{NamedDelivery, Override, Plan};
@@ -155,7 +156,7 @@ fn build_explanation<'b>(
     let (symptom, report) = (finished.symptom(), finished.report);
     let (Ending::Violated(violation), Some(symptom)) = (report.outcome.ending.clone(), symptom)
     else {
-        let ending = crate::verdict::ending_name(&report.outcome.ending);
+        let ending = crate::results::verdict::ending_name(&report.outcome.ending);
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
     let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);

@@ -2,7 +2,7 @@
 //! diverges from it latest.
 
 use super::Explainer;
-use crate::causal_history::CausalHistoryReader;
+use crate::results::causal_history::CausalHistoryReader;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::{EventId, Time};
 use squall_engine::plan::Plan;

@@ -25,13 +25,14 @@ mod tests;
 mod times;
 mod trial;
 
-pub use crate::executor::Run;
+pub use crate::exec::executor::Run;
 pub use changes::SettingChange;
 pub use limits::{RunMany, ShrinkLimits, StopReason};
 pub(crate) use network::has_constant_network;
 
-use crate::fingerprint::{Fingerprint, compute_fingerprint};
-use crate::{Symptom, panics};
+use crate::Symptom;
+use crate::exec::panics;
+use crate::results::fingerprint::{Fingerprint, compute_fingerprint};
 use candidate::CandidateKey;
 use duration::Slack;
 use lists::PlanList;
@@ -243,7 +244,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         let finished = run(plan, None).map_err(ShrinkError::Plan)?;
         let (symptom, report) = (finished.symptom(), finished.report);
         let (Ending::Violated(violation), Some(symptom)) = (&report.outcome.ending, symptom) else {
-            let ending = crate::verdict::ending_name(&report.outcome.ending);
+            let ending = crate::results::verdict::ending_name(&report.outcome.ending);
             return Err(ShrinkError::Nothing(ending.to_string()));
         };
         let events = report.outcome.events;

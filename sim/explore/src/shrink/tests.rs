@@ -2,7 +2,7 @@
 
 use super::candidate::Candidate;
 use super::*;
-use crate::watchdog::Watchdog;
+use crate::exec::watchdog::Watchdog;
 use crate::{Executor, FinishedRun, WorkerPool};
 use squall_engine::ids::NodeId;
 use squall_engine::monitor::{Properties, PropertyFailure};

@@ -11,7 +11,7 @@ use super::candidate::{Candidate, CandidateKey};
 use super::duration::Slack;
 use super::{Shrinker, Size, network};
 use crate::FinishedRun;
-use crate::executor::rerun_for_decisions;
+use crate::exec::executor::rerun_for_decisions;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Decisions, PlanError, Report};
 use std::iter::once;

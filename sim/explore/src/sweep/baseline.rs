@@ -1,8 +1,8 @@
 //! The baseline of a sweep: known failure groups that do not fail the sweep.
 
 use super::Finding;
-use crate::fingerprint::Fingerprint;
-use crate::symptom::strip_line_and_column;
+use crate::results::fingerprint::Fingerprint;
+use crate::results::symptom::strip_line_and_column;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 

@@ -4,10 +4,10 @@
 //! result does not depend on the order in which runs are added.
 
 use super::KnownFailures;
-use crate::fingerprint::Fingerprint;
-use crate::repro::Repro;
+use crate::results::fingerprint::Fingerprint;
+use crate::results::symptom::strip_line_and_column;
 use crate::shrink::{SettingChange, Size};
-use crate::symptom::strip_line_and_column;
+use crate::store::repro::Repro;
 use crate::{FinishedRun, RunVerdict, Symptom};
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
@@ -40,7 +40,7 @@ pub struct Finding {
     /// towards the first fingerprint.
     pub runs: u64,
     /// The seed of the shortest run.
-    #[serde(with = "crate::decimal")]
+    #[serde(with = "crate::store::decimal")]
     pub seed: u64,
     /// The varied keys and their values in the shortest run.
     pub varied: Vec<(String, String)>,
@@ -304,7 +304,7 @@ pub(super) fn severity_key(finding: &Finding) -> impl Ord + use<> {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::repro::Origin;
+    use crate::store::repro::Origin;
     use squall_engine::plan::Plan;
     use squall_engine::scenario::Document;
 

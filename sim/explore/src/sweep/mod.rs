@@ -32,7 +32,7 @@ pub use crate::compat::sweep::*;
 pub(crate) use findings::tests::example_plan;
 pub(crate) use strategy::StateCollector;
 
-use crate::repro::Origin;
+use crate::store::repro::Origin;
 use squall_engine::subject::Planner;
 
 /// A scenario of a sweep, or a single cell of the scenario's grid.

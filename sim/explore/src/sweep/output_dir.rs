@@ -5,10 +5,10 @@
 
 use super::summary::{SUMMARY_VERSION, Summary, SweepStatus};
 use super::validate;
-use crate::files::{BYTE_ORDER_MARK, describe_io_error};
-use crate::json::InvalidValue;
-use crate::repro::{Repro, ReproError};
-use crate::threads::lock;
+use crate::exec::threads::lock;
+use crate::store::files::{BYTE_ORDER_MARK, describe_io_error};
+use crate::store::json::InvalidValue;
+use crate::store::repro::{Repro, ReproError};
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::io;

@@ -2,9 +2,9 @@
 //! version 0.1.0.
 
 use super::Sample;
-use crate::causal_history::CausalHistoryReader;
-use crate::fingerprint::Fingerprint;
-use crate::fingerprint::legacy::LegacyCandidates;
+use crate::results::causal_history::CausalHistoryReader;
+use crate::results::fingerprint::Fingerprint;
+use crate::results::fingerprint::legacy::LegacyCandidates;
 use crate::shrink::{Run, ShrinkLimits, ShrinkResult, shrink};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;

@@ -58,10 +58,10 @@ pub enum SweepStatus {
 #[serde(deny_unknown_fields)]
 pub struct SweepParams {
     /// The first seed of the range.
-    #[serde(with = "crate::decimal")]
+    #[serde(with = "crate::store::decimal")]
     pub first_seed: u64,
     /// The last seed of the range, inclusive.
-    #[serde(with = "crate::decimal")]
+    #[serde(with = "crate::store::decimal")]
     pub last_seed: u64,
     /// The name of the search strategy.
     pub strategy: String,

@@ -4,7 +4,7 @@
 //! missing group must be rejected rather than treated as a pass.
 
 use super::{StoredSweep, Summary, SweepStatus, VariantSummary};
-use crate::json::{InvalidValue, JsonPath};
+use crate::store::json::{InvalidValue, JsonPath};
 use crate::{RunVerdict, Tally};
 use serde_json::Value;
 use std::collections::BTreeSet;

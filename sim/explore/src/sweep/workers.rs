@@ -4,10 +4,10 @@
 //! completed even if the sweep is stopped.
 
 use super::{Finding, Findings, RunFeedback, RunSpace, StateCollector, Strategy, Task, Variant};
-use crate::panics::catch_internal;
-use crate::repro::Repro;
-use crate::threads::{lock, run_on_threads};
-use crate::watchdog::Watchdog;
+use crate::exec::panics::catch_internal;
+use crate::exec::threads::{lock, run_on_threads};
+use crate::exec::watchdog::Watchdog;
+use crate::store::repro::Repro;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;

@@ -55,7 +55,7 @@ fn write_json_lines(recording: &Recording, out: &mut dyn Write) -> io::Result<()
             "event": event.id.0,
             "at_ns": event.at.as_nanos(),
             "place": recording.describe_location(&event),
-            "kind": crate::query::event_kind_name(event.kind),
+            "kind": crate::tui::query::event_kind_name(event.kind),
             "words": recording.describe_event(&event),
             "cause": (event.cause.0 > 0).then_some(event.cause.0),
         });

@@ -72,7 +72,7 @@ fn flow_event(phase: &str, id: u64, (track, start): (usize, u64)) -> Value {
 fn slice_event(recording: &Recording, event: &Event, (track, start): (usize, u64)) -> Value {
     json!({
         "ph": "X", "pid": 1, "tid": track, "ts": nanos_to_micros(start), "dur": nanos_to_micros(SLICE_NANOS),
-        "cat": crate::query::event_kind_name(event.kind),
+        "cat": crate::tui::query::event_kind_name(event.kind),
         "name": recording.describe_event(event),
         "args": {
             "event": event.id.to_string(),

@@ -9,10 +9,10 @@ mod drawing;
 mod findings;
 
 use crate::findings::{Findings, Necessity};
-use crate::frame::{ColorDepth, Theme, frame_to_text, render_frame};
 use crate::recording::Recording;
 use crate::story::build_story;
-use crate::view::View;
+use crate::tui::frame::{ColorDepth, Theme, frame_to_text, render_frame};
+use crate::tui::view::View;
 use serde_json::{Value, json};
 use squall_check::markup::{escape_markup, is_unsafe_char};
 use squall_engine::ids::EventId;

@@ -6,11 +6,11 @@
 
 use super::Clients;
 use super::listed::StartCondition;
-use crate::ids::Time;
-use crate::scenario::tables::{Arrivals, Phase};
+use crate::base::ids::Time;
+use crate::base::units::{Rate, Span};
+use crate::config::scenario::tables::{Arrivals, Phase};
 use crate::sim::Scheduled;
 use crate::sim::core::Core;
-use crate::units::{Rate, Span};
 
 /// The start condition of a client's next listed operation.
 pub(super) enum NextListedStart {

@@ -3,9 +3,9 @@
 //! are invoked exactly as listed.
 
 use super::Clients;
-use crate::ids::Time;
+use crate::base::ids::Time;
+use crate::sim::checks::progress::WaitingOperation;
 use crate::sim::core::Core;
-use crate::sim::progress::WaitingOperation;
 
 impl Clients {
     /// Returns the operations that are waiting for a response. Waiting time counts from `calm`, the

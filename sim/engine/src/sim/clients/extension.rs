@@ -1,8 +1,8 @@
 //! Client support for extending a run beyond its planned duration.
 
 use super::{Clients, OperationOutcome};
-use crate::event::EventKind;
-use crate::ids::{EventId, NodeId};
+use crate::api::event::EventKind;
+use crate::base::ids::{EventId, NodeId};
 use crate::sim::core::Core;
 
 impl Clients {

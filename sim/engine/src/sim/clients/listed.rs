@@ -2,12 +2,12 @@
 //! list. A plan with the exported list invokes the same operations at the same times.
 
 use super::Clients;
-use crate::decider::Decider;
-use crate::ids::Time;
-use crate::plan::{Plan, PlannedOperation};
+use crate::api::decider::Decider;
+use crate::base::ids::Time;
+use crate::base::stream::StreamKind;
+use crate::config::plan::{Plan, PlannedOperation};
 use crate::sim::clients::arrivals::NextListedStart;
 use crate::sim::core::Core;
-use crate::stream::StreamKind;
 use serde_json::Value;
 use std::collections::VecDeque;
 
@@ -47,7 +47,7 @@ impl Clients {
                 operation: serialize(index),
             });
         }
-        crate::plan::trim_trailing_empty(&mut lists);
+        crate::config::plan::trim_trailing_empty(&mut lists);
         lists
     }
 

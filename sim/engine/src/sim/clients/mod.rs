@@ -13,18 +13,18 @@ mod operations;
 pub(super) use operations::{AnswerOf, OperationOf, Operations};
 
 use super::Scheduled;
+use super::checks::progress::WaitingOperation;
 use super::core::Core;
-use super::progress::WaitingOperation;
-use crate::clock::Clock;
-use crate::decider::Decider;
-use crate::event::EventKind;
-use crate::ids::{EventId, NodeId, Time, WallTime};
-use crate::plan::Plan;
-use crate::reused::{PooledVec, reusable};
-use crate::scenario::roster::Roster;
-use crate::scenario::tables::{Arrivals, Retry, Workload};
-use crate::stream::{Stream, StreamKind};
-use crate::units::Span;
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::base::ids::{EventId, NodeId, Time, WallTime};
+use crate::base::reused::{PooledVec, reusable};
+use crate::base::stream::{Stream, StreamKind};
+use crate::base::units::Span;
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
+use crate::config::scenario::tables::{Arrivals, Retry, Workload};
+use crate::env::clock::Clock;
 use arrivals::NextListedStart;
 use listed::StartCondition;
 use squall_check::{Kind, Process};
@@ -609,7 +609,7 @@ fn backoff(retry: &Retry, attempt: u32, random_bits: u32) -> Span {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::decider::SeededDecider;
+    use crate::api::decider::SeededDecider;
     use crate::sim::core::tests::test_core;
     use std::fmt::Write;
 
@@ -682,7 +682,7 @@ mod tests {
 
     #[test]
     fn max_backoff_doubles_after_each_attempt() {
-        let backoff_range = crate::units::SpanRange::new(Span::millis(10), Span::millis(50));
+        let backoff_range = crate::base::units::SpanRange::new(Span::millis(10), Span::millis(50));
         let retry = Retry { attempts: 9, backoff: backoff_range };
         let longest = [1, 2, 3, 4, 9].map(|attempt| backoff(&retry, attempt, u32::MAX));
         assert_eq!(longest, [10, 20, 40, 50, 50].map(Span::millis));

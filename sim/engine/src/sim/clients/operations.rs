@@ -2,14 +2,14 @@
 //! list, sent as a message, and completed by a response.
 
 use super::{NextOperation, OperationOutcome, WakeResult};
-use crate::decider::Decider;
-use crate::event::EventKind;
-use crate::handler_tracker::Callback;
-use crate::host::Host;
-use crate::ids::{EventId, NodeId};
-use crate::node::Node;
-use crate::plan::{Plan, PlannedOperation};
-use crate::protocol::{Cluster, Protocol, Reply, ReplyStatus, RequestOf};
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::api::host::Host;
+use crate::api::node::Node;
+use crate::api::protocol::{Cluster, Protocol, Reply, ReplyStatus, RequestOf};
+use crate::base::handler_tracker::Callback;
+use crate::base::ids::{EventId, NodeId};
+use crate::config::plan::{Plan, PlannedOperation};
 use crate::sim::Sim;
 use squall_check::{Completion, Generate, History, Model, Operation, OperationSource, Process};
 use std::cell::{Cell, RefCell};

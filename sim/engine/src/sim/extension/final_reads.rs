@@ -3,16 +3,16 @@
 
 use super::StepObserver;
 use super::retries::{Batch, BatchTimeout};
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::monitor::PropertyFailure;
-use crate::protocol::Protocol;
-use crate::scenario::protocol_info::FINAL_READS;
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::monitor::PropertyFailure;
+use crate::api::protocol::Protocol;
+use crate::base::units::Span;
+use crate::config::scenario::protocol_info::FINAL_READS;
+use crate::sim::checks::progress::stable_hash;
 use crate::sim::clients::OperationOf;
 use crate::sim::core::Core;
-use crate::sim::progress::stable_hash;
 use crate::sim::{Progress, Sim};
-use crate::units::Span;
 use squall_check::{Completion, Generate};
 use std::collections::BTreeMap;
 

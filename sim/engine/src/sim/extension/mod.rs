@@ -13,12 +13,12 @@ mod retries;
 use super::core::Core;
 use super::stats::{Stats, StatsAggregator};
 use super::{Progress, PropertyStatus, Sim, Violation};
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::ids::{NodeId, Time};
-use crate::monitor::{PropertyFailure, PropertyKind};
-use crate::protocol::Protocol;
-use crate::scenario::protocol_info::FINAL_READS;
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::monitor::{PropertyFailure, PropertyKind};
+use crate::api::protocol::Protocol;
+use crate::base::ids::{NodeId, Time};
+use crate::config::scenario::protocol_info::FINAL_READS;
 
 /// The state of a run's extension.
 #[derive(Default)]

@@ -2,10 +2,10 @@
 //! faults are active does not count against a node's readiness limit.
 
 use super::StepObserver;
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::ids::{NodeId, Time};
-use crate::protocol::Protocol;
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::ids::{NodeId, Time};
 use crate::sim::Sim;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {

@@ -6,17 +6,17 @@
 
 use super::StepObserver;
 use super::retries::Batch;
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::ids::{EventId, Time};
-use crate::monitor::PropertyFailure;
-use crate::processes::RecoveryProbes;
-use crate::protocol::Protocol;
-use crate::scenario::tables::Consistency;
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::monitor::PropertyFailure;
+use crate::api::processes::RecoveryProbes;
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, Time};
+use crate::base::units::Span;
+use crate::config::scenario::tables::Consistency;
 use crate::sim::Sim;
 use crate::sim::clients::CallRecord;
 use crate::sim::core::Core;
-use crate::units::Span;
 use squall_check::Generate;
 use std::collections::BTreeMap;
 

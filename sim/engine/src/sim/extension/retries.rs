@@ -4,13 +4,13 @@
 //! client, because a client may be pinned to a node that is down.
 
 use super::StepObserver;
-use crate::decider::Decider;
-use crate::host::Host;
-use crate::ids::{EventId, Time};
-use crate::protocol::Protocol;
+use crate::api::decider::Decider;
+use crate::api::host::Host;
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, Time};
+use crate::base::units::Span;
 use crate::sim::Sim;
 use crate::sim::clients::{AnswerOf, OperationOf};
-use crate::units::Span;
 use std::collections::VecDeque;
 
 /// A client's backoff after its first failure. It doubles with each consecutive failure, up to

@@ -8,8 +8,8 @@
 mod wheel;
 
 use super::Scheduled;
-use crate::ids::Time;
-use crate::reused::{PooledVec, reusable};
+use crate::base::ids::Time;
+use crate::base::reused::{PooledVec, reusable};
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
 use wheel::Wheel;

@@ -2,9 +2,9 @@
 //! entries in insertion order and is sorted only when it is drained.
 
 use super::Entry;
-use crate::ids::Time;
-use crate::prefetch::prefetch;
-use crate::reused::PooledVec;
+use crate::base::ids::Time;
+use crate::base::prefetch::prefetch;
+use crate::base::reused::PooledVec;
 use std::cmp::Reverse;
 
 /// Insertion sort is used if no time slice of a bucket has more than this many entries.

@@ -4,10 +4,10 @@
 //! Messages that are undelivered when a session ends are discarded, so the delivered messages are a
 //! prefix of those sent.
 
-use crate::ids::{EventId, NodeId, Time};
-use crate::scenario::tables::Streams as Table;
-use crate::slab::Slab;
-use crate::units::Span;
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::slab::Slab;
+use crate::base::units::Span;
+use crate::config::scenario::tables::Streams as Table;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The sessions between all pairs of participants that have communicated.

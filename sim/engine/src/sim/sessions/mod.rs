@@ -10,14 +10,14 @@ pub(super) use endpoints::Sessions;
 
 use super::nodes::QueuedInput;
 use super::{InFlight, Overflow, Scheduled, Sim};
-use crate::decider::Decider;
-use crate::event::EventKind;
-use crate::host::{Host, Input, MessageOf};
-use crate::ids::{EventId, NodeId, Time};
-use crate::network::{Envelope, Loss, Transit};
-use crate::node::Session;
-use crate::protocol::{Links, Protocol};
-use crate::stream::philox_hash;
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::api::host::{Host, Input, MessageOf};
+use crate::api::node::Session;
+use crate::api::protocol::{Links, Protocol};
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::stream::philox_hash;
+use crate::env::network::{Envelope, Loss, Transit};
 use endpoints::{Packet, Payload, Segment};
 
 /// Salts for deriving the random values of a message's retransmissions and of its acknowledgement

@@ -5,12 +5,12 @@ use super::phases::PhaseRecorder;
 use super::time_series::TimeSeriesBuilder;
 use super::windows::{BoundWindow, BoundWindows};
 use super::{DerivedValue, Stats, Totals};
-use crate::derived::{DerivedMeasure, Formula, Quantity, built_in_measures};
-use crate::ids::{NodeId, Time};
-use crate::misuse::blame_protocol;
-use crate::plan::Plan;
-use crate::protocol::{Measure, ProtocolConstants};
-use crate::scenario::roster::Roster;
+use crate::api::protocol::{Measure, ProtocolConstants};
+use crate::base::ids::{NodeId, Time};
+use crate::base::misuse::blame_protocol;
+use crate::config::derived::{DerivedMeasure, Formula, Quantity, built_in_measures};
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
 
 /// Aggregates a run's statistics by time window, by phase and by bound.
 #[derive(Debug)]

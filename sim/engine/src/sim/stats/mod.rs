@@ -14,12 +14,12 @@ pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};
 pub use totals::Totals;
 pub use windows::Tally;
 
-use crate::derived::Quantity;
-use crate::ids::Time;
-use crate::measure::Distribution;
-use crate::misuse::blame_protocol;
-use crate::protocol::Measure;
-use crate::scenario::bound::Unit;
+use crate::api::protocol::Measure;
+use crate::base::ids::Time;
+use crate::base::measure::Distribution;
+use crate::base::misuse::blame_protocol;
+use crate::config::derived::Quantity;
+use crate::config::scenario::bound::Unit;
 use serde::{Deserialize, Serialize};
 
 /// The counters and distributions collected during a run.

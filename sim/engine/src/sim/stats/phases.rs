@@ -5,9 +5,9 @@
 //! it ends.
 
 use super::Totals;
-use crate::ids::Time;
-use crate::measure::Distribution;
-use crate::plan::Plan;
+use crate::base::ids::Time;
+use crate::base::measure::Distribution;
+use crate::config::plan::Plan;
 use serde::{Deserialize, Serialize};
 
 /// Statistics for one workload phase, or for an interval outside the phases.
@@ -30,7 +30,7 @@ pub struct PhaseStats {
 }
 
 /// The value of a derived measure in one phase, or `None` if the denominator was zero.
-pub type PhaseValue = Option<crate::derived::Quantity>;
+pub type PhaseValue = Option<crate::config::derived::Quantity>;
 
 /// Collects per-phase statistics while a run is in progress.
 #[derive(Clone, Debug, Default)]

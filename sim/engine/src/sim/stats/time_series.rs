@@ -3,9 +3,9 @@
 //! Invariant: there are at most 100 windows, and their storage is allocated up front.
 
 use super::{Stats, Totals};
-use crate::ids::Time;
-use crate::measure::Distribution;
-use crate::units::Span;
+use crate::base::ids::Time;
+use crate::base::measure::Distribution;
+use crate::base::units::Span;
 use serde::{Deserialize, Serialize};
 
 /// Number of windows into which a run's planned duration is divided.

@@ -4,7 +4,7 @@
 //! Invariant: updating an existing snapshot does not allocate.
 
 use super::Stats;
-use crate::protocol::Measure;
+use crate::api::protocol::Measure;
 use serde::{Deserialize, Serialize};
 
 /// Counter values up to a point in time, or over an interval.
@@ -92,7 +92,7 @@ impl Totals {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::derived::COUNTS;
+    use crate::config::derived::COUNTS;
 
     #[test]
     fn every_built_in_count_has_a_value() {

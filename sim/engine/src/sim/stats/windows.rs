@@ -4,12 +4,12 @@
 //! Invariant: a window records nothing until it opens.
 
 use super::Totals;
-use crate::ids::{NodeId, Time};
-use crate::measure::Distribution;
-use crate::plan::Plan;
-use crate::scenario::roster::Roster;
-use crate::scenario::tables::{Bounds, GroupBy};
-use crate::units::Span;
+use crate::base::ids::{NodeId, Time};
+use crate::base::measure::Distribution;
+use crate::base::units::Span;
+use crate::config::plan::Plan;
+use crate::config::scenario::roster::Roster;
+use crate::config::scenario::tables::{Bounds, GroupBy};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 

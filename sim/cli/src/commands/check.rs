@@ -1,0 +1,239 @@
+//! `squall check`: finds and opens recorded histories and passes them to `squall_check`.
+
+use crate::args::{AssumptionArg, CheckArgs, FailMeaningArg, NilMeaningArg};
+use crate::host::console::{Console, IgnoreBrokenPipe, WrappingWriter};
+use crate::host::exit::{CliError, Exit};
+use crate::ops::inputs::{missing_file_hint, suggest_names};
+use squall_check::command::{
+    self, Batch, CheckError, CheckOptions, LEVELS, MODELS, NilMeans, ORDERS, check_files,
+    check_table, read_table,
+};
+use squall_check::format::{Datum, Format, FormatError};
+use squall_check::txn::Assumptions;
+use squall_check::{Budget, FailMeans};
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+
+pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<Exit, CliError> {
+    let options = build_options(arguments)?;
+    if let Some(table) = &arguments.verdicts {
+        return check_expected_verdicts(Path::new(table), arguments, &options, console);
+    }
+    let path = arguments.path.as_deref().unwrap_or("-");
+    if path != "-" && Path::new(path).is_dir() {
+        if arguments.html.is_some() {
+            return Err(CliError::Usage("--html shows one history: name one file".to_string()));
+        }
+        return check_directory(path, &options, console);
+    }
+    let source_name = if path == "-" { "standard input" } else { path };
+    let map_error = |error: CheckError| to_cli_error(error, source_name);
+    // Open the history first, so that a mistyped path does not leave an HTML file behind.
+    let mut file = match path {
+        "-" => None,
+        path => Some(File::open(path).map_err(|error| {
+            CliError::Usage(read_error(error).in_file(path) + &missing_file_hint(path))
+        })?),
+    };
+    let mut page = Vec::new();
+    let source: &mut dyn Read = match &mut file {
+        Some(file) => file,
+        None => console.input,
+    };
+    let html_out = arguments.html.is_some().then_some(&mut page as &mut dyn Write);
+    let stdout = &mut IgnoreBrokenPipe(console.out);
+    let out: &mut dyn Write = match arguments.json {
+        true => stdout,
+        false => &mut WrappingWriter::new(stdout, console.paint),
+    };
+    let output = command::check(source, &options, out, console.err, html_out).map_err(map_error)?;
+    if let Some(path) = &arguments.html {
+        write_html_page(path, &page)?;
+    }
+    Ok(exit_from_code(output.exit_code()))
+}
+
+fn build_options(arguments: &CheckArgs) -> Result<CheckOptions, CliError> {
+    let models: Vec<&str> = MODELS.iter().map(|model| model.0).collect();
+    let levels: Vec<&str> = ORDERS.iter().chain(&LEVELS).copied().collect();
+    let formats: Vec<&str> = Format::ALL.iter().map(|format| format.name()).collect();
+    let level = match &arguments.level {
+        Some(name) if command::is_level(name) => Some(name.clone()),
+        name => validate_name("level", name.as_ref(), &levels)?,
+    };
+    let model = match arguments.model.as_deref().and_then(command::canonical_model) {
+        Some(name) => Some(name.to_string()),
+        None => validate_name("model", arguments.model.as_ref(), &models)?,
+    };
+    let format = match arguments.format.as_ref() {
+        // elle-cli calls this format `json`.
+        Some(name) if name == "json" => Some(Format::Elle),
+        name => validate_name("format", name, &formats)?.and_then(|name| Format::from_name(&name)),
+    };
+    Ok(CheckOptions {
+        model,
+        level,
+        format,
+        fail: arguments.fail.map(|arg| match arg {
+            FailMeaningArg::DidNotHappen => FailMeans::DidNotHappen,
+            FailMeaningArg::Mismatch => FailMeans::Mismatch,
+        }),
+        nil: arguments.nil.map(|arg| match arg {
+            NilMeaningArg::Unknown => NilMeans::Unknown,
+            NilMeaningArg::Absent => NilMeans::Absent,
+        }),
+        initial: arguments.initial.as_deref().map(parse_initial_state).transpose()?,
+        clock_error: validate_clock_error(arguments.clock_error)?,
+        assume: Assumptions {
+            sequential_keys: arguments.assume.contains(&AssumptionArg::SequentialKeys),
+            linearizable_keys: arguments.assume.contains(&AssumptionArg::LinearizableKeys),
+            closed: !arguments.assume.contains(&AssumptionArg::UnseenWrites),
+            ..Assumptions::default()
+        },
+        versions: arguments.versions.as_deref().map(read_version_order).transpose()?,
+        budget: Budget(arguments.budget),
+        json: arguments.json,
+        verify: arguments.verify,
+        ..CheckOptions::default()
+    })
+}
+
+fn parse_initial_state(text: &str) -> Result<Datum, CliError> {
+    Datum::parse(text).map_err(|error| {
+        CliError::Usage(format!(
+            "--initial {text}: {error}; write a value, a list, or a map by key"
+        ))
+    })
+}
+
+fn validate_clock_error(number: f64) -> Result<f64, CliError> {
+    if number.is_finite() && number >= 0.0 {
+        return Ok(number);
+    }
+    Err(CliError::Usage(format!("--clock-error {number}: must be at least 0")))
+}
+
+fn read_version_order(path: &str) -> Result<Datum, CliError> {
+    let text = fs::read_to_string(path).map_err(|error| to_cli_error(read_error(error), path))?;
+    Datum::parse(&text).map_err(|error| to_cli_error(CheckError::Format(error), path))
+}
+
+/// Checks that `name`, if given, is one of `names`. The error suggests similar names.
+fn validate_name(
+    kind: &str,
+    name: Option<&String>,
+    names: &[&str],
+) -> Result<Option<String>, CliError> {
+    let Some(name) = name else { return Ok(None) };
+    if names.contains(&name.as_str()) {
+        return Ok(Some(name.clone()));
+    }
+    let suggestions = suggest_names(name, names);
+    let hint = match suggestions.is_empty() {
+        true => format!("expected one of: {}", names.join(", ")),
+        false => format!("did you mean {}?", suggestions.join(" or ")),
+    };
+    Err(CliError::Usage(format!("no {kind} named `{name}`; {hint}")))
+}
+
+/// Recursively checks every file in a directory.
+fn check_directory(
+    path: &str,
+    options: &CheckOptions,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let mut files = Vec::new();
+    collect_files(Path::new(path), &mut files)
+        .map_err(|error| to_cli_error(read_error(error), path))?;
+    files.sort();
+    if files.is_empty() {
+        return Err(CliError::Usage(format!("no files in {path}")));
+    }
+    let clock = console.clock;
+    let mut batch =
+        Batch { open: &mut |path| open_reader(Path::new(path)), clock: &mut || clock() };
+    let code = check_files(&files, options, &mut batch, &mut IgnoreBrokenPipe(console.out));
+    Ok(exit_from_code(code.map_err(|error| to_cli_error(error, path))?))
+}
+
+fn collect_files(dir: &Path, files: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
+        let path = entry?.path();
+        if path.is_dir() {
+            collect_files(&path, files)?;
+        } else {
+            files.push(path.display().to_string());
+        }
+    }
+    Ok(())
+}
+
+/// Checks the files listed in a CSV table and compares the results with the expected verdicts.
+fn check_expected_verdicts(
+    table: &Path,
+    arguments: &CheckArgs,
+    options: &CheckOptions,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let table_name = table.display().to_string();
+    let text = open_reader(table).map_err(read_error).and_then(read_table);
+    let text = text.map_err(|error| to_cli_error(error, &table_name))?;
+    let table_dir = || table.parent().unwrap_or(Path::new("")).to_path_buf();
+    let root = arguments.root.as_ref().or(arguments.path.as_ref()).map(PathBuf::from);
+    let root = root.unwrap_or_else(table_dir);
+    if !root.as_os_str().is_empty() && !root.is_dir() {
+        let message = format!("{}: no such directory", root.display());
+        return Err(CliError::Usage(message));
+    }
+    let clock = console.clock;
+    let mut batch =
+        Batch { open: &mut |path| open_reader(&root.join(path)), clock: &mut || clock() };
+    let code = check_table(&text, options, &mut batch, &mut IgnoreBrokenPipe(console.out));
+    Ok(exit_from_code(code.map_err(|error| to_cli_error(error, &table_name))?))
+}
+
+fn open_reader(path: &Path) -> io::Result<Box<dyn Read>> {
+    Ok(Box::new(File::open(path)?))
+}
+
+fn write_html_page(path: &str, page: &[u8]) -> Result<(), CliError> {
+    let written = File::create(path).and_then(|file| {
+        let mut file = BufWriter::new(file);
+        file.write_all(page)?;
+        file.flush()
+    });
+    written.map_err(|error| {
+        let reason = match error.kind() {
+            io::ErrorKind::NotFound => "no such directory".to_string(),
+            io::ErrorKind::IsADirectory => "it is a directory".to_string(),
+            io::ErrorKind::PermissionDenied => "permission denied".to_string(),
+            _ => error.to_string(),
+        };
+        CliError::Usage(format!("cannot write {path}: {reason}"))
+    })
+}
+
+fn read_error(error: io::Error) -> CheckError {
+    CheckError::Format(FormatError::Unreadable(error))
+}
+
+fn to_cli_error(error: CheckError, file: &str) -> CliError {
+    match error {
+        CheckError::Output(error) => CliError::from(error),
+        CheckError::Format(_)
+        | CheckError::UnknownModel(_)
+        | CheckError::UnknownLevel { .. }
+        | CheckError::Nothing => CliError::Usage(error.in_file(file)),
+        CheckError::Option(problem) => CliError::Usage(problem),
+    }
+}
+
+fn exit_from_code(code: u8) -> Exit {
+    match code {
+        0 => Exit::Fine,
+        1 => Exit::Violated,
+        2 => Exit::Usage,
+        _ => Exit::Undecided,
+    }
+}

@@ -1,0 +1,378 @@
+//! `squall explain`: shows the events that led to a violation, the faults and operations it depends
+//! on, when it became inevitable, and the closest passing run. `--json` prints the [`Explanation`]
+//! with three extra keys: `kind`, `changed` (the settings that shrinking modified) and `complete`.
+
+use crate::args::{FailureArgs, LimitArgs, SearchArgs};
+use crate::catalogue::Catalogue;
+use crate::commands::shrink::{
+    FailingRun, SearchLimits, format_shrink_summary, load_failing_run, shrink_if_needed,
+};
+use crate::host::console::{Console, OutputStyle};
+use crate::host::exit::{CliError, Exit};
+use crate::ops::repro_file::planner_from_origin;
+use crate::output::formatting::{format_count, to_single_line, truncate_middle, wrap_list};
+use crate::output::space_time::render_diagram;
+use crate::output::verdict::format_heading;
+use squall_engine::plan::Plan;
+use squall_engine::subject::{Planner, Subject};
+use squall_explore::causal_history::Step;
+use squall_explore::explain::{
+    Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, Options,
+    RemovalResult, Scope, explain_with,
+};
+use squall_explore::shrink::ShrinkError;
+use std::time::Duration;
+
+/// Arguments of `squall explain`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ExplainArgs {
+    #[command(flatten)]
+    pub(crate) failure: FailureArgs,
+    #[command(flatten)]
+    pub(crate) search: SearchArgs,
+    #[command(flatten)]
+    pub(crate) limit: LimitArgs,
+    /// Explain the run as is; by default, an unshrunk run is shrunk first.
+    #[arg(long)]
+    pub(crate) no_shrink: bool,
+    /// Print JSON: one object on one line.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+pub(crate) fn explain(
+    catalogue: &Catalogue,
+    options: &ExplainArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let limits =
+        SearchLimits::from_args(&options.search, options.limit.parse_handler_timeout()?, console)?;
+    let FailingRun { subject, mut plan, origin, name } =
+        load_failing_run(catalogue, &options.failure, console, limits)?;
+    if !options.json {
+        console.print_title(&format_heading(&name, &plan))?;
+    }
+    let mut changed = Vec::new();
+    if !options.no_shrink
+        && let Some(shrunk) = shrink_if_needed(subject, &plan, &origin, console, limits)?
+    {
+        if !options.json {
+            console.print_line(&format_shrink_summary(&shrunk, console.paint).join("\n"))?;
+        }
+        (plan, changed) = (shrunk.plan, shrunk.changed);
+    }
+    let planner = planner_from_origin(subject, &origin);
+    let input = (subject, &plan, planner.as_ref());
+    let explanation = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
+    let timed_out = limits.stop_condition(console)();
+    if options.json {
+        let mut object =
+            serde_json::to_value(&explanation).expect("an explanation is serializable");
+        object["kind"] = "explain".into();
+        object["changed"] = serde_json::json!(changed);
+        object["complete"] = (!timed_out).into();
+        console.print_line(&object.to_string())?;
+    } else {
+        for line in format_explanation(&explanation, timed_out, console.paint) {
+            console.print_line(&line)?;
+        }
+    }
+    console.flush()?;
+    Ok(search_exit_status(timed_out, console))
+}
+
+/// Returns the exit status after a search, and prints a warning if the search timed out.
+pub(crate) fn search_exit_status(timed_out: bool, console: &mut Console<'_>) -> Exit {
+    if (console.interrupted)() {
+        return Exit::Interrupted;
+    }
+    if timed_out {
+        console.eprint_line("squall: time ran out before everything was tried");
+    }
+    Exit::Fine
+}
+
+/// Explains a failure while showing a progress line. After the deadline, only the original plan is
+/// run.
+pub(crate) fn explain_with_progress(
+    (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
+    scope: Scope,
+    name: &str,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<Explanation, CliError> {
+    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
+    let mut options = Options::from(scope);
+    (options.stop, options.many) = (&stop, many.as_deref());
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let (clock, mut last_update) = (console.clock, Duration::ZERO);
+    let mut progress = |stage: &str, done: u64, total: u64| {
+        let now = clock();
+        if now.saturating_sub(last_update) > Duration::from_millis(100) {
+            last_update = now;
+            console.show_progress(&format!("{stage} · {done} of {total}"));
+        }
+    };
+    let explanation = explain_with(subject, plan, planner, options, &mut run, &mut progress);
+    console.show_progress("");
+    explanation.map_err(|error| match error {
+        ShrinkError::Plan(error) => error.into(),
+        ShrinkError::Nothing(ending) => CliError::Usage(format!(
+            "{name}: nothing to explain: no property was violated ({ending})"
+        )),
+    })
+}
+
+/// Formats the full explanation. `timed_out` is true if the analysis was cut short by the deadline.
+fn format_explanation(
+    explanation: &Explanation,
+    timed_out: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let violation = &explanation.violation;
+    let (event, at) = (violation.event, violation.at);
+    let mut lines = vec![String::new()];
+    let head = paint.failure(&explanation.signature);
+    lines.push(format!("{head} at {event}, {at} ms simulated"));
+    lines.extend(paint.wrap_message(violation.sentence.trim(), 2));
+    lines.push(format!("  fingerprint {}", explanation.fingerprint));
+    push_section_title(&mut lines, "space-time", paint);
+    lines.extend(render_diagram(explanation, paint));
+    push_section_title(&mut lines, "story", paint);
+    lines.extend(format_story(explanation, paint));
+    push_section_title(&mut lines, "needs", paint);
+    let (untried, tried): (Vec<&Ingredient>, Vec<&Ingredient>) = explanation
+        .ingredients
+        .iter()
+        .partition(|ingredient| ingredient.without == RemovalResult::Untried);
+    lines.extend(format_ingredients(&tried, &explanation.story, paint.max_width()));
+    if !untried.is_empty() {
+        let reason = if timed_out { "time ran out" } else { "the run is invalid without them" };
+        lines.push(format!("  {} not tried: {reason}", format_count(untried.len() as u64, "part")));
+    }
+    if !explanation.moments.is_empty() {
+        push_section_title(&mut lines, "inevitable", paint);
+        lines.extend(format_inevitability(explanation, paint));
+    }
+    push_section_title(&mut lines, "closest passing run", paint);
+    match &explanation.nearest {
+        Some(nearest) => lines.extend(format_side_by_side(nearest, paint)),
+        None if timed_out => lines.push("  none found before time ran out".to_string()),
+        None => lines.push("  no single change makes it pass".to_string()),
+    }
+    lines
+}
+
+fn push_section_title(lines: &mut Vec<String>, title: &str, paint: OutputStyle) {
+    lines.extend([String::new(), paint.bold(title)]);
+}
+
+/// Formats the story as numbered, timestamped steps. A `-` marks steps that the violation does not
+/// depend on.
+fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
+    let mut lines = Vec::new();
+    if explanation.cut > 0 {
+        lines.push(paint.dim(&format!("  ({} less important steps left out)", explanation.cut)));
+    }
+    let is_unneeded = |step: &Step| {
+        explanation
+            .ingredients
+            .iter()
+            .any(|ingredient| ingredient.event == Some(step.event) && !ingredient.is_needed())
+    };
+    if explanation.story.iter().any(is_unneeded) {
+        lines.push(paint.dim("  (- marks steps that the violation does not need)"));
+    }
+    let is_redundant =
+        |step: &Step| explanation.story.iter().any(|fault| fault.implies_crash(step));
+    for (index, step) in explanation.story.iter().filter(|step| !is_redundant(step)).enumerate() {
+        let mark = match (step.event == explanation.violation.event, is_unneeded(step)) {
+            (true, _) => ">",
+            (false, true) => "-",
+            (false, false) => " ",
+        };
+        let prefix = format!("{mark}{:>3}. {:>12}  ", index + 1, step.at.to_string());
+        let max_width = paint.max_width().saturating_sub(prefix.chars().count());
+        let text = truncate_middle(&format!("{} ({})", step.describe(), step.event), max_width);
+        let line = format!("{prefix}{text}");
+        lines.push(if mark == ">" { paint.bold(&line) } else { line });
+    }
+    lines
+}
+
+/// If more operations than this are unneeded, they are summarised in one line.
+const MAX_UNNEEDED_LISTED: usize = 5;
+
+/// The maximum number of needed operations that are listed individually.
+const MAX_NEEDED_LISTED: usize = 10;
+
+/// Formats the effect of removing each ingredient. Long lists of operations are collapsed into a
+/// summary line. Needed operations that appear in the story are listed in preference to others.
+fn format_ingredients(
+    ingredients: &[&Ingredient],
+    story: &[Step],
+    max_width: usize,
+) -> Vec<String> {
+    let is_unneeded = |ingredient: &Ingredient| {
+        let needed =
+            !matches!(ingredient.without, RemovalResult::Same | RemovalResult::SameAtOtherTimes);
+        ingredient.kind == IngredientKind::Operation && !needed
+    };
+    let unneeded = ingredients.iter().filter(|ingredient| is_unneeded(ingredient)).count();
+    let is_in_story =
+        |ingredient: &Ingredient| story.iter().any(|step| Some(step.event) == ingredient.event);
+    let operations =
+        ingredients.iter().filter(|ingredient| ingredient.kind == IngredientKind::Operation);
+    let operations = operations.copied();
+    let mut collapsed: Vec<&Ingredient> =
+        operations.filter(|ingredient| !is_unneeded(ingredient)).collect();
+    collapsed.sort_by_key(|ingredient| !is_in_story(ingredient));
+    collapsed.drain(..collapsed.len().min(MAX_NEEDED_LISTED));
+    let listed = ingredients
+        .iter()
+        .copied()
+        .filter(|ingredient| unneeded <= MAX_UNNEEDED_LISTED || !is_unneeded(ingredient));
+    let listed = listed.filter(|ingredient| !collapsed.contains(ingredient));
+    let text_width = max_width.saturating_sub(30).max(20);
+    let line = |ingredient: &Ingredient| {
+        let event = ingredient.event.map(|event| format!(" ({event})")).unwrap_or_default();
+        let text = truncate_middle(&format!("{}{event}", ingredient.what), text_width);
+        let (kind, width) = (ingredient_kind_name(ingredient.kind), text_width.min(70));
+        format!("  {kind:<10} {text:<width$} {}", describe_removal_outcome(&ingredient.without))
+    };
+    let mut lines: Vec<String> = listed.map(line).collect();
+    if !collapsed.is_empty() {
+        lines.push(format!(
+            "  operations {} more, needed (perhaps only for the timing)",
+            collapsed.len()
+        ));
+    }
+    if unneeded > MAX_UNNEEDED_LISTED {
+        lines
+            .push(format!("  operations {unneeded} more, not needed (each may affect the timing)"));
+    }
+    lines
+}
+
+pub(crate) fn ingredient_kind_name(kind: IngredientKind) -> &'static str {
+    match kind {
+        IngredientKind::Fault => "fault",
+        IngredientKind::Operation => "operation",
+        IngredientKind::Delivery => "delivery",
+        IngredientKind::Override => "message",
+    }
+}
+
+/// Describes the outcome of rerunning without an ingredient.
+pub(crate) fn describe_removal_outcome(without: &RemovalResult) -> String {
+    match without {
+        RemovalResult::Same => "not needed".to_string(),
+        RemovalResult::SameAtOtherTimes => "only affects timing".to_string(),
+        RemovalResult::Passes => "needed".to_string(),
+        RemovalResult::Other(signature) => format!("needed; without it, {signature}"),
+        RemovalResult::Undecided => "undecided without it".to_string(),
+        RemovalResult::Untried => "not tried".to_string(),
+    }
+}
+
+/// Formats the fraction of reseeded runs that still fail at each sampled event.
+fn format_inevitability(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
+    let moments = &explanation.moments;
+    let runs = moments.first().map_or(0, |moment| moment.runs);
+    let mut lines = vec![format!(
+        "  of {runs} runs that are randomized after an event, the share that still fails"
+    )];
+    let bars: String = moments.iter().map(sparkline_char).collect();
+    lines.push(format!("  {bars}  from the start to {}", explanation.violation.event));
+    for jump in &explanation.jumps {
+        let (before, after) = (jump.before, jump.after);
+        let adjacent = after.event.0 == before.event.0 + 1;
+        let events = match adjacent {
+            true => format!("{}", after.event),
+            false => format!("{} to {}", before.event, after.event),
+        };
+        let shares =
+            format!("{:>4} -> {:>4}", format_failure_rate(&before), format_failure_rate(&after));
+        lines.push(truncate_middle(
+            &format!("  {shares}  {events:<14} {}", jump.what),
+            paint.max_width(),
+        ));
+    }
+    let sampled =
+        |moment: &FailureRateSample| format!("{} {}", moment.event, format_failure_rate(moment));
+    let table: Vec<String> = moments.iter().map(sampled).collect();
+    let table = wrap_list(&table, paint.wrap_width() - 2);
+    lines.extend(table.into_iter().map(|line| format!("  {line}")));
+    lines
+}
+
+fn format_failure_rate(moment: &FailureRateSample) -> String {
+    format!("{}%", (u64::from(moment.failing) * 100).checked_div(moment.runs.into()).unwrap_or(0))
+}
+
+fn sparkline_char(moment: &FailureRateSample) -> char {
+    const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+    let max_index = BARS.len() as u32 - 1;
+    BARS[(moment.failing * max_index).checked_div(moment.runs).unwrap_or(0) as usize]
+}
+
+/// Formats the failing run and the closest passing run side by side, from the point where they
+/// diverge.
+fn format_side_by_side(nearest: &NearestPassingRun, paint: OutputStyle) -> Vec<String> {
+    let line = |line: &squall_explore::explain::EventLine| {
+        to_single_line(&format!("{} {} {}", line.event, line.at, line.text))
+    };
+    let half = match paint.max_width() {
+        usize::MAX => {
+            nearest.fails.iter().map(|entry| line(entry).chars().count()).max().unwrap_or(0)
+        }
+        max_width => max_width / 2 - 3,
+    };
+    let mut lines = vec![
+        format!("  {}; the runs diverge at {}", nearest.change, nearest.parting),
+        String::new(),
+    ];
+    let max_width = paint.max_width().saturating_sub(2);
+    lines.extend(
+        nearest
+            .common
+            .iter()
+            .map(|entry| format!("  {}", truncate_middle(&line(entry), max_width))),
+    );
+    lines.push(format!("  {:<half$} │ {}", "fails", "passes"));
+    let rows = nearest.fails.len().max(nearest.passes.len());
+    for row in 0..rows {
+        let side = |side: &[squall_explore::explain::EventLine], max_width| {
+            side.get(row).map(|entry| truncate_middle(&line(entry), max_width)).unwrap_or_default()
+        };
+        let left = side(&nearest.fails, half);
+        let right = side(&nearest.passes, max_width.saturating_sub(half + 3));
+        lines.push(format!("  {left:<half$} │ {right}").trim_end().to_string());
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall_engine::ids::EventId;
+
+    #[test]
+    fn lists_at_most_ten_needed_operations() {
+        let ingredient = |kind, event| Ingredient {
+            kind,
+            what: format!("what #{event} began"),
+            event: Some(EventId(event)),
+            without: RemovalResult::Passes,
+        };
+        let operations = (1..=40).map(|event| ingredient(IngredientKind::Operation, event));
+        let all: Vec<Ingredient> =
+            operations.chain([ingredient(IngredientKind::Fault, 41)]).collect();
+        let lines = format_ingredients(&all.iter().collect::<Vec<_>>(), &[], usize::MAX);
+        assert_eq!(lines.len(), 12);
+        assert!(lines[9].starts_with("  operation  what #10 began"), "{}", lines[9]);
+        assert!(lines[10].starts_with("  fault "), "{}", lines[10]);
+        assert!(lines[11].starts_with("  operations 30 more, needed"), "{}", lines[11]);
+    }
+}

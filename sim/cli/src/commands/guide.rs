@@ -1,0 +1,282 @@
+//! `squall help guide`: renders the Markdown pages of the guide for a terminal.
+
+use crate::host::console::Console;
+use crate::host::exit::{CliError, Exit};
+use crate::output::formatting::{WIDTH, wrap_words};
+
+/// Expands to the example service that is appended to the page on tasks.
+macro_rules! service {
+    () => {
+        concat!("```rust\n", include_str!("../../guide/service.rs"), "```\n")
+    };
+}
+
+macro_rules! pages {
+    ($($file:literal $(+ $more:ident)?: $about:literal)*) => {
+        &[$(GuidePage {
+            name: $file,
+            about: $about,
+            text: concat!(include_str!(concat!("../../guide/", $file, ".md")) $(, $more!())?),
+        }),*]
+    };
+}
+
+struct GuidePage {
+    name: &'static str,
+    /// A one-line summary, identical to the summary in the README.
+    about: &'static str,
+    text: &'static str,
+}
+
+/// The guide's pages in reading order. The Markdown files belong to the `squall` crate.
+const PAGES: &[GuidePage] = pages! {
+    "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
+    "running": "run a scenario and read the result"
+    "scenarios": "the format of scenario files"
+    "faults": "what can go wrong, when, and on which nodes"
+    "sweeping": "group failures, use several machines, accept known failures"
+    "ci": "tests and nightly sweeps"
+    "shrinking": "shrink and explain a failure"
+    "replay": "step through a run; reports and exports"
+    "histories": "check histories from Jepsen, Elle, Porcupine and others"
+    "exit-codes": "exit codes and JSON output"
+    "catalogue": "the protocols and systems that squall ships"
+    "protocols": "nodes, messages and clients"
+    "time-and-disk": "disks, clocks and links"
+    "checks": "models and properties"
+    "vacuity": "runs that pass without testing anything"
+    "failures": "read a failing test"
+    "determinism": "keep runs reproducible"
+    "tasks" + service: "nodes as async tasks"
+    "hosting": "an existing Rust library as a node"
+    "programs": "etcd, Redis or your own server"
+    "maelstrom": "programs written for Maelstrom"
+    "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, \
+         stateright and Porcupine"
+    "upgrading": "changed defaults, and how to get the old behaviour"
+    "limits": "what squall cannot find"
+    "glossary": "what squall's terms mean"
+};
+
+/// The page name that selects all pages.
+const ALL: &str = "all";
+
+/// Prints the named page. Without a name, prints the index, followed by all pages if the output is
+/// not a terminal.
+pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Result<Exit, CliError> {
+    let text = match name {
+        None if console.out_is_terminal => render_index(),
+        None | Some(ALL) => render_all_pages(),
+        Some(name) => match PAGES.iter().find(|page| page.name == name) {
+            Some(page) => render_markdown(page.text),
+            None => {
+                let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
+                let names = names.join(", ");
+                let message = format!("the guide has no page `{name}`; its pages are {names}");
+                return Err(CliError::Usage(message));
+            }
+        },
+    };
+    console.print(&text)?;
+    Ok(Exit::Fine)
+}
+
+/// Renders the list of pages with their summaries.
+fn render_index() -> String {
+    let mut text =
+        format!("`squall help guide PAGE` prints one page, and `{ALL}` all of them.\n\n");
+    for GuidePage { name, about, .. } in PAGES {
+        text += &format!("  {name:<16}{about}\n");
+    }
+    text
+}
+
+/// Renders a table of contents followed by every page.
+fn render_all_pages() -> String {
+    let mut text = "The guide. `squall help guide PAGE` prints one page.\n\n".to_string();
+    for GuidePage { name, text: page, .. } in PAGES {
+        let title = page.lines().next().unwrap_or_default().trim_start_matches("# ");
+        text += &format!("  {name:<16}{title}\n");
+    }
+    for page in PAGES {
+        text += &format!("\n{}", render_markdown(page.text));
+    }
+    text
+}
+
+/// Renders Markdown as plain text: wraps paragraphs, aligns tables and indents code.
+fn render_markdown(page: &str) -> String {
+    let mut out = Vec::new();
+    let mut lines = page.lines().peekable();
+    while let Some(line) = lines.next() {
+        if let Some(language) = line.strip_prefix("```") {
+            let code = lines.by_ref().take_while(|line| *line != "```");
+            // As in rustdoc, hide lines of Rust examples that start with `# `.
+            let hidden = |line: &&str| language.starts_with("rust") && line.starts_with("# ");
+            out.extend(code.filter(|line| !hidden(line)).map(|line| format!("    {line}")));
+        } else if line.starts_with('|') {
+            let mut rows = vec![line];
+            while let Some(row) = lines.next_if(|line| line.starts_with('|')) {
+                rows.push(row);
+            }
+            out.extend(render_table(&rows));
+        } else if line.is_empty() || line.starts_with(['#', ' ']) {
+            out.push(line.to_string());
+        } else if !is_link_definition(line) {
+            let mut paragraph = line.to_string();
+            let is_continuation = |line: &&str| {
+                !line.is_empty() && !line.starts_with(['|', '#', '*']) && !line.starts_with("```")
+            };
+            while let Some(next) = lines.next_if(is_continuation) {
+                paragraph += &format!(" {}", next.trim_start());
+            }
+            out.extend(wrap_paragraph(&paragraph));
+        }
+    }
+    while out.last().is_some_and(String::is_empty) {
+        out.pop();
+    }
+    out.iter().map(|line| format!("{}\n", line.trim_end())).collect()
+}
+
+/// Returns true for a Markdown link definition such as `[name]: file.md`.
+fn is_link_definition(line: &str) -> bool {
+    line.starts_with('[') && line.contains("]: ")
+}
+
+/// Wraps a paragraph or a list item.
+fn wrap_paragraph(paragraph: &str) -> Vec<String> {
+    let text = render_inline(paragraph);
+    match text.strip_prefix("* ") {
+        None => wrap_words(&text, WIDTH),
+        Some(item) => {
+            let lines = wrap_words(item, WIDTH - 2).into_iter().enumerate();
+            lines
+                .map(|(index, line)| format!("{} {line}", if index == 0 { "*" } else { " " }))
+                .collect()
+        }
+    }
+}
+
+/// The maximum width of every table column except the last.
+const MAX_COLUMN_WIDTH: usize = 44;
+
+/// Renders a Markdown table as aligned columns, wrapping cells that are too long.
+fn render_table(rows: &[&str]) -> Vec<String> {
+    let cells = |row: &&str| -> Vec<String> {
+        row.trim_matches('|').split('|').map(|cell| render_inline(cell.trim())).collect()
+    };
+    let rows: Vec<Vec<String>> =
+        rows.iter().filter(|row| !row.starts_with("|--")).map(cells).collect();
+    let last = rows[0].len() - 1;
+    let width = |column: usize| {
+        let lengths =
+            rows.iter().filter_map(|row| row.get(column)).map(|cell| cell.chars().count());
+        lengths.max().unwrap_or(0).min(MAX_COLUMN_WIDTH)
+    };
+    let mut widths: Vec<usize> = (0..last).map(width).collect();
+    widths.push(WIDTH - 2 - widths.iter().map(|width| width + 2).sum::<usize>());
+    let mut out = Vec::new();
+    for row in &rows {
+        let wrapped: Vec<Vec<String>> =
+            row.iter().zip(&widths).map(|(cell, width)| wrap_words(cell, *width)).collect();
+        let height = wrapped.iter().map(Vec::len).max().unwrap_or(0);
+        for line in 0..height {
+            let mut text = " ".to_string();
+            for (cell, width) in wrapped.iter().zip(&widths) {
+                let part = cell.get(line).map_or("", String::as_str);
+                text += &format!(" {part:<width$} ");
+            }
+            out.push(text);
+        }
+        if out.len() == height {
+            // Add a blank line after the header row.
+            out.push(String::new());
+        }
+    }
+    out
+}
+
+/// Strips inline Markdown. Links to guide pages become `squall help guide` commands, and other
+/// links show their URL.
+fn render_inline(text: &str) -> String {
+    let mut out = String::new();
+    let mut rest = text;
+    while let Some(at) = rest.find(['`', '[', '*']) {
+        out += &rest[..at];
+        rest = &rest[at..];
+        let parsed = match rest.as_bytes()[0] {
+            b'`' => rest[1..].find('`').map(|end| (rest[..end + 2].to_string(), end + 2)),
+            b'[' => parse_link(rest),
+            _ => rest.starts_with("**").then(|| (String::new(), 2)),
+        };
+        let (rendered, length) = parsed.unwrap_or_else(|| (rest[..1].to_string(), 1));
+        out += &rendered;
+        rest = &rest[length..];
+    }
+    out + rest
+}
+
+/// Parses the Markdown link at the start of `text`. Returns the rendered link and the number of
+/// bytes consumed.
+fn parse_link(text: &str) -> Option<(String, usize)> {
+    let (label, after) = text[1..].split_once(']')?;
+    let (open, close) = match after.as_bytes().first()? {
+        b'[' => ('[', ']'),
+        b'(' => ('(', ')'),
+        _ => return None,
+    };
+    let (target, _) = after.strip_prefix(open)?.split_once(close)?;
+    let length = 1 + label.len() + 1 + 1 + target.len() + 1;
+    let rendered = match open {
+        '[' => format!("{label} (`squall help guide {target}`)"),
+        _ => format!("{label} ({target})"),
+    };
+    Some((rendered, length))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn inline_markdown_renders_as_plain_text() {
+        for (text, want) in [
+            ("see [Checks][checks].", "see Checks (`squall help guide checks`)."),
+            ("[`foca`](https://crates.io/crates/foca)", "`foca` (https://crates.io/crates/foca)"),
+            (
+                "a list [1, 2], `[[faults]]` and `[a][b]`",
+                "a list [1, 2], `[[faults]]` and `[a][b]`",
+            ),
+            ("**bold** and 2 * 3", "bold and 2 * 3"),
+        ] {
+            assert_eq!(render_inline(text), want);
+        }
+    }
+
+    #[test]
+    fn rendered_pages_fit_line_width() {
+        let page = "# T\n\nSome\nwords.\n\n| a | b |\n|---|---|\n| `x` | y |\n\n\
+                    ```rust\n# hidden\nlet a;\n```\n\n[x]: x.md\n";
+        let want = "# T\n\nSome words.\n\n  a    b\n\n  `x`  y\n\n    let a;\n";
+        assert_eq!(render_markdown(page), want);
+        for GuidePage { name, text, .. } in PAGES {
+            let text = render_markdown(text);
+            let prose = text.lines().filter(|line| !line.starts_with("    "));
+            let wide: Vec<&str> = prose.filter(|line| line.chars().count() > WIDTH).collect();
+            assert_eq!(wide, Vec::<&str>::new(), "{name}");
+        }
+    }
+
+    #[test]
+    fn all_links_resolve_to_guide_pages() {
+        let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
+        for GuidePage { name, text: page, .. } in PAGES {
+            for part in page.split("][").skip(1) {
+                let Some((target, _)) = part.split_once(']') else { continue };
+                let defined = format!("\n[{target}]: {target}.md\n");
+                assert!(names.contains(&target) && page.contains(&defined), "{name}: {target}");
+            }
+        }
+    }
+}

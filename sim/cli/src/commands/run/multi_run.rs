@@ -1,0 +1,306 @@
+//! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
+//! summary. The runs use a single-threaded sweep so that results appear in order.
+
+use crate::args::RunArgs;
+use crate::catalogue::Catalogue;
+use crate::commands::run::stale_repro::StaleRepro;
+use crate::commands::run::{format_rerun_command, format_rerun_range_command, print_heading};
+use crate::host::console::{Console, OutputStyle, exiting_watchdog};
+use crate::host::exit::{CliError, Exit};
+use crate::ops::repro_file;
+use crate::output::formatting::{format_count, shell_quote, to_single_line, truncate_middle};
+use crate::output::json;
+use crate::output::tally;
+use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
+use squall_engine::subject::{PlanError, Subject};
+use squall_engine::trace::Reader;
+use squall_explore::repro::Repro;
+use squall_explore::sweep::{
+    Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
+};
+use squall_explore::watchdog::Watchdog;
+use squall_explore::{Executor, FinishedRun, RunVerdict, Tally};
+use std::ops::RangeInclusive;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::time::Duration;
+
+/// The maximum number of non-passing seeds that are listed individually.
+const MAX_LISTED_SEEDS: usize = 10;
+
+/// Runs one scenario with every seed in a range.
+pub(crate) fn run_seed_range(
+    variant: Variant<'_>,
+    seeds: &RangeInclusive<u64>,
+    options: &RunArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let (first, last) = (*seeds.start(), *seeds.end());
+    print_heading(&format!("seeds {first} to {last} · {}", variant.called), options, console)?;
+    let (name, program, paint) = (variant.called.clone(), console.program.clone(), console.paint);
+    let width = last.to_string().len();
+    let line = |_: Task, run: &FinishedRun| {
+        let seed = run.plan.seed;
+        if options.json {
+            return Some(
+                json::run_to_json(
+                    &name,
+                    run,
+                    &format_rerun_command(&program, &name, seed, options),
+                )
+                .to_string(),
+            );
+        }
+        let listed = run.judgement.is_failure() || run.judgement == RunVerdict::AsExpected;
+        listed.then(|| format!("  seed {seed:>width$}  {}", format_run_line(run, width + 7, paint)))
+    };
+    let max_lines = if options.json { usize::MAX } else { MAX_LISTED_SEEDS };
+    let tallies = run_sequentially(vec![variant], seeds, (&line, max_lines), options, console)?;
+    let tally = &tallies[0];
+    if options.json {
+        console.print_line(&tally::summary_json(tally, &name, (first, last)).to_string())?;
+        return Ok(tally::exit_code(tally));
+    }
+    for line in tally::format_summary(tally, console.paint) {
+        console.print_line(&line)?;
+    }
+    let examples = tally::example_seeds(tally);
+    let mut commands: Vec<String> = examples
+        .into_iter()
+        .map(|seed| format_rerun_command(&program, &name, seed, options))
+        .collect();
+    if commands.is_empty() && tally::exit_code(tally) != Exit::Fine {
+        commands.push(format_rerun_range_command(&program, &name, seeds, options));
+    }
+    for command in commands {
+        console.print_line(&format!("{}   {command}", console.paint.bold("again")))?;
+    }
+    Ok(tally::exit_code(tally))
+}
+
+/// Runs several scenarios with the same seed.
+pub(crate) fn run_scenarios(
+    variants: Vec<Variant<'_>>,
+    seed: u64,
+    options: &RunArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let names: Vec<String> = variants.iter().map(|variant| variant.called.clone()).collect();
+    let summary = format_count(names.len() as u64, "scenario");
+    print_heading(&format!("seed {seed} · {summary}"), options, console)?;
+    let (program, paint) = (console.program.clone(), console.paint);
+    let width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    let line = |task: Task, run: &FinishedRun| {
+        let name = &names[task.lane];
+        Some(match options.json {
+            true => {
+                json::run_to_json(name, run, &format_rerun_command(&program, name, seed, options))
+                    .to_string()
+            }
+            false => format!("  {name:<width$}  {}", format_run_line(run, width + 2, paint)),
+        })
+    };
+    let tallies =
+        run_sequentially(variants, &(seed..=seed), (&line, usize::MAX), options, console)?;
+    let exits: Vec<Exit> = tallies.iter().map(tally::exit_code).collect();
+    let failed = names.iter().zip(&exits).filter(|(_, exit)| **exit != Exit::Fine);
+    let mut commands =
+        failed.map(|(name, _)| format_rerun_command(&program, name, seed, options)).peekable();
+    if !options.json && commands.peek().is_some() {
+        console.print_line("")?;
+        for command in commands {
+            console.print_line(&format!("{}   {command}", console.paint.bold("again")))?;
+        }
+    }
+    Ok(exits.into_iter().fold(Exit::Fine, Exit::max_severity))
+}
+
+pub(crate) fn run_repros(
+    catalogue: &Catalogue,
+    paths: &[String],
+    options: &RunArgs,
+    console: &mut Console<'_>,
+    watchdog: &mut Watchdog,
+) -> Result<Exit, CliError> {
+    // Read all repros first, so that an invalid file is reported before anything runs.
+    let read = |path: &String| repro_file::read(catalogue, path);
+    let repros = paths.iter().map(read).collect::<Result<Vec<_>, CliError>>()?;
+    print_heading(&format_count(paths.len() as u64, "repro"), options, console)?;
+    let width = paths.iter().map(|path| path.chars().count()).max().unwrap_or(0);
+    let mut exit = Exit::Fine;
+    for (path, (subject, repro)) in paths.iter().zip(&repros) {
+        let mut executor = Executor::new(*subject, console.clock, &mut *watchdog);
+        let repro_run = executor.run_without_history(repro.plan.clone(), None)?;
+        let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
+        let run = stale.as_ref().map_or(&repro_run, |stale| stale.deciding_run(&repro_run));
+        exit = exit.max_severity(run.judgement.into());
+        let line = if options.json {
+            let rerun_command = format!("{} run {}", console.program, shell_quote(path));
+            let mut object = json::run_to_json(path, &repro_run, &rerun_command);
+            stale.iter().for_each(|stale| stale.add_to_json(&mut object));
+            object.to_string()
+        } else {
+            let prefix = stale.as_ref().map_or("", StaleRepro::verdict_prefix);
+            let indent = width + 2 + prefix.chars().count();
+            format!("  {path:<width$}  {prefix}{}", format_run_line(run, indent, console.paint))
+        };
+        console.print_line(&line)?;
+        console.flush()?;
+    }
+    Ok(exit)
+}
+
+/// A function that formats the output line for a run, or returns `None` to omit the run.
+type RunFormatter<'a> = &'a (dyn Fn(Task, &FinishedRun) -> Option<String> + Sync);
+
+/// Runs every scenario with every seed sequentially, and prints at most `max_lines` result lines.
+fn run_sequentially(
+    variants: Vec<Variant<'_>>,
+    seeds: &RangeInclusive<u64>,
+    (line, max_lines): (RunFormatter<'_>, usize),
+    options: &RunArgs,
+    console: &mut Console<'_>,
+) -> Result<Vec<Tally>, CliError> {
+    let (sender, lines) = channel();
+    let handler_timeout = options.handler_timeout()?;
+    let host = SequentialHost {
+        clock: console.clock,
+        handler_timeout,
+        line,
+        lines: sender,
+        closed: AtomicBool::new(false),
+    };
+    let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
+    let space = RunSpace { lanes: variants.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
+    let total_runs = space.run_count();
+    let (sets, findings) = (options.sets.clone(), Findings::default());
+    let sweep_all = Sweep { lanes: variants, space, jobs: 1, sets, stop_after: None, findings };
+    let mut printer = ResultPrinter { lines, max_lines, received: 0, error: None };
+    let result = sweep(&sweep_all, &mut *strategy, &host, &mut |progress| {
+        printer.print_pending(console);
+        host.closed.store(printer.error.is_some() || console.is_closed(), Ordering::Relaxed);
+        if console.err_is_terminal {
+            let progress = progress();
+            let failed = progress.tallies.iter().map(|tally| tally.runs - tally.passed).sum();
+            console.show_progress(&tally::format_progress(failed, progress.runs, total_runs));
+        }
+    });
+    printer.print_pending(console);
+    if let Some(error) = printer.error {
+        return Err(error);
+    }
+    if printer.received > max_lines {
+        console.print_line(&format!("  and {} more", printer.received - max_lines))?;
+    }
+    Ok(result?.tallies)
+}
+
+/// Prints result lines as the sweep produces them.
+struct ResultPrinter {
+    lines: Receiver<String>,
+    max_lines: usize,
+    /// The number of lines received, including lines that were not printed.
+    received: usize,
+    /// The first write error. Nothing more is printed once it is set.
+    error: Option<CliError>,
+}
+
+impl ResultPrinter {
+    fn print_pending(&mut self, console: &mut Console<'_>) {
+        console.show_progress("");
+        for line in self.lines.try_iter() {
+            self.received += 1;
+            if self.received <= self.max_lines && self.error.is_none() {
+                self.error = console.print_line(&line).and_then(|()| console.flush()).err();
+            }
+        }
+    }
+}
+
+/// The host interface for a sequential sweep. Sends each run's output line to the `ResultPrinter`.
+struct SequentialHost<'a> {
+    clock: &'a (dyn Fn() -> Duration + Sync),
+    handler_timeout: Duration,
+    line: RunFormatter<'a>,
+    lines: Sender<String>,
+    /// Whether standard output has been closed by its reader.
+    closed: AtomicBool,
+}
+
+impl SweepEnvironment for SequentialHost<'_> {
+    fn clock(&self) -> Duration {
+        (self.clock)()
+    }
+
+    fn enough(&self) -> bool {
+        self.closed.load(Ordering::Relaxed)
+    }
+
+    fn watchdog(&self, _: usize) -> Watchdog {
+        exiting_watchdog(self.handler_timeout)
+    }
+
+    fn run(
+        &self,
+        subject: &dyn Subject,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+        watchdog: &mut Watchdog,
+    ) -> Result<FinishedRun, PlanError> {
+        let mut executor = Executor::new(subject, self.clock, watchdog);
+        // Safe because `squall run` rejects `config.keep` when there is more than one seed.
+        executor.keep_next_run();
+        executor.run_without_history(plan, reader)
+    }
+
+    fn ended(&self, task: Task, run: &FinishedRun) {
+        if let Some(line) = (self.line)(task, run) {
+            // The receiver outlives the sweep, so sending cannot fail.
+            let _ = self.lines.send(line);
+        }
+    }
+
+    fn found(&self, _: &Finding, _: &Repro) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Returns the label for a verdict and the function that colours the label.
+pub(crate) fn verdict_label(
+    verdict: RunVerdict,
+) -> (&'static str, fn(OutputStyle, &str) -> String) {
+    match verdict {
+        RunVerdict::Passed => ("passed", OutputStyle::success),
+        RunVerdict::AsExpected => ("VIOLATED as expected", OutputStyle::success),
+        RunVerdict::Violated => ("VIOLATED", OutputStyle::failure),
+        RunVerdict::Otherwise => ("VIOLATED, but not as expected", OutputStyle::failure),
+        RunVerdict::NotCome => ("passed, but a violation was expected", OutputStyle::warning),
+        RunVerdict::Undecided => ("UNDECIDED", OutputStyle::warning),
+        RunVerdict::OutOfSteps => ("OUT OF STEPS", OutputStyle::warning),
+    }
+}
+
+/// Formats the result of a run as one line.
+fn format_run_line(run: &FinishedRun, indent: usize, paint: OutputStyle) -> String {
+    let outcome = &run.report.outcome;
+    let details = match &outcome.ending {
+        Ending::Passed => {
+            format!("{}, digest {}", format_count(outcome.events, "event"), outcome.digest)
+        }
+        Ending::Violated(violation) => {
+            let (property, event) = (&violation.property, violation.event);
+            format!("{property} at {event}: {}", violation.sentence)
+        }
+        Ending::Undecided(reason) | Ending::OutOfSteps(reason) => reason.clone(),
+    };
+    let (label, color) = verdict_label(run.judgement);
+    let details = match outcome.ending {
+        Ending::Passed => details,
+        Ending::Violated(_) | Ending::Undecided(_) | Ending::OutOfSteps(_) => {
+            let width = paint.max_width().saturating_sub(indent + label.chars().count() + 2);
+            truncate_middle(&to_single_line(&details), width)
+        }
+    };
+    format!("{}  {details}", color(paint, label))
+}

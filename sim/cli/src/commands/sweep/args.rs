@@ -1,0 +1,201 @@
+//! Command-line arguments of `squall sweep` and `squall merge`.
+
+use crate::args::LimitArgs;
+use crate::host::exit::CliError;
+use crate::ops::inputs;
+use crate::output::formatting::shell_quote;
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use squall_explore::sweep::StrategyKind;
+use std::time::Duration;
+
+/// Arguments of `squall sweep`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = AFTER)]
+pub(crate) struct SweepArgs {
+    /// Scenario names, patterns (`raft/*`) or scenario files.
+    #[arg(value_name = "NAME|GLOB|FILE", required = true)]
+    pub(crate) scenarios: Vec<String>,
+    /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
+    /// with --for.
+    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
+    pub(crate) seeds: Option<String>,
+    /// Stop starting runs after this long, such as 10m.
+    #[arg(long = "for", value_name = "TIME")]
+    pub(crate) lasts: Option<String>,
+    /// The number of parallel runs; by default one per core.
+    #[arg(long, value_name = "N")]
+    pub(crate) jobs: Option<usize>,
+    /// Stop starting runs after finding this many groups of failures.
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
+    pub(crate) stop_after: Option<u64>,
+    /// The output directory.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
+    pub(crate) out: String,
+    /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
+    /// job scheduler's environment.
+    #[arg(long, value_name = "I/N|auto")]
+    pub(crate) shard: Option<String>,
+    /// Run every combination of the [vary] values with every seed, instead of one random
+    /// combination.
+    #[arg(long)]
+    pub(crate) grid: bool,
+    /// The search strategy.
+    ///
+    /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
+    /// faults. pct: links get random priorities, some of which change at a random message. guided:
+    /// plans that reached new states are mutated and rerun. portfolio: all of these in rotation.
+    #[arg(long, value_name = "NAME", default_value = "uniform")]
+    pub(crate) strategy: StrategyName,
+    /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
+    /// with one run per crash point.
+    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "lasts"])]
+    pub(crate) crash_points: Option<String>,
+    /// A file of known failures, which are reported but do not fail the sweep.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) baseline: Option<String>,
+    /// Add newly found failures to the baseline file.
+    #[arg(long, requires = "baseline")]
+    pub(crate) write_baseline: bool,
+    #[command(flatten)]
+    pub(crate) shrinking: ShrinkingArgs,
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) limit: LimitArgs,
+    /// Print JSON: one object per line for each group of failures, and a summary.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+/// Options that control the shrinking of failing runs.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ShrinkingArgs {
+    /// Do not shrink failing runs.
+    #[arg(long)]
+    pub(crate) no_shrink: bool,
+    /// Stop shrinking failing runs after this long.
+    #[arg(long, value_name = "TIME", default_value = DEFAULT_SHRINK_TIME, conflicts_with = "no_shrink")]
+    pub(crate) shrink_for: String,
+}
+
+impl ShrinkingArgs {
+    /// Returns the time limit for shrinking, or `None` if shrinking is disabled.
+    pub(crate) fn time_limit(&self) -> Result<Option<Duration>, CliError> {
+        let limit = inputs::parse_duration("--shrink-for", &self.shrink_for)?;
+        Ok((!self.no_shrink).then_some(limit))
+    }
+}
+
+/// A search strategy, wrapped so that clap can parse it by name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StrategyName(pub(crate) StrategyKind);
+
+impl ValueEnum for StrategyName {
+    fn value_variants<'a>() -> &'a [StrategyName] {
+        const ALL: [StrategyName; StrategyKind::ALL.len()] = {
+            let mut all = [StrategyName(StrategyKind::Uniform); StrategyKind::ALL.len()];
+            let mut index = 0;
+            while index < all.len() {
+                all[index] = StrategyName(StrategyKind::ALL[index]);
+                index += 1;
+            }
+            all
+        };
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.0.name()))
+    }
+}
+
+const DEFAULT_OUT_DIR: &str = "squall-out";
+const DEFAULT_SHRINK_TIME: &str = "1m";
+
+const AFTER: &str = "\
+Runs that violate the same property for the same reason form a group. When all runs have ended, the
+three shortest of each group are shrunk. Runs that turn out to have different causes are split into
+groups of their own.
+
+For each group, the output directory holds a repro (a .json file for `run`) and its trace. It
+also has summary.json, coverage.json and junit.xml. Failures are written as soon as they are found:
+if a sweep is killed, the next one in the same directory resumes from them. Ctrl-C stops cleanly.
+
+With --crash-points, the directory has crash-points.csv with the outcome of each crash.
+
+--shard auto works with Kubernetes, Slurm, AWS Batch, GitLab, Buildkite and CircleCI. If the
+scheduler does not give the shard count, use auto/N. `squall help guide ci` has examples.
+`squall merge` merges the output of all shards. In GitHub Actions, every new group is annotated and
+added to the step summary.
+
+With --json, every line is an object with \"version\": 1. A line with \"kind\": \"group\" has
+scenario, signature, expected, known, runs, seed, varied, events, sentence, shrunk (fingerprint,
+before, after, alike, of, complete), file, again. The next line has \"kind\": \"sweep\" and state,
+first_seed, last_seed, runs, passed, as_expected, groups, unshrunk, events, simulated_ns, out, exit.
+For each crash point there is a line with \"kind\": \"crash_point\" and node, step, at_ns, outcome,
+signature, skipped.";
+
+impl SweepArgs {
+    /// Formats the command that repeats this sweep.
+    pub(crate) fn format_rerun_command(&self, program: &str) -> String {
+        let names: String =
+            self.scenarios.iter().map(|name| format!(" {}", shell_quote(name))).collect();
+        let mut command = format!("{program} sweep{names}");
+        let mut add = |option: &str, value: Option<String>| {
+            if let Some(value) = value {
+                command.push_str(&format!(" {option} {}", shell_quote(&value)));
+            }
+        };
+        let non_default = |value: &String, default: &str| (value != default).then(|| value.clone());
+        add("--seeds", self.seeds.clone());
+        add("--for", self.lasts.clone());
+        add("--jobs", self.jobs.map(|jobs| jobs.to_string()));
+        add("--stop-after", self.stop_after.map(|limit| limit.to_string()));
+        add("--out", non_default(&self.out, DEFAULT_OUT_DIR));
+        add("--shard", self.shard.clone());
+        let strategy = (self.strategy.0 != StrategyKind::Uniform).then(|| self.strategy.0.name());
+        add("--strategy", strategy.map(str::to_string));
+        add("--crash-points", self.crash_points.clone());
+        add("--baseline", self.baseline.clone());
+        self.sets.iter().for_each(|set| add("--set", Some(set.clone())));
+        add(
+            "--handler-timeout",
+            non_default(&self.limit.handler_timeout, LimitArgs::DEFAULT_TIMEOUT),
+        );
+        add("--shrink-for", non_default(&self.shrinking.shrink_for, DEFAULT_SHRINK_TIME));
+        let switches = [
+            ("--grid", self.grid),
+            ("--isolate", self.limit.isolation.isolate),
+            ("--no-shrink", self.shrinking.no_shrink),
+        ];
+        for (option, is_set) in switches {
+            if is_set {
+                command.push_str(&format!(" {option}"));
+            }
+        }
+        command
+    }
+}
+
+/// Arguments of `squall merge`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = AFTER_MERGE)]
+pub(crate) struct MergeArgs {
+    /// The output directories of all shards.
+    #[arg(value_name = "DIR", required = true)]
+    pub(crate) folders: Vec<String>,
+    /// The output directory for the merged results.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
+    pub(crate) out: String,
+    #[command(flatten)]
+    pub(crate) shrinking: ShrinkingArgs,
+    /// Print JSON, like `sweep`.
+    #[arg(long)]
+    pub(crate) json: bool,
+}
+
+const AFTER_MERGE: &str = "\
+A missing or interrupted shard is reported, and makes the result undecided (exit code 4)
+unless a failure was found.";

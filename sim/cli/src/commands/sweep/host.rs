@@ -1,0 +1,40 @@
+//! Provides the host services that a sweep needs: a clock, a stop condition, watchdogs and an
+//! output directory.
+
+use crate::host::console::exiting_watchdog;
+use squall_explore::repro::Repro;
+use squall_explore::sweep::{Finding, OutputDir, SweepEnvironment};
+use squall_explore::watchdog::Watchdog;
+use std::time::Duration;
+
+/// The host environment in which a sweep runs.
+#[derive(Clone, Copy)]
+pub(super) struct SweepHost<'a> {
+    pub(super) dir: &'a OutputDir,
+    pub(super) clock: &'a (dyn Fn() -> Duration + Sync),
+    pub(super) interrupted: &'a (dyn Fn() -> bool + Sync),
+    /// The value of `clock` after which no new run starts.
+    pub(super) deadline: Option<Duration>,
+    pub(super) handler_timeout: Duration,
+}
+
+impl SweepEnvironment for SweepHost<'_> {
+    fn clock(&self) -> Duration {
+        (self.clock)()
+    }
+
+    fn enough(&self) -> bool {
+        let is_past_deadline = self.deadline.is_some_and(|deadline| self.clock() >= deadline);
+        (self.interrupted)() || is_past_deadline || self.dir.first_write_error().is_some()
+    }
+
+    fn watchdog(&self, thread: usize) -> Watchdog {
+        exiting_watchdog(self.handler_timeout).with_seed_file(self.dir.seed_file_path(thread))
+    }
+
+    fn found(&self, finding: &Finding, repro: &Repro) -> Result<(), String> {
+        // A write error stops the sweep and is reported at the end, together with the findings.
+        self.dir.record_error(self.dir.write_repro(&finding.stem, repro));
+        Ok(())
+    }
+}

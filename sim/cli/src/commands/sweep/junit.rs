@@ -1,0 +1,164 @@
+//! Formats a sweep as a JUnit XML report, which GitLab, Jenkins and other CI systems read.
+//!
+//! Each failure gets its own test case, because most CI systems show only one failure per case. The
+//! element's body repeats the message, because some systems ignore the `message` attribute.
+
+use super::output::has_unmet_expectations;
+use squall_check::markup::escape_markup;
+use squall_explore::sweep::{Finding, Summary, VariantSummary};
+use squall_explore::{Failures, Gap, RunVerdict};
+use std::fmt::Write;
+
+/// The result of a JUnit test case.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum CaseStatus {
+    Passed,
+    Skipped,
+    Failure,
+    /// The run was undecided or reached a step limit.
+    Error,
+}
+
+/// A `<testcase>` element of the JUnit report.
+struct TestCase {
+    name: String,
+    seconds: f64,
+    status: CaseStatus,
+    /// The failure's type, its message and additional details, in that order.
+    failure_text: [String; 3],
+}
+
+pub(super) fn format_junit_report(summary: &Summary) -> String {
+    let cases: Vec<TestCase> =
+        summary.lanes.iter().flat_map(|variant| variant_test_cases(summary, variant)).collect();
+    let count = |status: CaseStatus| cases.iter().filter(|case| case.status == status).count();
+    let (failures, errors) = (count(CaseStatus::Failure), count(CaseStatus::Error));
+    let seconds: f64 = cases.iter().map(|case| case.seconds).sum();
+    let mut text = format!(
+        "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
+         <testsuite name=\"squall\" tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\" \
+         skipped=\"{}\" time=\"{seconds:.3}\">\n",
+        cases.len(),
+        count(CaseStatus::Skipped),
+    );
+    for case in &cases {
+        let TestCase { name, seconds, status, failure_text } = case;
+        let [failure_type, message, details] = failure_text.each_ref().map(|text| escape_xml(text));
+        let body = match status {
+            CaseStatus::Passed => String::new(),
+            CaseStatus::Skipped => "    <skipped/>\n".to_string(),
+            CaseStatus::Failure | CaseStatus::Error => {
+                let element = if *status == CaseStatus::Error { "error" } else { "failure" };
+                let open = format!("<{element} type=\"{failure_type}\" message=\"{message}\">");
+                format!("    {open}{message}\n{details}</{element}>\n")
+            }
+        };
+        let name = escape_xml(name);
+        write!(
+            text,
+            "  <testcase classname=\"squall\" name=\"{name}\" time=\"{seconds:.3}\">\n\
+             {body}  </testcase>\n"
+        )
+        .expect("writing to a String cannot fail");
+    }
+    text + "</testsuite>\n"
+}
+
+/// Escapes a string as XML 1.0 character data and removes terminal escape sequences.
+fn escape_xml(text: &str) -> String {
+    // `escaped` replaces control characters. U+FFFE and U+FFFF are the only other characters that
+    // XML forbids.
+    let stripped = anstream::adapter::strip_str(text).to_string();
+    escape_markup(&stripped).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
+}
+
+/// Returns the test cases of a scenario variant: one for each failure, or a single passing or
+/// skipped case if there are no failures.
+fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCase> {
+    let cell = variant.cell.iter().map(|(key, value)| format!(" {key}={value}"));
+    let name = format!("{}{}", variant.scenario, cell.collect::<String>());
+    let failures = variant.tally.failures.iter();
+    let mut cases: Vec<TestCase> = failures
+        .filter(|(_, failures)| failures.judgement != RunVerdict::AsExpected)
+        .filter_map(|(symptom, failures)| {
+            failure_test_case(summary, variant, &name, (symptom, failures))
+        })
+        .collect();
+    if has_unmet_expectations(variant) {
+        let missing: Vec<String> = match variant.tally.lacks_expected_violation() {
+            true => vec!["the expected violation did not occur".to_string()],
+            false => variant.tally.gaps().iter().map(Gap::message).collect(),
+        };
+        let failure_text =
+            ["vacuous".to_string(), missing.join("; "), run_count(variant.tally.runs)];
+        cases.push(TestCase {
+            name: name.clone(),
+            seconds: 0.0,
+            status: CaseStatus::Failure,
+            failure_text,
+        });
+    }
+    if cases.is_empty() {
+        let status = if variant.tally.runs == 0 { CaseStatus::Skipped } else { CaseStatus::Passed };
+        cases.push(TestCase { name, seconds: 0.0, status, failure_text: Default::default() });
+    }
+    cases[0].seconds = variant.tally.wall_ns as f64 / 1e9;
+    cases
+}
+
+/// Returns the test case for a failure, or `None` if the failure is in the baseline.
+fn failure_test_case(
+    summary: &Summary,
+    variant: &VariantSummary,
+    name: &str,
+    (symptom, failures): (&String, &Failures),
+) -> Option<TestCase> {
+    let signature = failures.signature(symptom);
+    let matches_failure = |group: &&Finding| {
+        group.scenario == variant.scenario
+            && group.signature == signature
+            && group.cause == failures.cause
+    };
+    let mut groups = summary.groups.iter().filter(matches_failure).peekable();
+    let message = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
+    // If several groups match, report the failure unless all of them are in the baseline.
+    if groups.peek().is_some() && groups.all(|group| group.known) {
+        return None;
+    }
+    let status = match failures.judgement {
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => CaseStatus::Error,
+        _ => CaseStatus::Failure,
+    };
+    let details = format!("{}, such as seed {}", run_count(failures.runs), failures.example);
+    let failure_text = [signature.to_string(), message, details];
+    Some(TestCase { name: format!("{name}: {symptom}"), seconds: 0.0, status, failure_text })
+}
+
+fn run_count(run_count: u64) -> String {
+    crate::output::formatting::format_count(run_count, "run")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::escape_xml;
+
+    #[test]
+    fn terminal_escape_sequences_are_stripped() {
+        let text = "\x1b[1;31mERROR\x1b[0m \x1b]0;title\x07<b>]]> & \"é\"";
+        assert_eq!(escape_xml(text), "ERROR &lt;b&gt;]]&gt; &amp; &quot;é&quot;");
+    }
+
+    #[test]
+    fn escaped_text_contains_only_valid_xml_characters() {
+        // The `Char` production of XML 1.0, excluding markup characters.
+        let is_allowed = |ch: char| match ch {
+            '<' | '>' | '"' => false,
+            '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' => true,
+            _ => ch >= '\u{10000}',
+        };
+        for ch in '\0'..='\u{10100}' {
+            let text = escape_xml(&format!("a{ch}b"));
+            assert!(text.chars().all(is_allowed), "{ch:?} becomes {text:?}");
+        }
+    }
+}

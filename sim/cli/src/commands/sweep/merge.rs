@@ -1,0 +1,207 @@
+//! Implements `squall merge`, which combines the results of a sharded sweep.
+//!
+//! The merged results equal those of a single sweep over all seeds.
+
+use super::args::MergeArgs;
+use super::host::SweepHost;
+use super::recheck::{RecheckResults, ShardResult};
+use super::report::{ReportOptions, print_sweep_report};
+use super::shrinking::{Finalizer, ShrinkMode};
+use super::{NOT_DETERMINISTIC, available_cores, github, output};
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::{CliError, Exit};
+use crate::output::formatting::{format_number, shell_quote, to_single_line};
+use squall_explore::sweep::{
+    Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
+};
+use squall_explore::watchdog::DEFAULT_TIMEOUT;
+use std::fs;
+use std::path::Path;
+
+/// Maximum number of missing shards to list individually.
+const MAX_MISSING_LISTED: usize = 20;
+
+/// Runs `squall merge` on the result directories named in `options`.
+pub(crate) fn merge(
+    catalogue: &Catalogue,
+    options: &MergeArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let mode = options.shrinking.time_limit()?.map_or(ShrinkMode::Disabled, ShrinkMode::Shrink);
+    let shard_results = read_shard_results(catalogue, options)?;
+    let mut merged = merge_summaries(&shard_results)?;
+    let dir = OutputDir::open(Path::new(&options.out))?;
+    dir.recover()?;
+    let host = SweepHost {
+        dir: &dir,
+        clock: console.clock,
+        interrupted: console.interrupted,
+        deadline: None,
+        handler_timeout: DEFAULT_TIMEOUT,
+    };
+    let mut rechecked = RecheckResults::default();
+    for shard_result in &shard_results {
+        rechecked.recheck_shard(catalogue, shard_result, &host)?;
+    }
+    let finalizer = Finalizer { catalogue, host: &host, jobs: available_cores(), mode };
+    let finished = finalizer.finalize(&group_findings(&rechecked), console)?;
+    (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
+    let problems = describe_incomplete_shards(&shard_results, &merged.shards);
+    let exit = match problems.is_empty() {
+        true => output::sweep_exit_code(&merged),
+        false => output::sweep_exit_code(&merged).max_severity(Exit::Undecided),
+    };
+    merged.exit = exit.code();
+    merged.state =
+        if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
+    let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
+        .and_then(|others| output::write_results(catalogue, &dir, &merged, &others, &host));
+    let dirs = options.folders.iter().map(|name| shell_quote(name));
+    let dirs = dirs.collect::<Vec<_>>().join(" ");
+    let command = format!("{} merge {dirs} --out {}", console.program, shell_quote(&options.out));
+    print_sweep_report(
+        &merged,
+        &ReportOptions { out: &options.out, json: options.json, command },
+        console,
+    )?;
+    console.flush()?;
+    for remark in problems.iter().chain(&rechecked.warnings) {
+        console.eprint_line(&format!("squall: {}", to_single_line(remark)));
+    }
+    github::report_to_github(&merged, &options.out, console)?;
+    if !reproduced? || rechecked.diverged {
+        console.eprint_line(NOT_DETERMINISTIC);
+        return Ok(exit.max_severity(Exit::Nondeterministic));
+    }
+    Ok(exit)
+}
+
+/// Reads and validates the input directories before any output is written.
+fn read_shard_results<'a>(
+    catalogue: &Catalogue,
+    options: &'a MergeArgs,
+) -> Result<Vec<ShardResult<'a>>, CliError> {
+    // If the output directory does not exist yet, it cannot be one of the inputs.
+    let out = fs::canonicalize(&options.out).ok();
+    if out.is_some()
+        && options.folders.iter().any(|shard_result| fs::canonicalize(shard_result).ok() == out)
+    {
+        let message = format!("--out {}: this is one of the directories to merge", options.out);
+        return Err(CliError::Usage(message));
+    }
+    let mut shard_results = Vec::new();
+    for name in &options.folders {
+        let shard_result = ShardResult { name, remains: read_output_dir(Path::new(name))? };
+        shard_result.validate_repros(catalogue)?;
+        shard_results.push(shard_result);
+    }
+    Ok(shard_results)
+}
+
+/// Groups the failing runs of all shards.
+fn group_findings(RecheckResults { samples, .. }: &RecheckResults<'_>) -> Findings {
+    let mut findings = Findings::default();
+    for (sample, repro) in samples {
+        let mut sample = sample.clone();
+        // Groups that an earlier merge has shrunk stay separate, so each needs a distinct file
+        // name.
+        let collides = |(other, _): &(Finding, _)| {
+            other.stem == sample.stem && other.fingerprint() != sample.fingerprint()
+        };
+        if let Some(fingerprint) = sample.fingerprint()
+            && samples.iter().any(collides)
+        {
+            sample.stem.push_str(&format!("+merged-{fingerprint}"));
+        }
+        findings.add(sample, || (*repro).clone());
+    }
+    findings
+}
+
+/// Copies the original trace of each group whose run has changed since the sweep, because a new
+/// trace would not match the summary. Returns the remaining groups.
+fn copy_recorded_traces(
+    groups: &[Finding],
+    rechecked: &RecheckResults<'_>,
+    dir: &OutputDir,
+) -> Result<Vec<Finding>, CliError> {
+    if let Some(failure) = dir.first_write_error() {
+        return Err(CliError::Usage(failure));
+    }
+    let mut others = Vec::new();
+    for group in groups {
+        let repro = dir.read_repro(&group.stem)?;
+        let Some((_, trace)) = rechecked.changed.iter().find(|(other, _)| **other == repro) else {
+            others.push(group.clone());
+            continue;
+        };
+        // Traces are optional for merging, so the file may be missing.
+        if let Ok(bytes) = fs::read(trace) {
+            dir.write(&format!("{}.trace", group.stem), &bytes)?;
+        }
+    }
+    Ok(others)
+}
+
+/// Adds up the run counts and statistics of all shards. Failure groups are merged separately.
+fn merge_summaries(shard_results: &[ShardResult<'_>]) -> Result<Summary, CliError> {
+    let [first, others @ ..] = shard_results else {
+        unreachable!("clap requires at least one directory")
+    };
+    let (first, mut merged) = (first.name, first.remains.summary.clone());
+    let mismatch_error = |name: &str, reason: String| {
+        CliError::Usage(format!("{name}: cannot be merged with the sweep in {first}: {reason}"))
+    };
+    for ShardResult { name, remains } in others {
+        let summary = &remains.summary;
+        let variant_keys = |summary: &Summary| -> Vec<(String, Vec<(String, String)>)> {
+            let variants = summary.lanes.iter();
+            variants.map(|variant| (variant.scenario.clone(), variant.cell.clone())).collect()
+        };
+        if summary.swept != merged.swept || variant_keys(summary) != variant_keys(&merged) {
+            let reason = "its scenarios, seeds or settings differ".to_string();
+            return Err(mismatch_error(name, reason));
+        }
+        for shard in &summary.shards {
+            let count = merged.shards.iter().find(|other| other.count() != shard.count());
+            if let Some(other) = count {
+                return Err(mismatch_error(
+                    name,
+                    format!("shards {shard} and {other} have different shard counts"),
+                ));
+            }
+            if merged.shards.contains(shard) {
+                return Err(mismatch_error(name, format!("both have shard {shard}")));
+            }
+        }
+        merged.shards.extend(&summary.shards);
+        merged.runs += summary.runs;
+        for (sum, addend) in merged.lanes.iter_mut().zip(&summary.lanes) {
+            sum.tally.merge(&addend.tally);
+        }
+    }
+    merged.shards.sort();
+    Ok(merged)
+}
+
+/// Returns a message for each shard that is missing, was interrupted or was killed.
+fn describe_incomplete_shards(shard_results: &[ShardResult<'_>], shards: &[Shard]) -> Vec<String> {
+    let count = shards.first().map_or(1, |shard| shard.count());
+    let has_shard = |index: u64| shards.iter().any(|shard| shard.index() == index);
+    let missing = (1..=count).filter(|index| !has_shard(*index)).take(MAX_MISSING_LISTED);
+    let mut messages: Vec<String> =
+        missing.map(|index| format!("shard {index}/{count} is missing")).collect();
+    let unlisted = count - (shards.len() + messages.len()) as u64;
+    if unlisted > 0 {
+        messages.push(format!("and {} more", format_number(unlisted)));
+    }
+    for ShardResult { name, remains } in shard_results {
+        match remains.summary.state {
+            SweepStatus::Finished => {}
+            SweepStatus::Interrupted => messages.push(format!("{name}: its sweep was interrupted")),
+            SweepStatus::Running => messages.push(format!("{name}: its sweep was killed")),
+        }
+    }
+    messages
+}

@@ -1,0 +1,359 @@
+//! Implements `squall sweep`, which runs many seeds in parallel and groups the failures.
+
+mod args;
+mod baseline;
+mod crash_points;
+mod github;
+mod host;
+mod junit;
+mod merge;
+mod output;
+mod progress;
+mod recheck;
+mod report;
+mod shard;
+mod shrinking;
+
+pub(crate) use args::{MergeArgs, StrategyName, SweepArgs};
+pub(crate) use merge::merge;
+
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::{CliError, Exit};
+use crate::ops::inputs::{self, SelectedScenario};
+use crate::ops::repro_file;
+use crate::output::formatting::{format_count, shell_quote};
+use host::SweepHost;
+use progress::ProgressReporter;
+use report::{ReportOptions, print_sweep_report};
+use shrinking::{FinalGroups, Finalizer, ShrinkMode};
+use squall_engine::scenario::GridCell;
+use squall_engine::subject::Planner;
+use squall_explore::repro::Repro;
+use squall_explore::sweep::{
+    EARLIER_SUFFIX, Finding, Findings, KnownFailures, OutputDir, OutputDirError, Progress,
+    RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, Sweep, SweepEnvironment, SweepError,
+    SweepParams, SweepStatus, Variant, sweep as run_all,
+};
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+const DEFAULT_SEEDS: RangeInclusive<u64> = 0..=999;
+/// How often the summary file is updated during a sweep.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
+
+const NOT_DETERMINISTIC: &str = "squall: not deterministic: a second run diverged";
+
+impl From<OutputDirError> for CliError {
+    fn from(error: OutputDirError) -> CliError {
+        CliError::Usage(error.to_string())
+    }
+}
+
+impl From<SweepError> for CliError {
+    fn from(error: SweepError) -> CliError {
+        match error {
+            SweepError::Scenario(error) => CliError::Scenario(error),
+            SweepError::Words(message) => CliError::Usage(message),
+        }
+    }
+}
+
+/// Runs `squall sweep` and returns the exit code.
+pub(crate) fn sweep(
+    catalogue: &Catalogue,
+    options: &SweepArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let settings = SweepSettings::new(options)?;
+    let chosen = inputs::select_scenarios(catalogue, &options.scenarios, &options.sets)?;
+    let variants = build_variants(chosen, options.grid)?;
+    let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
+    let known = match &options.baseline {
+        Some(path) => baseline::read_baseline(path, options.write_baseline)?,
+        None => KnownFailures::default(),
+    };
+    let dir = OutputDir::open(Path::new(&options.out))?;
+    let leftovers = dir.recover()?;
+    let mut points = crash_points::parse_crash_points(options, &settings, &variants)?;
+    let mut planned = options.strategy.0.build_strategy(&variants)?;
+    let strategy: &mut dyn Strategy = match &mut points {
+        Some(points) => points,
+        None => &mut *planned,
+    };
+    let seeds = if options.crash_points.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
+    let space = RunSpace { lanes: variants.len(), seeds, shard };
+    let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
+    print_heading(&settings, (&variants, shard, jobs), options, console)?;
+
+    let deadline = settings.time_limit.map(|time_limit| (console.clock)() + time_limit);
+    let (clock, interrupted) = (console.clock, console.interrupted);
+    let handler_timeout = settings.handler_timeout;
+    let host = SweepHost { dir: &dir, clock, interrupted, deadline, handler_timeout };
+    let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
+    let (sets, stop_after) = (options.sets.clone(), options.stop_after);
+    let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
+    let swept = SweepParams {
+        first_seed: *settings.seeds.start(),
+        last_seed: *settings.seeds.end(),
+        strategy: options.strategy.0.name().to_string(),
+        sets: options.sets.clone(),
+    };
+    let summary_builder = output::SummaryBuilder {
+        swept: &swept,
+        shards: &[sweep.space.shard],
+        variants: &sweep.lanes,
+    };
+    let progress =
+        run_with_progress(&sweep, strategy, &host, &summary_builder, &settings, console)?;
+
+    let state = if interrupted() { SweepStatus::Interrupted } else { SweepStatus::Finished };
+    let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
+    let finished = finalizer.finalize(&progress.findings, console)?;
+    let summary = summary_builder.build_summary(&progress, finished, state);
+    let written = output::write_results(catalogue, &dir, &summary, &summary.groups, &host);
+    let written = written.and_then(|reproduced| {
+        if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
+            baseline::write_baseline(path, known, &summary.groups)?;
+        }
+        Ok(reproduced)
+    });
+    let command = options.format_rerun_command(&console.program);
+    print_sweep_report(
+        &summary,
+        &ReportOptions { out: &options.out, json: options.json, command },
+        console,
+    )?;
+    if let Some(points) = &points {
+        crash_points::report_crash_points(points.points(), &dir, options.json, console)?;
+    }
+    github::report_to_github(&summary, &options.out, console)?;
+    // Check for write errors only now, so that the findings are printed even if writing failed.
+    if !written? {
+        console.flush()?;
+        console.eprint_line(NOT_DETERMINISTIC);
+        return Ok(Exit::Nondeterministic);
+    }
+    Ok(match state {
+        SweepStatus::Interrupted => Exit::Interrupted,
+        SweepStatus::Running | SweepStatus::Finished => output::sweep_exit_code(&summary),
+    })
+}
+
+/// Runs all seeds, displaying progress and periodically saving the summary.
+fn run_with_progress(
+    sweep: &Sweep<'_>,
+    strategy: &mut dyn Strategy,
+    host: &SweepHost<'_>,
+    summary_builder: &output::SummaryBuilder<'_>,
+    settings: &SweepSettings,
+    console: &mut Console<'_>,
+) -> Result<Progress, CliError> {
+    let save_summary = |progress: &Progress| {
+        let found = FinalGroups { groups: progress.findings.sorted_by_severity(), unshrunk: 0 };
+        host.dir.write_summary(&summary_builder.build_summary(
+            progress,
+            found,
+            SweepStatus::Running,
+        ))
+    };
+    save_summary(&Progress::initial(sweep))?;
+    let runs = Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX);
+    let mut reporter = ProgressReporter::new(console, runs, settings.time_limit);
+    let mut last_saved = (console.clock)();
+    let progress = run_all(sweep, strategy, host, &mut |progress| {
+        let now = (console.clock)();
+        let due = now.saturating_sub(last_saved) >= CHECKPOINT_INTERVAL;
+        if !due && !reporter.is_due(console) {
+            return;
+        }
+        let progress = progress();
+        if due {
+            last_saved = now;
+            host.dir.record_error(save_summary(&progress));
+        }
+        if reporter.is_due(console) {
+            reporter.update(&progress, console);
+        }
+    });
+    reporter.finish();
+    Ok(progress?)
+}
+
+/// Parsed and validated command-line options of a sweep.
+struct SweepSettings {
+    seeds: RangeInclusive<u64>,
+    /// Whether the seed range has an upper bound.
+    is_bounded: bool,
+    time_limit: Option<Duration>,
+    handler_timeout: Duration,
+    /// Time limit for shrinking, or `None` if shrinking is disabled.
+    shrink_limit: Option<Duration>,
+}
+
+impl SweepSettings {
+    fn new(options: &SweepArgs) -> Result<SweepSettings, CliError> {
+        let time_limit = options
+            .lasts
+            .as_deref()
+            .map(|text| inputs::parse_duration("--for", text))
+            .transpose()?;
+        let seeds = match &options.seeds {
+            Some(text) => inputs::parse_seed_range(text)?,
+            None if time_limit.is_some() => 0..=u64::MAX,
+            None => DEFAULT_SEEDS,
+        };
+        if options.jobs == Some(0) {
+            return Err(CliError::Usage("--jobs 0: must be at least 1".to_string()));
+        }
+        if options.shard.is_some() && options.strategy.0.uses_feedback() {
+            let name = options.strategy.0.name();
+            let message =
+                format!("--strategy {name} learns from every run, so it does not support --shard");
+            return Err(CliError::Usage(message));
+        }
+        let is_bounded = options.seeds.is_some() || time_limit.is_none();
+        let handler_timeout = options.limit.parse_handler_timeout()?;
+        let shrink_limit = options.shrinking.time_limit()?;
+        Ok(SweepSettings { seeds, is_bounded, time_limit, handler_timeout, shrink_limit })
+    }
+
+    /// Returns the shrink mode. A sharded sweep leaves shrinking to `squall merge`.
+    fn shrink_mode(&self, shard: Shard) -> ShrinkMode {
+        match self.shrink_limit {
+            _ if shard != Shard::WHOLE => ShrinkMode::Deferred,
+            Some(time_limit) => ShrinkMode::Shrink(time_limit),
+            None => ShrinkMode::Disabled,
+        }
+    }
+}
+
+pub(crate) fn available_cores() -> usize {
+    std::thread::available_parallelism().map_or(1, usize::from)
+}
+
+/// Returns one variant per scenario, or one per grid cell if `grid` is true.
+fn build_variants<'a>(
+    chosen: Vec<SelectedScenario<'a>>,
+    grid: bool,
+) -> Result<Vec<Variant<'a>>, CliError> {
+    let mut variants = Vec::new();
+    for SelectedScenario { name, planner } in chosen {
+        if !grid {
+            variants.push(Variant { called: name, cell: Vec::new(), planner });
+            continue;
+        }
+        for GridCell { keys, document } in planner.document().grid_cells()? {
+            let planner = Planner::new(planner.subject(), document)?;
+            variants.push(Variant { called: name.clone(), cell: keys, planner });
+        }
+    }
+    Ok(variants)
+}
+
+/// Prints the heading line before the first run starts.
+fn print_heading(
+    settings: &SweepSettings,
+    (variants, shard, jobs): (&[Variant<'_>], Shard, usize),
+    options: &SweepArgs,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let (first, last) = (settings.seeds.start(), settings.seeds.end());
+    let seeds = match settings.is_bounded {
+        _ if options.crash_points.is_some() => format!("seed {first}, every crash point"),
+        true => format!("seeds {first} to {last}"),
+        false => format!("seeds from {first}"),
+    };
+    let description = match variants {
+        [variant] => variant.called.clone(),
+        variants if options.grid => format_count(variants.len() as u64, "cell"),
+        variants => format_count(variants.len() as u64, "scenario"),
+    };
+    let time_limit =
+        options.lasts.as_ref().map(|time_limit| format!(" · for {time_limit}")).unwrap_or_default();
+    let shard_label = match shard {
+        Shard::WHOLE => String::new(),
+        shard => format!(" · shard {shard}"),
+    };
+    let jobs = format_count(jobs as u64, "job");
+    let line = format!(
+        "{seeds} · {description}{shard_label} · {jobs}{time_limit} · results in {}",
+        shell_quote(&options.out)
+    );
+    match options.json {
+        true => console.eprint_line(&line),
+        false => console.print_title(&line)?,
+    }
+    Ok(())
+}
+
+/// Recovers the findings of a killed sweep in the same output directory by rerunning its repros.
+fn resume_killed_sweep(
+    catalogue: &Catalogue,
+    leftovers: &RecoveredSweep,
+    known: KnownFailures,
+    host: &SweepHost<'_>,
+    console: &mut Console<'_>,
+) -> Result<Findings, CliError> {
+    let mut findings = Findings::with_baseline(known);
+    for run in &leftovers.in_hand {
+        console.eprint_line(&format!(
+            "squall: an earlier sweep in this directory was killed during {run}"
+        ));
+    }
+    let Some(remains) = &leftovers.remains else { return Ok(findings) };
+    for (stem, repro) in &remains.repros {
+        if catalogue.subject(&repro.plan.scenario.protocol).is_some() {
+            let path = host.dir.file_path(&format!("{stem}{}", repro_file::EXTENSION));
+            repro_file::read(catalogue, &path.display().to_string())?;
+        }
+    }
+    for (finding, repro) in rerun_saved_repros(catalogue, remains, host)? {
+        findings.add(finding, || repro.clone());
+    }
+    match findings.count() {
+        0 => {}
+        groups => {
+            let description = format_count(groups, "group");
+            console.eprint_line(&format!("squall: resumed with {description} from a killed sweep"));
+        }
+    }
+    Ok(findings)
+}
+
+/// Reruns the repros that an earlier sweep saved and returns those that still fail.
+fn rerun_saved_repros<'a>(
+    catalogue: &Catalogue,
+    remains: &'a StoredSweep,
+    host: &SweepHost<'_>,
+) -> Result<Vec<(Finding, &'a Repro)>, CliError> {
+    let groups = &remains.summary.groups;
+    let mut watchdog = host.watchdog(0);
+    let mut findings = Vec::new();
+    for (stem, repro) in &remains.repros {
+        let recorded_runs = match groups.iter().find(|group| group.stem == *stem) {
+            Some(group) => group.runs,
+            None => u64::from(!stem.ends_with(EARLIER_SUFFIX)),
+        };
+        let finding = rerun_repro(catalogue, repro, host, &mut watchdog)?;
+        findings.extend(finding.map(|finding| (Finding { runs: recorded_runs, ..finding }, repro)));
+    }
+    Ok(findings)
+}
+
+/// Reruns a repro and returns its finding, or `None` if the run passes or the protocol is no longer
+/// in the catalogue.
+fn rerun_repro(
+    catalogue: &Catalogue,
+    repro: &Repro,
+    host: &SweepHost<'_>,
+    watchdog: &mut squall_explore::watchdog::Watchdog,
+) -> Result<Option<Finding>, CliError> {
+    let Some(subject) = catalogue.subject(&repro.plan.scenario.protocol) else { return Ok(None) };
+    let run = host.run(subject, repro.plan.clone(), None, watchdog)?;
+    let finding = Finding::from_run(&repro.origin.scenario, &run);
+    // Shrinking may have changed the plan's seed, so report the original seed.
+    let seed = repro.origin.seed.parse();
+    Ok(finding.map(|finding| Finding { seed: seed.unwrap_or(finding.seed), ..finding }))
+}

@@ -1,0 +1,137 @@
+//! Writes the output files of a sweep: the summary, the coverage report, a trace for each failure
+//! group and a JUnit report.
+//!
+//! Invariant: every file is written atomically, and the summary is written last.
+
+use super::host::SweepHost;
+use super::shrinking::FinalGroups;
+use crate::catalogue::Catalogue;
+use crate::host::exit::{CliError, Exit};
+use serde_json::{Value, json};
+use squall_explore::sweep::{
+    Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
+    SweepStatus, Variant, VariantSummary,
+};
+use squall_explore::{Executor, MissingCoverage};
+
+/// The parts of a sweep summary that stay constant during the sweep.
+pub(super) struct SummaryBuilder<'a> {
+    pub(super) swept: &'a SweepParams,
+    pub(super) shards: &'a [Shard],
+    pub(super) variants: &'a [Variant<'a>],
+}
+
+impl SummaryBuilder<'_> {
+    /// Builds the summary of the runs that have completed so far.
+    pub(super) fn build_summary(
+        &self,
+        progress: &Progress,
+        results: FinalGroups,
+        state: SweepStatus,
+    ) -> Summary {
+        let variant = |(variant, tally): (&Variant<'_>, &squall_explore::Tally)| VariantSummary {
+            scenario: variant.called.clone(),
+            cell: variant.cell.clone(),
+            tally: tally.clone(),
+        };
+        let mut summary = Summary {
+            version: SUMMARY_VERSION,
+            kind: "sweep".to_string(),
+            squall: env!("CARGO_PKG_VERSION").to_string(),
+            state,
+            swept: self.swept.clone(),
+            shards: self.shards.to_vec(),
+            runs: progress.runs,
+            lanes: self.variants.iter().zip(&progress.tallies).map(variant).collect(),
+            groups: results.groups,
+            unshrunk: results.unshrunk,
+            exit: 0,
+        };
+        summary.exit = match state {
+            SweepStatus::Interrupted => Exit::Interrupted.code(),
+            SweepStatus::Running | SweepStatus::Finished => sweep_exit_code(&summary).code(),
+        };
+        summary
+    }
+}
+
+/// Returns the exit code of a sweep that ran to completion.
+pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
+    let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
+    let failure_exits = new_groups.map(|group| Exit::from(group.judgement));
+    let any_unmet = summary.lanes.iter().any(has_unmet_expectations);
+    let base_exit = if any_unmet { Exit::Violated } else { Exit::Fine };
+    failure_exits.fold(base_exit, Exit::max_severity)
+}
+
+/// Returns true if a scenario variant was run but was vacuous or never produced its expected
+/// violation.
+pub(super) fn has_unmet_expectations(variant: &VariantSummary) -> bool {
+    variant.tally.runs > 0
+        && (variant.tally.lacks_expected_violation() || variant.tally.is_vacuous())
+}
+
+/// Writes the traces of the `traced` groups, then the reports and the summary. Returns true if
+/// every traced run reproduced its recorded result.
+pub(super) fn write_results(
+    catalogue: &Catalogue,
+    dir: &OutputDir,
+    summary: &Summary,
+    traced: &[Finding],
+    host: &SweepHost<'_>,
+) -> Result<bool, CliError> {
+    if let Some(message) = dir.first_write_error() {
+        return Err(CliError::Usage(message));
+    }
+    let mut reproduced = true;
+    for group in traced {
+        reproduced &= write_trace(catalogue, dir, group, host)?;
+    }
+    let mut coverage = coverage_json(summary).to_string();
+    coverage.push('\n');
+    dir.write("coverage.json", coverage.as_bytes())?;
+    dir.write("junit.xml", super::junit::format_junit_report(summary).as_bytes())?;
+    dir.write_summary(summary)?;
+    Ok(reproduced)
+}
+
+/// Reruns a failure group's plan and writes the trace. Returns true if the run reproduced the
+/// recorded signature and event count.
+fn write_trace(
+    catalogue: &Catalogue,
+    dir: &OutputDir,
+    group: &Finding,
+    host: &SweepHost<'_>,
+) -> Result<bool, CliError> {
+    let plan = dir.read_repro(&group.stem)?.plan;
+    let Some(subject) = catalogue.subject(&plan.scenario.protocol) else { return Ok(false) };
+    let path = dir.file_path(&format!("{}.trace", group.stem));
+    let mut executor = Executor::new(subject, host.clock, host.watchdog(0));
+    let run = executor.write_trace(plan, &path, None)?;
+    Ok(run.signature().as_ref() == Some(&group.signature)
+        && run.report.outcome.events == group.events)
+}
+
+fn coverage_json(summary: &Summary) -> Value {
+    let variant_json = |variant_json: &VariantSummary| {
+        let never: Vec<String> = variant_json
+            .tally
+            .coverage
+            .uncovered()
+            .iter()
+            .map(MissingCoverage::to_string)
+            .collect();
+        json!({
+            "scenario": variant_json.scenario,
+            "cell": variant_json.cell,
+            "seen": variant_json.tally.coverage,
+            "never": never,
+            "gaps": crate::output::tally::gaps_json(&variant_json.tally),
+        })
+    };
+    json!({
+        "version": SUMMARY_VERSION,
+        "kind": "coverage",
+        "scenarios": summary.lanes.iter().map(variant_json).collect::<Vec<Value>>(),
+    })
+}

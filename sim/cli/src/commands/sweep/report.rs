@@ -1,0 +1,343 @@
+//! Prints the final report of a sweep, as text or JSON.
+
+use super::output::{has_unmet_expectations, sweep_exit_code};
+use crate::commands::shrink::format_changed_settings;
+use crate::host::console::{Console, OutputStyle};
+use crate::host::exit::{CliError, Exit};
+use crate::output::formatting::{format_count, format_duration, format_number, shell_quote};
+use crate::output::json::VERSION;
+use crate::output::tally;
+use crate::output::verdict::format_row;
+use serde_json::{Value, json};
+use squall_explore::sweep::{Finding, ShrinkSummary, Summary, SweepStatus, VariantSummary};
+use squall_explore::{RunVerdict, Tally};
+use std::path::Path;
+
+/// Maximum number of failure groups for which a rerun command is printed.
+const MAX_RERUN_COMMANDS: usize = 3;
+
+/// Options for printing the final report of a sweep.
+pub(super) struct ReportOptions<'a> {
+    /// Path of the sweep's output directory.
+    pub(super) out: &'a str,
+    pub(super) json: bool,
+    /// The full command line that repeats the sweep.
+    pub(super) command: String,
+}
+
+pub(super) fn print_sweep_report(
+    summary: &Summary,
+    options: &ReportOptions<'_>,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    if options.json {
+        for group in &summary.groups {
+            console.print_line(&group_json(summary, group, options, console).to_string())?;
+        }
+        return console.print_line(&summary_json(summary, options).to_string());
+    }
+    let paint = console.paint;
+    let mut lines = vec![String::new(), format_verdict(summary, paint)];
+    lines.extend(
+        summary.groups.iter().enumerate().flat_map(|(i, group)| format_group(i, group, paint)),
+    );
+    lines.extend(match summary.lanes.as_slice() {
+        [variant] => [
+            format_coverage_rows(&variant.tally, paint),
+            format_variant_gaps(summary, variant, paint),
+        ]
+        .concat(),
+        variants => {
+            let width = variants
+                .iter()
+                .map(|variant| variant_name(variant).chars().count())
+                .max()
+                .unwrap_or(0);
+            let lines = |variant: &VariantSummary| {
+                let gaps = format_variant_gaps(summary, variant, paint)
+                    .into_iter()
+                    .map(|line| format!("  {line}"));
+                std::iter::once(format_variant_line(variant, width, paint)).chain(gaps)
+            };
+            variants.iter().flat_map(lines).collect()
+        }
+    });
+    lines.extend(unshrunk_warning(summary));
+    lines.extend(format_next_commands(summary, options, console));
+    lines.iter().try_for_each(|line| console.print_line(line))
+}
+
+fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
+    let total: u64 = summary.lanes.iter().map(|variant| variant.tally.runs).sum();
+    let total = format_count(total, "run");
+    let new_groups: Vec<&Finding> =
+        summary.groups.iter().filter(|group| group.is_new_failure()).collect();
+    let expected: u64 = summary.lanes.iter().map(|variant| variant.tally.as_expected).sum();
+    let missing_violations =
+        summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation()).count();
+    let head = match sweep_exit_code(summary) {
+        _ if !new_groups.is_empty() => {
+            let groups = format_count(new_groups.len() as u64, "group");
+            let runs = new_groups.iter().map(|group| group.runs).sum::<u64>();
+            let head = paint.failure(&format!("{groups} of failures"));
+            format!("{head} in {} of {total}", format_number(runs))
+        }
+        Exit::Fine if expected > 0 => {
+            let head = paint.success("VIOLATED as expected");
+            format!("{head}: in {} of {total}", format_number(expected))
+        }
+        Exit::Fine => format!("{}: {total}", paint.success("passed")),
+        _ if missing_violations > 0 => {
+            let scope = match summary.lanes.len() {
+                1 => String::new(),
+                variants => format!(
+                    " in {missing_violations} of {}",
+                    format_count(variants as u64, "scenario")
+                ),
+            };
+            let head = paint.failure(&format!("the expected violation did not occur{scope}"));
+            format!("{head}: {total}")
+        }
+        _ => format!("{}: {total}", paint.failure("passed, but vacuous")),
+    };
+    match summary.state {
+        SweepStatus::Interrupted => format!("{}, {head}", paint.warning("interrupted")),
+        SweepStatus::Running | SweepStatus::Finished => head,
+    }
+}
+
+/// Formats a failure group: its signature, scenario, run count, message and shortest run.
+fn format_group(index: usize, group: &Finding, paint: OutputStyle) -> Vec<String> {
+    let note = match group.judgement {
+        // Without a cause or fingerprint, a different bug could have the same signature.
+        _ if group.known && group.cause.is_none() && group.fingerprint().is_none() => {
+            ", known by its signature"
+        }
+        _ if group.known => ", known",
+        RunVerdict::AsExpected => ", as expected",
+        RunVerdict::Otherwise => ", but another violation was expected",
+        RunVerdict::Violated | RunVerdict::Undecided | RunVerdict::OutOfSteps => "",
+        RunVerdict::Passed | RunVerdict::NotCome => {
+            unreachable!("a run that passed is in no group")
+        }
+    };
+    let signature = match group.is_new_failure() {
+        true => paint.failure(&group.signature),
+        false => paint.success(&group.signature),
+    };
+    let runs = format_count(group.runs, "run");
+    let scenario = &group.scenario;
+    let mut lines = vec![format!("{:>3}  {signature}{note} · {scenario} · {runs}", index + 1)];
+    lines.extend(paint.wrap_message(&group.sentence, 5));
+    lines.push(format!("     {}", paint.dim(&describe_shortest_run(group))));
+    if let Some(shrunk) = &group.shrunk {
+        lines.extend(
+            format_changed_settings(&shrunk.changed, 5, paint).iter().map(|line| paint.dim(line)),
+        );
+    }
+    lines
+}
+
+/// Describes a group's shortest run and the result of shrinking it.
+fn describe_shortest_run(group: &Finding) -> String {
+    let Some(shrunk) = &group.shrunk else {
+        return format!(
+            "shortest run: seed {}, {}",
+            group.seed,
+            format_count(group.events, "event")
+        );
+    };
+    let ShrinkSummary { before, after, alike: same_cause_runs, of: shrunk_runs, complete, .. } =
+        shrunk;
+    let shrink_note = match (shrunk.fingerprint, complete) {
+        (None, _) => " before time ran out".to_string(),
+        (Some(_), false) => ", may not be minimal".to_string(),
+        (Some(_), true) => String::new(),
+    };
+    let others = match group.runs.saturating_sub(*same_cause_runs) {
+        0 => String::new(),
+        others => format!("; {} other runs may have the same cause", format_number(others)),
+    };
+    let cause_note = match same_cause_runs < shrunk_runs {
+        true => format!("; {same_cause_runs} of {shrunk_runs} shrunk runs have this cause{others}"),
+        false => String::new(),
+    };
+    format!(
+        "seed {}, shrunk from {} to {}, {}, {}{shrink_note}{cause_note}",
+        group.seed,
+        format_number(before.events),
+        format_count(after.events, "event"),
+        format_count(after.faults, "fault"),
+        format_count(after.operations, "operation"),
+    )
+}
+
+fn format_coverage_rows(tally: &Tally, paint: OutputStyle) -> Vec<String> {
+    let rows = tally::coverage_rows(tally).into_iter().filter(|(_, items)| !items.is_empty());
+    std::iter::once(String::new())
+        .chain(rows.flat_map(|(label, items)| format_row(label, &items, paint)))
+        .collect()
+}
+
+fn format_variant_gaps(
+    summary: &Summary,
+    variant: &VariantSummary,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let mut new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
+    let has_failed = variant.tally.passed < variant.tally.runs;
+    tally::format_gaps(
+        &variant.tally,
+        has_failed && new_groups.any(|group| group.scenario == variant.scenario),
+        paint,
+    )
+}
+
+/// Returns a warning if shrinking stopped before all runs were fully shrunk.
+fn unshrunk_warning(summary: &Summary) -> Option<String> {
+    let remaining = format_count(summary.unshrunk, "run");
+    let hint = match summary.state {
+        SweepStatus::Interrupted => "",
+        SweepStatus::Running | SweepStatus::Finished => "; raise --shrink-for",
+    };
+    (summary.unshrunk > 0).then(|| format!("  no time to shrink {remaining} fully{hint}"))
+}
+
+fn variant_name(variant: &VariantSummary) -> String {
+    let cell: String = variant.cell.iter().map(|(key, value)| format!(" {key}={value}")).collect();
+    format!("{}{cell}", variant.scenario)
+}
+
+/// Formats the one-line result of a variant in a sweep over several variants.
+fn format_variant_line(variant: &VariantSummary, width: usize, paint: OutputStyle) -> String {
+    let tally = &variant.tally;
+    let runs = format_count(tally.runs, "run");
+    let failed = tally.runs - tally.passed - tally.as_expected;
+    let head = match () {
+        () if tally.runs == 0 => paint.warning("not run"),
+        () if failed > 0 => paint.failure(&format!("{} failed", format_number(failed))),
+        () if tally.lacks_expected_violation() => {
+            paint.failure("the expected violation did not occur")
+        }
+        () if has_unmet_expectations(variant) => paint.failure("vacuous"),
+        () if tally.as_expected > 0 => {
+            paint.success(&format!("VIOLATED as expected in {}", format_number(tally.as_expected)))
+        }
+        () => paint.success("passed"),
+    };
+    let elapsed = match tally.wall_ns {
+        0 => String::new(),
+        wall => format!(" in {}", format_duration(wall)),
+    };
+    format!("  {:<width$}  {head}, {runs}{elapsed}", variant_name(variant))
+}
+
+/// Formats the suggested follow-up commands for rerunning, replaying, shrinking or explaining a
+/// failure.
+fn format_next_commands(
+    summary: &Summary,
+    options: &ReportOptions<'_>,
+    console: &Console<'_>,
+) -> Vec<String> {
+    let groups = summary.groups.iter().filter(|group| group.is_new_failure() || !group.known);
+    let mut commands: Vec<String> = groups
+        .clone()
+        .take(MAX_RERUN_COMMANDS)
+        .map(|group| format_rerun_command(summary, group, options.out, &console.program))
+        .collect();
+    if !summary.groups.iter().any(Finding::is_new_failure) && sweep_exit_code(summary) != Exit::Fine
+    {
+        commands.push(options.command.clone());
+    }
+    let line = |name: &str, command: &str| {
+        format!("{}{command}", console.paint.bold(&format!("{name:<8}")))
+    };
+    let mut lines: Vec<String> = commands.iter().map(|command| line("again", command)).collect();
+    let has_plan_file = |group: &&Finding| Path::new(&plan_file_path(group, options.out)).is_file();
+    if let Some(first) = groups.clone().next().filter(has_plan_file) {
+        let file = shell_quote(&plan_file_path(first, options.out));
+        let next = match first.shrunk {
+            Some(_) => [("watch", "replay"), ("why", "explain")],
+            None => [("watch", "replay"), ("smaller", "shrink")],
+        };
+        let next =
+            next.map(|(name, verb)| line(name, &format!("{} {verb} {file}", console.program)));
+        lines.extend(next);
+    }
+    let blank = (!lines.is_empty()).then(String::new);
+    blank.into_iter().chain(lines).collect()
+}
+
+/// Returns the command that repeats a group's shortest run. The command uses the plan file if it
+/// exists, and otherwise the scenario and seed.
+pub(super) fn format_rerun_command(
+    summary: &Summary,
+    group: &Finding,
+    out: &str,
+    program: &str,
+) -> String {
+    let file = plan_file_path(group, out);
+    if Path::new(&file).is_file() {
+        return format!("{program} run {}", shell_quote(&file));
+    }
+    let varied = group.varied.iter().map(|(key, value)| format!("{key}={value}"));
+    let sets = summary.swept.sets.iter().cloned().chain(varied);
+    let sets: String = sets.map(|set| format!(" --set {}", shell_quote(&set))).collect();
+    format!("{program} run {} --seed {}{sets}", shell_quote(&group.scenario), group.seed)
+}
+
+/// Returns the path of a failure group's plan file.
+pub(super) fn plan_file_path(group: &Finding, out: &str) -> String {
+    format!("{}/{}.json", out.trim_end_matches('/'), group.stem)
+}
+
+fn group_json(
+    summary: &Summary,
+    group: &Finding,
+    options: &ReportOptions<'_>,
+    console: &Console<'_>,
+) -> Value {
+    json!({
+        "version": VERSION,
+        "kind": "group",
+        "scenario": group.scenario,
+        "signature": group.signature,
+        "cause": group.cause,
+        "expected": group.judgement == RunVerdict::AsExpected,
+        "known": group.known,
+        "runs": group.runs,
+        "seed": group.seed.to_string(),
+        "varied": group.varied.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
+        "events": group.events,
+        "sentence": group.sentence,
+        "file": plan_file_path(group, options.out),
+        "shrunk": group.shrunk,
+        "again": format_rerun_command(summary, group, options.out, &console.program),
+    })
+}
+
+fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
+    let sum = |field: fn(&Tally) -> u64| -> u64 {
+        summary.lanes.iter().map(|variant| field(&variant.tally)).fold(0, u64::saturating_add)
+    };
+    let gaps = summary.lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
+    let gaps: serde_json::Map<String, Value> =
+        gaps.map(|variant| (variant_name(variant), tally::gaps_json(&variant.tally))).collect();
+    json!({
+        "version": VERSION,
+        "kind": "sweep",
+        "gaps": gaps,
+        "state": summary.state,
+        "first_seed": summary.swept.first_seed.to_string(),
+        "last_seed": summary.swept.last_seed.to_string(),
+        "runs": sum(|tally| tally.runs),
+        "passed": sum(|tally| tally.passed),
+        "as_expected": sum(|tally| tally.as_expected),
+        "groups": summary.groups.len(),
+        "unshrunk": summary.unshrunk,
+        "events": sum(|tally| tally.events),
+        "simulated_ns": sum(|tally| tally.simulated_ns),
+        "out": options.out,
+        "exit": summary.exit,
+    })
+}

@@ -1,0 +1,110 @@
+//! Shrinks the shortest failing runs of a sweep and writes them as repro files.
+
+use super::host::SweepHost;
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use squall_explore::Executor;
+use squall_explore::repro::Origin;
+use squall_explore::sweep::{
+    FailureGroup, Finding, Findings, ShrinkOptions, SplitGroups, SweepEnvironment, shrink_and_split,
+};
+use std::time::Duration;
+
+/// Shrinks and saves the findings after all seeds have run.
+pub(super) struct Finalizer<'a> {
+    pub(super) catalogue: &'a Catalogue,
+    pub(super) host: &'a SweepHost<'a>,
+    pub(super) jobs: usize,
+    pub(super) mode: ShrinkMode,
+}
+
+/// How the shortest runs of each failure group are processed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum ShrinkMode {
+    /// Shrink the runs, within the given time limit.
+    Shrink(Duration),
+    /// Save only the shortest run of each group, without shrinking it.
+    Disabled,
+    /// Save all sampled runs, so that `squall merge` can shrink them later.
+    Deferred,
+}
+
+/// The final failure groups, and the number of runs that could not be shrunk in time.
+#[derive(Debug)]
+pub(super) struct FinalGroups {
+    pub(super) groups: Vec<Finding>,
+    pub(super) unshrunk: u64,
+}
+
+impl Finalizer<'_> {
+    /// Shrinks the findings if the mode requires it, and writes their repro files.
+    pub(super) fn finalize(
+        &self,
+        findings: &Findings,
+        console: &mut Console<'_>,
+    ) -> Result<FinalGroups, CliError> {
+        let time_limit = match self.mode {
+            ShrinkMode::Shrink(time_limit) => time_limit,
+            ShrinkMode::Disabled => return self.write_unshrunk(findings, 1),
+            ShrinkMode::Deferred => return self.write_unshrunk(findings, usize::MAX),
+        };
+        let deadline = Some((self.host.clock)().saturating_add(time_limit));
+        let host = SweepHost { deadline, ..*self.host };
+        let subject =
+            |plan: &squall_engine::plan::Plan| self.catalogue.subject(&plan.scenario.protocol);
+        let shrinker = ShrinkOptions { jobs: self.jobs, subject: &subject, outside: &host };
+        let SplitGroups { groups, wanted: total, done } =
+            shrink_and_split(findings, &shrinker, &mut |done, total_runs| {
+                console.show_progress(&format!("shrinking, {done} of {total_runs} runs"));
+            });
+        console.show_progress("");
+        for group in &groups {
+            self.write_group_repro(group)?;
+        }
+        let groups = groups.into_iter().map(|group| group.finding).collect();
+        Ok(FinalGroups { groups, unshrunk: total - done })
+    }
+
+    /// Writes up to `limit` of each group's shortest runs without shrinking them.
+    fn write_unshrunk(&self, findings: &Findings, limit: usize) -> Result<FinalGroups, CliError> {
+        let (dir, sampled) = (self.host.dir, findings.groups_with_samples());
+        for (finding, samples) in &sampled {
+            for (index, sample) in samples.iter().take(limit).enumerate() {
+                let stem = match index {
+                    0 => finding.stem.clone(),
+                    _ => sample_stem(&finding.stem, index),
+                };
+                dir.record_error(dir.write_repro(&stem, &sample.repro));
+            }
+            for index in samples.len().min(limit)..samples.len() {
+                dir.record_error(dir.remove_repro(&sample_stem(&finding.stem, index)));
+            }
+        }
+        let groups = sampled.into_iter().map(|(finding, _)| finding).collect();
+        Ok(FinalGroups { groups, unshrunk: 0 })
+    }
+
+    fn write_group_repro(&self, group: &FailureGroup) -> Result<(), CliError> {
+        let FailureGroup { finding, repro, smaller } = group;
+        let subject = self.catalogue.subject(&repro.plan.scenario.protocol);
+        let repro = match (smaller, subject) {
+            (Some(plan), Some(subject)) => {
+                let origin = Origin { seed: finding.seed.to_string(), ..repro.origin.clone() };
+                let watchdog = self.host.watchdog(0);
+                &Executor::new(subject, self.host.clock, watchdog)
+                    .record_repro(plan.clone(), origin)?
+            }
+            _ => &**repro,
+        };
+        let dir = self.host.dir;
+        dir.record_error(dir.write_repro(&finding.stem, repro));
+        Ok(())
+    }
+}
+
+/// Returns the file stem of an additional run in a group. `index` is the run's zero-based rank by
+/// length.
+pub(super) fn sample_stem(stem: &str, index: usize) -> String {
+    format!("{stem}+{}", index + 1)
+}

@@ -1,0 +1,51 @@
+//! Handles SIGINT and SIGTERM. A command that polls for interrupts stops gracefully; otherwise the
+//! process cleans up and exits.
+
+use crate::host::exit::Exit;
+use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
+use signal_hook::iterator::{Handle, Signals};
+use signal_hook::low_level::emulate_default_handler;
+use squall_explore::watchdog::cleanup;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Once, OnceLock};
+
+static HANDLE: OnceLock<Handle> = OnceLock::new();
+/// Completed the first time that the command calls [`was_interrupted`].
+static POLLED: Once = Once::new();
+static INTERRUPTED: AtomicBool = AtomicBool::new(false);
+
+/// Starts the signal handling thread. If registration fails, signals keep their default action.
+#[expect(clippy::disallowed_methods, reason = "the thread is not part of a run")]
+pub(crate) fn install_handlers() {
+    let Ok(mut signals) = Signals::new([SIGINT, SIGTERM]) else { return };
+    HANDLE.get_or_init(|| signals.handle());
+    std::thread::spawn(move || signals.forever().for_each(handle_signal));
+}
+
+fn handle_signal(signal: i32) {
+    if cleanup::signals_handled() {
+        return;
+    }
+    let polled = POLLED.is_completed();
+    if polled && !INTERRUPTED.swap(true, Ordering::Relaxed) {
+        return;
+    }
+    cleanup::run();
+    if !polled {
+        // Re-raise the signal, because a shell aborts a script only if the command was killed by
+        // it.
+        let _ = emulate_default_handler(signal);
+    }
+    std::process::exit(i32::from(Exit::Interrupted.code()));
+}
+
+/// Returns true if a signal has arrived since the first call. After the first call, it takes a
+/// second signal to terminate the process.
+pub(crate) fn was_interrupted() -> bool {
+    POLLED.call_once(|| {
+        if let Some(handle) = HANDLE.get() {
+            let _ = handle.add_signal(SIGHUP);
+        }
+    });
+    INTERRUPTED.load(Ordering::Relaxed)
+}

@@ -1,0 +1,213 @@
+//! Parses option values and resolves command-line names, patterns and paths to scenarios.
+//!
+//! The syntax of an argument determines whether it is a name or a path. Names are looked up only in
+//! the catalogue, and paths only in the file system.
+
+use crate::catalogue::Catalogue;
+use crate::host::exit::CliError;
+use crate::output::formatting::shell_quote_path;
+use glob::{MatchOptions, Pattern};
+use squall_engine::scenario::Document;
+use squall_engine::scenario::error::closest_match;
+use squall_engine::subject::{Planner, Subject};
+use squall_engine::units::Span;
+use squall_explore::seeds;
+use squall_explore::sweep::Variant;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::time::Duration;
+
+/// Parses the value of `--seed`.
+pub(crate) fn parse_seed(text: &str) -> Result<u64, CliError> {
+    seeds::parse_seed(text).map_err(CliError::Usage)
+}
+
+/// Parses the value of `--seeds`.
+pub(crate) fn parse_seed_range(text: &str) -> Result<RangeInclusive<u64>, CliError> {
+    seeds::parse_range(text)
+        .map_err(|message| CliError::Usage(format!("--seeds {text}: {message}")))
+}
+
+/// Parses a non-zero duration. `option` is the flag name used in error messages.
+pub(crate) fn parse_duration(option: &str, text: &str) -> Result<Duration, CliError> {
+    let span: Span =
+        text.parse().map_err(|error| CliError::Usage(format!("{option} {text}: {error}")))?;
+    if span == Span::ZERO {
+        return Err(CliError::Usage(format!("{option} {text}: must be longer than 0s")));
+    }
+    Ok(Duration::from_nanos(span.as_nanos()))
+}
+
+/// Returns true if the argument is a file path rather than a catalogue name.
+pub(crate) fn is_file_path(argument: &str) -> bool {
+    let ends = [".toml", ".json", ".trace"].iter().any(|end| argument.ends_with(end));
+    ends || ["./", "../", "/"].iter().any(|start| argument.starts_with(start))
+}
+
+/// A scenario selected on the command line.
+pub(crate) struct SelectedScenario<'a> {
+    /// The catalogue name or file path of the scenario.
+    pub(crate) name: String,
+    /// The planner that generates a plan for any seed.
+    pub(crate) planner: Planner<'a>,
+}
+
+impl<'a> SelectedScenario<'a> {
+    /// Converts the scenario into a sweep variant.
+    pub(crate) fn into_variant(self) -> Variant<'a> {
+        Variant { called: self.name, cell: Vec::new(), planner: self.planner }
+    }
+}
+
+/// Resolves the arguments to scenarios, removes duplicates, and applies the `--set` overrides.
+pub(crate) fn select_scenarios<'a>(
+    catalogue: &'a Catalogue,
+    arguments: &[String],
+    sets: &[String],
+) -> Result<Vec<SelectedScenario<'a>>, CliError> {
+    let mut found: Vec<(String, Document)> = Vec::new();
+    for argument in arguments {
+        for (name, document) in load_documents(catalogue, argument)? {
+            if found.iter().all(|(other, _)| *other != name) {
+                found.push((name, document));
+            }
+        }
+    }
+    let prepare = |(name, document)| {
+        let planner = build_planner(catalogue, document, sets)?;
+        Ok(SelectedScenario { name, planner })
+    };
+    found.into_iter().map(prepare).collect()
+}
+
+fn build_planner<'a>(
+    catalogue: &'a Catalogue,
+    mut document: Document,
+    sets: &[String],
+) -> Result<Planner<'a>, CliError> {
+    for assignment in sets {
+        document.set(assignment)?;
+    }
+    let subject = find_subject(catalogue, &document)?;
+    Ok(Planner::new(subject, document)?)
+}
+
+/// The hint shown when a scenario needs a protocol that this binary does not include.
+pub(crate) const UNKNOWN_PROTOCOL_HINT: &str = "in the crate of that protocol, use \
+                                    `cargo run --features cli --` instead of `squall`";
+
+/// Looks up the protocol that a scenario names.
+pub(crate) fn find_subject<'a>(
+    catalogue: &'a Catalogue,
+    document: &Document,
+) -> Result<&'a dyn Subject, CliError> {
+    let name = document.protocol()?;
+    if let Some(subject) = catalogue.subject(name) {
+        return Ok(subject);
+    }
+    let known: Vec<&str> = catalogue.subjects().map(|(name, _)| name).collect();
+    let mut error = document.unknown_protocol(&known);
+    if closest_match(name, known).is_none() {
+        error.help = Some(UNKNOWN_PROTOCOL_HINT.to_string());
+    }
+    Err(error.into())
+}
+
+/// Loads the scenarios that one argument refers to, each with its name or path.
+pub(crate) fn load_documents(
+    catalogue: &Catalogue,
+    argument: &str,
+) -> Result<Vec<(String, Document)>, CliError> {
+    if is_file_path(argument) {
+        return Ok(vec![(argument.to_string(), read_scenario_file(argument)?)]);
+    }
+    let names = match catalogue.scenario_text(argument) {
+        Some((name, _)) => vec![name],
+        None => match_scenario_names(catalogue, argument)?,
+    };
+    let found = catalogue.scenarios().filter(|(name, _)| names.contains(name));
+    found
+        .map(|(name, text)| Ok((name.to_string(), parse_catalogue_scenario(name, text)?)))
+        .collect()
+}
+
+pub(crate) fn parse_catalogue_scenario(name: &str, text: &str) -> Result<Document, CliError> {
+    Ok(Document::parse(&format!("{name}.toml"), text)?)
+}
+
+fn read_scenario_file(path: &str) -> Result<Document, CliError> {
+    if path.ends_with(".json") || path.ends_with(".trace") {
+        let message = format!("{path}: not a scenario; scenarios are .toml files");
+        return Err(CliError::Usage(message));
+    }
+    Ok(Document::parse(path, &read_file_with_hint(path)?)?)
+}
+
+/// Reads a text file. If the file does not exist, the error suggests a command that creates it.
+pub(crate) fn read_file_with_hint(path: &str) -> Result<String, CliError> {
+    let read = squall_explore::files::read(Path::new(path));
+    read.map_err(|message| CliError::Usage(message + &missing_file_hint(path)))
+}
+
+/// Returns an error message suffix that suggests a command to create the missing file. Returns an
+/// empty string if the file exists or its extension is unknown.
+pub(crate) fn missing_file_hint(path: &str) -> String {
+    let command = match Path::new(path).extension().and_then(std::ffi::OsStr::to_str) {
+        _ if Path::new(path).exists() => return String::new(),
+        Some("json") => "squall shrink NAME --seed N --out",
+        Some("trace") => "squall run NAME --seed N --trace",
+        Some("toml") => "squall describe NAME --toml >",
+        Some("edn") => "squall export NAME --seed N --format jepsen-edn >",
+        _ => return String::new(),
+    };
+    format!("; `{command} {}` writes one", shell_quote_path(path))
+}
+
+/// Returns the names of the scenarios that match a pattern, or an error if none match.
+pub(crate) fn match_scenario_names(
+    catalogue: &Catalogue,
+    text: &str,
+) -> Result<Vec<&'static str>, CliError> {
+    let all = catalogue.scenarios().map(|(name, _)| name);
+    if text == "all" {
+        return Ok(all.collect());
+    }
+    if !text.contains(['*', '?', '[']) {
+        return Err(CliError::Usage(unknown_scenario_error(catalogue, text)));
+    }
+    let pattern = Pattern::new(text)
+        .map_err(|error| CliError::Usage(format!("invalid pattern `{text}`: {}", error.msg)))?;
+    let match_options = MatchOptions { require_literal_separator: true, ..MatchOptions::new() };
+    let found: Vec<&str> = all.filter(|name| pattern.matches_with(name, match_options)).collect();
+    if found.is_empty() {
+        let message = format!("no scenario matches `{text}`; see `squall list`");
+        return Err(CliError::Usage(message));
+    }
+    Ok(found)
+}
+
+fn unknown_scenario_error(catalogue: &Catalogue, name: &str) -> String {
+    let message = format!("no scenario named `{name}`");
+    if catalogue.subject(name).is_some() {
+        return format!("{message}; `{name}/*` matches the scenarios of that protocol");
+    }
+    if Path::new(name).exists() {
+        return format!("{message}; for the file, write `./{name}`");
+    }
+    let names: Vec<&str> = catalogue.scenarios().map(|(name, _)| name).collect();
+    let suggestions = suggest_names(name, &names);
+    match suggestions.is_empty() {
+        true => format!("{message}; see `squall list`"),
+        false => format!("{message}; did you mean {}?", suggestions.join(" or ")),
+    }
+}
+
+/// Returns up to three names similar to `input`, each in backticks.
+pub(crate) fn suggest_names(input: &str, names: &[&str]) -> Vec<String> {
+    let last = |name: &str| name.rsplit('/').next().unwrap_or_default().to_string();
+    let closest = closest_match(input, names.iter().copied());
+    let part = last(input);
+    let is_near = |name: &&str| closest_match(&part, [last(name).as_str()]).is_some();
+    let parts = names.iter().copied().filter(is_near).filter(|name| Some(*name) != closest);
+    closest.into_iter().chain(parts).take(3).map(|name| format!("`{name}`")).collect()
+}

@@ -1,0 +1,146 @@
+//! Reads and writes repro files, and compares a repro's current run with the recorded run.
+//!
+//! A repro is validated like a scenario before it is run. Repro files are written atomically.
+
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::ops::inputs::{self, SelectedScenario, UNKNOWN_PROTOCOL_HINT};
+use squall_engine::plan::Plan;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::Document;
+use squall_engine::subject::{PlanError, Planner, Report, Subject};
+use squall_engine::trace::Reader;
+use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError};
+use squall_explore::{FinishedRun, files};
+use std::path::Path;
+
+pub(crate) const EXTENSION: &str = ".json";
+
+/// Reads and validates a repro file, and returns its protocol and contents.
+pub(crate) fn read<'a>(
+    catalogue: &'a Catalogue,
+    path: &str,
+) -> Result<(&'a dyn Subject, Repro), CliError> {
+    let text = inputs::read_file_with_hint(path)?;
+    let file_error = |error: ReproError| CliError::Usage(error.format_with_file(path));
+    let repro = Repro::parse(&text).map_err(file_error)?;
+    let protocol = &repro.plan.scenario.protocol;
+    let Some(subject) = catalogue.subject(protocol) else {
+        let message = format!("this program has no protocol `{protocol}`; {UNKNOWN_PROTOCOL_HINT}");
+        return Err(file_error(ReproError::at_key("plan.scenario.protocol", &text, message)));
+    };
+    repro.check(subject, path, &text)?;
+    Ok((subject, repro))
+}
+
+/// Checks that an output path has the extension of a repro file.
+pub(crate) fn check_path(option: &str, path: &str) -> Result<(), CliError> {
+    match path.ends_with(EXTENSION) {
+        true => Ok(()),
+        false => {
+            Err(CliError::Usage(format!("{option} {path}: a repro must be a {EXTENSION} file")))
+        }
+    }
+}
+
+/// Builds the `Origin` that records which scenario, seed and overrides produced a plan.
+pub(crate) fn build_origin(selected: &SelectedScenario<'_>, seed: u64, sets: &[String]) -> Origin {
+    Origin {
+        scenario: selected.name.clone(),
+        seed: seed.to_string(),
+        sets: sets.to_vec(),
+        text: selected.planner.document().text().to_string(),
+    }
+}
+
+/// Rebuilds the planner from the scenario text stored in `origin`. Returns `None` if the text is
+/// missing or no longer valid.
+pub(crate) fn planner_from_origin<'a>(
+    subject: &'a dyn Subject,
+    origin: &Origin,
+) -> Option<Planner<'a>> {
+    let Origin { scenario, sets, text, .. } = origin;
+    if text.is_empty() {
+        return None;
+    }
+    let build = |mut document: Document| {
+        sets.iter().try_for_each(|set| document.set(set)).ok()?;
+        Planner::new(subject, document).ok()
+    };
+    // Scenarios embedded in tests may omit keys that a scenario file requires.
+    let in_test = || Document::parse_in_test(scenario, text, subject.facts().protocol).ok();
+    let planner = Document::parse(scenario, text).ok().and_then(build);
+    planner.or_else(|| in_test().and_then(build))
+}
+
+/// Regenerates the plan from the scenario and seed in `origin`.
+pub(crate) fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
+    planner_from_origin(subject, origin)?.plan(origin.seed.parse().ok()?).ok()
+}
+
+/// Returns true if the repro passes but its run differs from the recorded failing run. A code
+/// change has then altered the run, so the pass does not show that the bug is fixed.
+pub(crate) fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
+    let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
+    repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
+}
+
+/// Returns the plan of the run that the repro was created from, if it can be regenerated.
+pub(crate) fn original_plan(subject: &dyn Subject, repro: &Repro) -> Option<Plan> {
+    let plan = regenerate_plan(subject, &repro.origin)?;
+    // A sweep may have added faults that the scenario alone does not generate.
+    let mut faults = repro.plan.faults.iter();
+    let is_generated = |name: &str| plan.faults.iter().any(|fault| fault.name == name);
+    faults.all(|fault| is_generated(&fault.name)).then_some(plan)
+}
+
+/// Returns the original plan if `outcome` shows that the repro is stale.
+pub(crate) fn fallback_plan(
+    subject: &dyn Subject,
+    repro: &Repro,
+    outcome: &Outcome,
+) -> Option<Plan> {
+    is_stale(repro, outcome).then(|| original_plan(subject, repro)).flatten()
+}
+
+/// Warns that the repro is stale and that the original run is used instead.
+pub(crate) fn warn_stale_repro(path: &str, origin: &Origin, console: &mut Console<'_>) {
+    let Origin { scenario, seed, .. } = origin;
+    console.eprint_line(&format!(
+        "squall: {path}: this run has changed and passes; using the original run, seed {seed} of \
+         {scenario}"
+    ));
+}
+
+/// Writes a repro file atomically.
+pub(crate) fn write(path: &str, repro: &Repro) -> Result<(), CliError> {
+    files::write(Path::new(path), repro.to_json()).map_err(CliError::Usage)
+}
+
+/// Describes how a repro's run differs from the recorded run, one line per difference. Returns no
+/// lines if the digests match. `replay` feeds the run's events to a reader.
+pub(crate) fn describe_changes(
+    repro: &Repro,
+    run: &FinishedRun,
+    replay: impl FnOnce(&mut dyn Reader) -> Result<Report, PlanError>,
+) -> Result<Vec<String>, CliError> {
+    let current_digest = run.report.outcome.digest.to_string();
+    let Some(digest) = repro.digest.as_ref().filter(|digest| **digest != current_digest) else {
+        return Ok(Vec::new());
+    };
+    let mut reader = DigestRecorder::default();
+    replay(&mut reader)?;
+    let trail = repro.trail.clone().unwrap_or_default();
+    let location = match reader.find_divergence(&trail) {
+        Some(Divergence::At(event)) => format!("the first difference is at #{event}"),
+        Some(Divergence::Within(after, until)) => {
+            format!("the first difference is between #{after} and #{until}")
+        }
+        None => "no event differs as far as it was recorded".to_string(),
+    };
+    let mut lines = vec![format!("no longer the recorded run ({digest}): {location}")];
+    let unapplied = run.report.unapplied.iter();
+    lines.extend(unapplied.map(|text| format!("no longer applies: {text}")));
+    Ok(lines)
+}

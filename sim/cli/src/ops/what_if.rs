@@ -1,0 +1,229 @@
+//! Runs plans for the interactive replay: tries what-if changes, finds the events that a violation
+//! depends on, and saves plans to files.
+//!
+//! Invariant: an existing file is never overwritten.
+
+use crate::commands::explain::{describe_removal_outcome, ingredient_kind_name};
+use crate::commands::replay::{default_watchdog, record_run};
+use crate::host::exit::CliError;
+use crate::ops::repro_file;
+use crate::output::formatting::shell_quote;
+use squall_engine::event::Event;
+use squall_engine::ids::EventId;
+use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
+use squall_engine::subject::{Planner, Subject};
+use squall_engine::trace::Reader;
+use squall_engine::units::Span;
+use squall_explore::explain::{
+    Explanation, FailureRateSample, Ingredient, RemovalResult, Scope, explain,
+};
+use squall_explore::repro::Origin;
+use squall_explore::shrink::ShrinkError;
+use squall_explore::what_if::{self, ModifiedPlan};
+use squall_explore::{Executor, FinishedRun};
+use squall_replay::{
+    FailureRate, FailureRateJump, Findings, Necessity, Recording, RemovalTrial, Runner, SavedPlan,
+    StoryStep, WhatIfChange, WhatIfRun,
+};
+use std::path::Path;
+use std::time::Duration;
+
+/// How long a node stays down after a what-if crash.
+const DOWNTIME: Span = Span::secs(1);
+/// Approximate limit on the total number of events in the reseeded runs of one what-if.
+const MAX_RESEED_EVENTS: u64 = 2_000_000;
+const MAX_RESEEDS: u64 = 16;
+/// Runs with more events than this are too slow to explain interactively.
+const MAX_EXPLAIN_EVENTS: u64 = 300_000;
+
+/// Runs a protocol on behalf of the interactive replay.
+pub(crate) struct ReplayRunner<'a> {
+    pub(crate) subject: &'a dyn Subject,
+    pub(crate) origin: Origin,
+    pub(crate) planner: Option<&'a Planner<'a>>,
+    pub(crate) program: String,
+    /// Flags to append to printed commands.
+    pub(crate) flags: &'static str,
+    pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
+}
+
+impl<'a> ReplayRunner<'a> {
+    fn executor(&self) -> Executor<'a> {
+        Executor::new(self.subject, self.clock, default_watchdog())
+    }
+
+    fn run_plan(
+        &self,
+        plan: &Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, String> {
+        let result = self.executor().run_without_history(plan.clone(), reader);
+        result.map_err(|error| error.to_string())
+    }
+
+    fn record_changed_plan(&self, changed: ModifiedPlan) -> Result<WhatIfRun, String> {
+        let ModifiedPlan { plan, what: description } = changed;
+        self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
+        let added = plan.faults.last().map(|fault| fault.name.clone());
+        let recording = record_run(self.subject, plan, self.clock).map_err(error_message)?;
+        let injections = &recording.outcome.strikes;
+        let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
+        if let Some(reason) = skipped.and_then(|injection| injection.skipped.as_ref()) {
+            return Err(format!("{description}: skipped, {reason}"));
+        }
+        Ok(WhatIfRun { recording, what: description, share: None })
+    }
+
+    /// Reruns the plan several times, reseeded from `event` onwards. Returns the first run that
+    /// does not fail in the same way, or the first run if all of them do.
+    fn try_reseeding(&self, recording: &Recording, event: &Event) -> Result<WhatIfRun, String> {
+        let outcome = &recording.outcome;
+        let original = (&recording.header.plan, outcome);
+        let signature = recording.violation().map(|violation| violation.signature());
+        let attempts = (MAX_RESEED_EVENTS / outcome.events.max(1)).clamp(1, MAX_RESEEDS);
+        let (mut failing, mut chosen) = (0, None);
+        for attempt in 0..attempts {
+            let changed =
+                what_if::reseed_after_event(self.subject, original, self.planner, event, attempt)?;
+            let run = self.run_plan(&changed.plan, None)?;
+            let same_failure = match &run.report.outcome.ending {
+                Ending::Violated(violation) => Some(violation.signature()) == signature,
+                Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => false,
+            };
+            failing += u32::from(same_failure);
+            let better = !same_failure && !matches!(chosen, Some((_, false)));
+            if better || chosen.is_none() {
+                chosen = Some((changed, same_failure));
+            }
+        }
+        let (changed, _) = chosen.expect("there is at least one attempt");
+        let share = signature.map(|_| (failing, attempts as u32));
+        Ok(WhatIfRun { share, ..self.record_changed_plan(changed)? })
+    }
+}
+
+impl Runner for ReplayRunner<'_> {
+    fn what_if(
+        &mut self,
+        recording: &Recording,
+        at: EventId,
+        change: &WhatIfChange,
+    ) -> Result<WhatIfRun, String> {
+        let plan = &recording.header.plan;
+        let event =
+            recording.event_with_text(&recording.event(at).ok_or("there is no such event")?);
+        let changed = match change {
+            WhatIfChange::Drop => what_if::drop_or_delay_message(self.subject, plan, &event, None)?,
+            WhatIfChange::Delay(later) => {
+                what_if::drop_or_delay_message(self.subject, plan, &event, Some(*later))?
+            }
+            WhatIfChange::Crash(node) => {
+                what_if::crash_after_event(plan, &event, recording.name(*node), Some(DOWNTIME))
+            }
+            WhatIfChange::Anew => return self.try_reseeding(recording, &event),
+        };
+        self.record_changed_plan(changed)
+    }
+
+    fn findings(&mut self, recording: &Recording) -> Result<Findings, String> {
+        if recording.outcome.events > MAX_EXPLAIN_EVENTS {
+            return Err(
+                "too long to analyse: showing all events that led to the violation".to_string()
+            );
+        }
+        let plan = &recording.header.plan;
+        let (subject, mut executor) = (self.subject, self.executor());
+        let mut run = executor.runner();
+        let scope = Scope::Story;
+        let explanation = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
+        explanation.map(|explanation| explanation_to_findings(&explanation)).map_err(|error| {
+            match error {
+                ShrinkError::Plan(error) => error.to_string(),
+                ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
+            }
+        })
+    }
+
+    fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String> {
+        let path = unused_file_name(at);
+        let plan = recording.header.plan.clone();
+        let repro = self.executor().record_repro(plan, self.origin.clone());
+        let repro = repro.map_err(|error| error.to_string())?;
+        repro_file::write(&path, &repro).map_err(error_message)?;
+        let command = format!("{} replay {}{}", self.program, shell_quote(&path), self.flags);
+        Ok(SavedPlan { path, command })
+    }
+}
+
+/// Returns a plan file name that does not exist yet in the current directory.
+fn unused_file_name(at: EventId) -> String {
+    let name = |number: u64| match number {
+        1 => format!("squall-{}.json", at.0),
+        _ => format!("squall-{}-{number}.json", at.0),
+    };
+    let mut names = (1..).map(name);
+    names.find(|name| !Path::new(name).exists()).expect("some file name is unused")
+}
+
+fn error_message(cli_error: CliError) -> String {
+    match cli_error {
+        CliError::Usage(message) => message,
+        CliError::Scenario(error) => error.to_string(),
+        CliError::BrokenPipe => "the output was closed".to_string(),
+    }
+}
+
+/// Converts an explanation into the form that the replay displays.
+pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
+    let tried = || {
+        explanation
+            .ingredients
+            .iter()
+            .filter(|ingredient| ingredient.without != RemovalResult::Untried)
+    };
+    let need = |event: EventId| {
+        let mut of_event = tried().filter(|ingredient| ingredient.event == Some(event)).peekable();
+        match (of_event.peek().is_some(), of_event.any(Ingredient::is_needed)) {
+            (false, _) => Necessity::Untried,
+            (true, true) => Necessity::Needed,
+            (true, false) => Necessity::Spare,
+        }
+    };
+    let is_witness = |event| {
+        event == explanation.violation.event || explanation.violation.witnesses.contains(&event)
+    };
+    let steps = explanation.story.iter().map(|step| StoryStep {
+        event: step.event,
+        sentence: step.describe(),
+        need: if is_witness(step.event) { Necessity::Needed } else { need(step.event) },
+    });
+    let part = |ingredient: &Ingredient| RemovalTrial {
+        kind: ingredient_kind_name(ingredient.kind),
+        what: ingredient.what.clone(),
+        event: ingredient.event,
+        without: describe_removal_outcome(&ingredient.without),
+        need: match ingredient.without {
+            RemovalResult::Untried => Necessity::Untried,
+            RemovalResult::Same => Necessity::Spare,
+            _ => Necessity::Needed,
+        },
+    };
+    let share = |sample: &FailureRateSample| FailureRate {
+        event: sample.event,
+        failing: sample.failing,
+        runs: sample.runs,
+    };
+    let jumps = explanation.jumps.iter().map(|jump| FailureRateJump {
+        before: share(&jump.before),
+        after: share(&jump.after),
+        what: jump.what.clone(),
+    });
+    Findings {
+        steps: steps.collect(),
+        cut: explanation.cut,
+        parts: explanation.ingredients.iter().map(part).collect(),
+        curve: explanation.moments.iter().map(share).collect(),
+        jumps: jumps.collect(),
+    }
+}

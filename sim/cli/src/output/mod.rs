@@ -1,0 +1,8 @@
+//! Formats results for the terminal and as JSON.
+
+pub(crate) mod event_log;
+pub(crate) mod formatting;
+pub(crate) mod json;
+pub(crate) mod space_time;
+pub(crate) mod tally;
+pub(crate) mod verdict;

@@ -1,0 +1,585 @@
+//! Formats the verdict of a single run as a compact summary.
+//!
+//! A passing run takes at most 15 lines, including the heading.
+
+use crate::host::console::OutputStyle;
+use crate::output::formatting::{
+    format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
+    truncate_middle, wrap_list,
+};
+use squall_engine::fault_points::FaultPointStats;
+use squall_engine::measure::Distribution;
+use squall_engine::monitor::PropertyKind;
+use squall_engine::plan::Plan;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::protocol_info::ISOLATION;
+use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
+use squall_engine::sim::{
+    DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning, Stats, Tally,
+    Violation,
+};
+use squall_engine::subject::Subject;
+use squall_explore::story::Story;
+use squall_explore::text::wrap_words;
+use squall_explore::{FinishedRun, RunVerdict};
+use std::collections::BTreeMap;
+
+/// Width of the label column, in characters.
+const LABEL_WIDTH: usize = 12;
+
+/// The inputs for formatting the verdict of a run.
+pub(crate) struct VerdictInput<'a> {
+    pub(crate) subject: &'a dyn Subject,
+    pub(crate) run: &'a FinishedRun,
+    pub(crate) story: Option<&'a Story>,
+    /// The command that repeats the run.
+    pub(crate) rerun_command: &'a str,
+    /// The command that opens the run in the interactive replay.
+    pub(crate) replay_command: &'a str,
+    /// The command that runs more seeds, or `None` if the run came from a repro.
+    pub(crate) more_seeds_command: Option<&'a str>,
+    /// The command that shrinks the run.
+    pub(crate) shrink_command: Option<&'a str>,
+    /// The command that explains the failure, if the run came from a repro.
+    pub(crate) explain_command: Option<&'a str>,
+    /// An optional caveat that is printed below the verdict.
+    pub(crate) note: Option<&'a str>,
+}
+
+/// Formats the lines of the verdict that follow the heading.
+pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    lines.extend(format_headline(input, paint));
+    lines.extend(input.note.iter().flat_map(|note| paint.wrap_message(note, 2)));
+    if let Some(story) = input.story {
+        lines.push(String::new());
+        for line in story.lines(usize::MAX, str::to_string) {
+            let line = truncate_middle(&line, paint.max_width());
+            lines.push(if line.starts_with("  >") { paint.bold(&line) } else { line });
+        }
+        lines.push(String::new());
+    }
+    if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
+        lines.extend(format_row("roles", roles, paint));
+    }
+    for (label, items) in detail_rows(input) {
+        lines.extend(format_row(label, &items, paint));
+    }
+    lines.extend(format_phases(&input.run.report.outcome.stats, paint));
+    lines.extend(format_next_commands(input, paint));
+    lines
+}
+
+/// Formats the suggested follow-up commands. A plain pass has none.
+fn format_next_commands(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
+    let at = match &input.run.report.outcome.ending {
+        Ending::Violated(violation) => {
+            format!("{} --at {}", input.replay_command, violation.event.0)
+        }
+        Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => {
+            input.replay_command.to_string()
+        }
+    };
+    let (again, watch) = (("again", input.rerun_command), ("watch", at.as_str()));
+    let commands = match input.run.judgement {
+        RunVerdict::Passed => return Vec::new(),
+        RunVerdict::NotCome => std::iter::once(again)
+            .chain(input.more_seeds_command.map(|more| ("more", more)))
+            .collect(),
+        RunVerdict::AsExpected | RunVerdict::Violated | RunVerdict::Otherwise => {
+            let smaller = input.shrink_command.map(|smaller| ("smaller", smaller));
+            let why = input.explain_command.map(|why| ("why", why));
+            [again, watch].into_iter().chain(smaller).chain(why).collect()
+        }
+        RunVerdict::Undecided | RunVerdict::OutOfSteps => vec![again, watch],
+    };
+    let line = |(name, command)| format!("{}{command}", paint.bold(&format!("{name:<8}")));
+    std::iter::once(String::new()).chain(commands.into_iter().map(line)).collect()
+}
+
+/// Formats the verdict line and, for a violation, the violation's message.
+fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
+    let outcome = &input.run.report.outcome;
+    let simulated = format_duration(outcome.simulated.as_nanos());
+    let expected = expected_violations(input.run).unwrap_or_default();
+    let timing = match input.run.wall_ns {
+        0 => format!("{simulated} simulated"),
+        wall => format!("{simulated} simulated in {}", format_duration(wall)),
+    };
+    match (&outcome.ending, input.run.judgement) {
+        (Ending::Violated(violation), verdict) => {
+            format_violation(input, violation, verdict, paint)
+        }
+        (Ending::Undecided(reason), _) => {
+            vec![format!("{}: {reason}; {timing}", paint.warning("UNDECIDED"))]
+        }
+        (Ending::OutOfSteps(reason), _) => {
+            let mut lines = vec![format!("{}: {reason}; {timing}", paint.warning("OUT OF STEPS"))];
+            let limit = input.run.plan.limits.events;
+            // Raising the event limit does not help if simulated time never advances.
+            if outcome.events >= limit && outcome.simulated.as_nanos() > 0 {
+                lines.push(format!("  to simulate more: --set limits.events={}", limit * 10));
+            }
+            lines
+        }
+        (Ending::Passed, RunVerdict::NotCome) => {
+            let head = paint.warning("passed, but a violation was expected");
+            vec![format!("{head}: {expected} held; {timing}")]
+        }
+        (Ending::Passed, _) => match empty_history_reason(input.run) {
+            Some(reason) => vec![format!("{}: {timing}; {reason}", paint.warning("passed"))],
+            None => vec![format!("{}: {timing}", paint.success("passed"))],
+        },
+    }
+}
+
+/// Returns the reason why the client history is too empty to check, or `None` if there are no
+/// clients or an operation succeeded.
+fn empty_history_reason(run: &FinishedRun) -> Option<&'static str> {
+    let stats = &run.report.outcome.stats;
+    match (stats.operations(), stats.ok, stats.failed) {
+        _ if run.plan.cluster.clients == 0 => None,
+        (0, ..) => Some("no client operations"),
+        (_, 0, 0) => Some("no operation completed"),
+        (_, 0, _) => Some("no operation succeeded"),
+        _ => None,
+    }
+}
+
+/// Lists the properties that are expected to be violated, such as `linearizable or progress`.
+fn expected_violations(run: &FinishedRun) -> Option<String> {
+    let expect = run.plan.scenario.expect.as_ref()?;
+    Some(expect.properties().collect::<Vec<_>>().join(" or "))
+}
+
+fn format_violation(
+    input: &VerdictInput<'_>,
+    violation: &Violation,
+    verdict: RunVerdict,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let head = match verdict {
+        RunVerdict::AsExpected => paint.success("VIOLATED as expected"),
+        RunVerdict::Otherwise => {
+            let expected = expected_violations(input.run).unwrap_or_default();
+            paint.failure(&format!("VIOLATED, but {expected} was expected"))
+        }
+        _ => paint.failure("VIOLATED"),
+    };
+    let Violation { property, event, at, .. } = violation;
+    let mut lines = vec![format!("{head}: {property} at {event}, {at} ms simulated")];
+    let mut message = violation.sentence.trim().to_string();
+    if let Some(location) = input.run.panicked_at.as_ref().filter(|_| property == "panic") {
+        message = format!("{message}, at {location}");
+    }
+    if !message.ends_with(['.', '?', '!']) {
+        message.push('.');
+    }
+    lines.extend(paint.wrap_message(&message, 2));
+    lines
+}
+
+/// Returns the non-empty detail rows of the verdict, each with its label.
+fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
+    let run = input.run;
+    let mut rows = vec![("operations", operation_items(run)), ("faults", fault_items(run))];
+    let format_varied = |(key, value): &(String, String)| format!("{key} = {value}");
+    rows.push(("varied", run.plan.varied.iter().map(format_varied).collect()));
+    rows.extend(property_rows(input));
+    rows.push(("untriggered", run.report.outcome.unfired.clone()));
+    rows.push(("injected", fault_point_items(run)));
+    rows.push(("measures", measure_items(run)));
+    rows.push(("by node", per_node_items(&run.report.outcome.stats)));
+    rows.push(("no samples", run.report.outcome.unsampled.clone()));
+    let format_warning =
+        |warning: &ProtocolWarning| format!("{} ({})", warning.sentence, warning.event);
+    rows.push(("warnings", run.report.outcome.oversights.iter().map(format_warning).collect()));
+    rows.push(("events", event_items(run)));
+    rows.retain(|(_, items)| !items.is_empty());
+    rows
+}
+
+/// Formats the per-phase statistics table with its row label.
+fn format_phases(stats: &Stats, paint: OutputStyle) -> Vec<String> {
+    let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
+    let label = |index: usize| if index == 0 { "phases" } else { "" };
+    let line = |(index, line): (usize, &String)| {
+        let label = format!("{:<LABEL_WIDTH$}", label(index));
+        let line = if index == 0 { paint.dim(line) } else { line.clone() };
+        format!("  {}{line}", paint.dim(&label))
+    };
+    format_phase_table(stats, width).iter().enumerate().map(line).collect()
+}
+
+/// Formats a labelled list, wrapping long lists so that they align with the first item.
+pub(crate) fn format_row(label: &str, items: &[String], paint: OutputStyle) -> Vec<String> {
+    prefix_with_label(label, &wrap_list(items, paint.wrap_width() - LABEL_WIDTH - 2), paint)
+}
+
+/// Formats a labelled paragraph of wrapped text.
+pub(crate) fn format_paragraph(label: &str, text: &str, paint: OutputStyle) -> Vec<String> {
+    prefix_with_label(
+        label,
+        &wrap_words(text, paint.max_width().saturating_sub(LABEL_WIDTH + 2)),
+        paint,
+    )
+}
+
+fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<String> {
+    let label = |index: usize| if index == 0 { label } else { "" };
+    let line = |(index, line): (usize, &String)| {
+        let label = format!("{:<LABEL_WIDTH$}", label(index));
+        format!("  {}{line}", paint.dim(&label))
+    };
+    lines.iter().enumerate().map(line).collect()
+}
+
+/// Lists each fault point that fired, with the number of times it fired and was reached.
+fn fault_point_items(run: &FinishedRun) -> Vec<String> {
+    let taken = run.report.outcome.chances.iter().filter(|chance| chance.taken > 0);
+    let format_point = |chance: &FaultPointStats| {
+        format!(
+            "{} {} of {}",
+            chance.name,
+            format_number(chance.taken),
+            format_number(chance.reached)
+        )
+    };
+    taken.map(format_point).collect()
+}
+
+fn operation_items(run: &FinishedRun) -> Vec<String> {
+    let stats = &run.report.outcome.stats;
+    if stats.operations() == 0 {
+        let sent = format!("none; {} sent", format_count(stats.sent, "message"));
+        return vec![sent, format!("{} lost", format_number(stats.lost))];
+    }
+    let mut items =
+        format_operation_counts([stats.ok, stats.unknown, stats.failed], &stats.latency);
+    let messages_per_operation = format_ratio(stats.sent, stats.operations());
+    let last = items.pop().unwrap_or_default();
+    items.push(format!("{last}; {messages_per_operation} messages each"));
+    items
+}
+
+/// Formats operation counts by result (`61 ok`, `3 unknown`, …), followed by latency percentiles.
+pub(crate) fn format_operation_counts(
+    [ok, unknown, failed]: [u64; 3],
+    latency: &Distribution,
+) -> Vec<String> {
+    let mut items =
+        vec![format!("{} ok", format_number(ok)), format!("{} unknown", format_number(unknown))];
+    let failed = format!("{} failed", format_number(failed));
+    match format_distribution(latency, true) {
+        None => items.push(failed),
+        Some(text) => {
+            let text = format!("{failed}; latency {text}");
+            items.extend(text.split(", ").map(str::to_string));
+        }
+    }
+    items
+}
+
+fn fault_items(run: &FinishedRun) -> Vec<String> {
+    match run.plan.faults.is_empty() {
+        true => Vec::new(),
+        false => describe_injections(&run.report.outcome),
+    }
+}
+
+/// Groups the properties into rows by status: failed, held, reached, not reached and not due.
+fn property_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
+    let mut held = Vec::new();
+    let mut failed = Vec::new();
+    let mut reached = Vec::new();
+    let mut missed = Vec::new();
+    let mut not_due = Vec::new();
+    // List only the marks that the scenario requires. The other marks are only meaningful across
+    // many seeds.
+    let required_marks = &input.run.plan.checks.sometimes;
+    for status in &input.run.report.outcome.standings {
+        let name = status.name.clone();
+        if status.form == PropertyKind::Sometimes && !required_marks.contains(&name) {
+            continue;
+        }
+        match status.progress {
+            Progress::Held(_) => held.push(name),
+            Progress::Reached(event) => reached.push(format!("{name} {event}")),
+            Progress::NotReached if status.form == PropertyKind::Sometimes => missed.push(name),
+            Progress::NotReached | Progress::NotDue => not_due.push(name),
+            Progress::Failed => failed.push(name),
+        }
+    }
+    for (property, label) in history_properties(input) {
+        match &input.run.report.outcome.ending {
+            Ending::Passed if empty_history_reason(input.run).is_some() => {}
+            Ending::Passed => held.push(label),
+            Ending::Undecided(_) | Ending::OutOfSteps(_) => {}
+            Ending::Violated(violation) if violation.property == property => failed.push(label),
+            Ending::Violated(_) => {}
+        }
+    }
+    vec![
+        ("failed", failed),
+        ("held", held),
+        ("reached", reached),
+        ("not reached", missed),
+        ("not due", not_due),
+    ]
+}
+
+/// Returns the name and display label of each property that the client history is checked against.
+fn history_properties(input: &VerdictInput<'_>) -> Vec<(&'static str, String)> {
+    let (plan, info) = (&input.run.plan, input.subject.facts());
+    if plan.cluster.clients == 0 {
+        return Vec::new();
+    }
+    let consistency = plan.checks.consistency.or(info.consistencies.first().copied());
+    let order = consistency.and_then(Consistency::property);
+    let order = order.map(|order| (order.name, order.name.to_string()));
+    let isolation = match plan.checks.isolation.or(info.isolation) {
+        Some(Isolation::At(level)) => Some((ISOLATION.name, format!("isolation ({level})"))),
+        Some(Isolation::None) | None => None,
+    };
+    order.into_iter().chain(isolation).collect()
+}
+
+fn measure_items(run: &FinishedRun) -> Vec<String> {
+    let stats = &run.report.outcome.stats;
+    let reported = stats.measures.iter();
+    let items = reported.map(|measure| {
+        let spread = format_distribution(&measure.samples, measure.time);
+        let spread = spread.unwrap_or_else(|| format_number(measure.count));
+        format!("{} {spread}", measure.name)
+    });
+    items.chain(derived_measure_items(stats)).collect()
+}
+
+fn event_items(run: &FinishedRun) -> Vec<String> {
+    let outcome = &run.report.outcome;
+    vec![format_event_count(outcome.events, run.wall_ns), format!("digest {}", outcome.digest)]
+}
+
+/// Formats an event count and its wall-clock rate, such as `1,204 (630,000/s)`.
+pub(crate) fn format_event_count(events: u64, wall_ns: u64) -> String {
+    let rate = format_rate(events, wall_ns).map(|rate| format!(" ({rate})"));
+    format!("{}{}", format_number(events), rate.unwrap_or_default())
+}
+
+/// Formats the heading of a run, such as `seed 42 · raft/partition · 5 nodes, 3 clients · storm 0 s
+/// to 20 s, calm to 30 s`.
+pub(crate) fn format_heading(scenario_name: &str, plan: &Plan) -> String {
+    let seed = plan.seed;
+    format!(
+        "seed {seed} · {scenario_name} · {} · {}",
+        format_participants(&plan.cluster),
+        format_storm_and_calm(plan)
+    )
+}
+
+pub(crate) fn format_participants(cluster: &Cluster) -> String {
+    let nodes = match &cluster.nodes {
+        Nodes::Count(nodes) => format_count(u64::from(*nodes), "node"),
+        Nodes::Kinds(kinds) => {
+            let of_kind = |(kind, nodes): (&String, &u32)| format_count(u64::from(*nodes), kind);
+            kinds.iter().map(of_kind).collect::<Vec<_>>().join(", ")
+        }
+    };
+    match cluster.clients {
+        0 => nodes,
+        clients => format!("{nodes}, {}", format_count(u64::from(clients), "client")),
+    }
+}
+
+fn format_storm_and_calm(plan: &Plan) -> String {
+    let (duration, calm) = (plan.scenario.duration, plan.scenario.calm);
+    let end = format_duration(duration.as_nanos());
+    if plan.faults.is_empty() {
+        return format!("no storm, {end}");
+    }
+    let storm = format_duration(duration.saturating_sub(calm).as_nanos());
+    match calm.as_nanos() {
+        0 => format!("storm 0 s to {storm}"),
+        _ => format!("storm 0 s to {storm}, calm to {end}"),
+    }
+}
+
+/// Maximum number of faults that are listed individually instead of counted by kind.
+const MAX_FAULTS_LISTED: usize = 3;
+
+/// Lists the injected faults, either individually (`partition n1 | n2, n3 (640 ms to 1.2 s)`) or by
+/// kind (`12 partitions`). Faults that were skipped or had no effect are counted by reason.
+fn describe_injections(outcome: &Outcome) -> Vec<String> {
+    let (injected, others): (Vec<&Injection>, Vec<&Injection>) =
+        outcome.strikes.iter().partition(|injection| outcome.why_not_injected(injection).is_none());
+    let mut items = match injected.len() {
+        0 => vec!["none occurred".to_string()],
+        1..=MAX_FAULTS_LISTED => {
+            injected.iter().map(|injection| format_injection(injection)).collect()
+        }
+        _ => count_by_kind(&injected),
+    };
+    let mut reasons: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+    for injection in others {
+        let status = if injection.skipped.is_some() { "skipped" } else { "without effect" };
+        *reasons
+            .entry((status, outcome.why_not_injected(injection).unwrap_or_default()))
+            .or_default() += 1;
+    }
+    for ((status, reason), times) in reasons {
+        let text = format!("{} {status} ({reason})", format_number(times));
+        items.extend(text.split(", ").map(str::to_string));
+    }
+    items
+}
+
+fn format_injection(injection: &Injection) -> String {
+    let Injection { kind, whom: targets, .. } = injection;
+    let from = format_duration(injection.at.as_nanos());
+    match injection.until {
+        Some(until) => {
+            format!("{kind} {targets} ({from} to {})", format_duration(until.as_nanos()))
+        }
+        None => format!("{kind} {targets} (from {from})"),
+    }
+}
+
+fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
+    let mut kinds: Vec<(&str, u64)> = Vec::new();
+    for injection in injections {
+        match kinds.iter_mut().find(|(kind, _)| *kind == injection.kind) {
+            Some((_, number)) => *number += 1,
+            None => kinds.push((&injection.kind, 1)),
+        }
+    }
+    kinds.into_iter().map(|(kind, number)| format_count(number, kind)).collect()
+}
+
+/// The columns that every phase table has, after the phase name.
+const FIXED_COLUMNS: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
+
+/// A built-in measure that is hidden unless the scenario requests it.
+const PER_NODE_MESSAGE_RATE: &str = "messages-per-node-per-second";
+
+/// The columns to drop, in this order, if the terminal is too narrow.
+const OPTIONAL_COLUMNS: [&str; 3] = ["p99.9", "p90", "throughput"];
+
+/// Formats the per-phase statistics table. Returns no lines if the run has no phases.
+fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
+    if stats.phases.is_empty() {
+        return Vec::new();
+    }
+    let [from, latencies @ ..] = FIXED_COLUMNS;
+    let is_shown = |index: &usize| {
+        let measure = &stats.derived[*index];
+        let is_relevant = is_client_measure(&measure.name) || has_nonzero_value(stats, *index);
+        measure.asked || (is_relevant && measure.name != PER_NODE_MESSAGE_RATE)
+    };
+    let measure_indices: Vec<usize> = (0..stats.derived.len()).filter(is_shown).collect();
+    let names = measure_indices.iter().map(|index| stats.derived[*index].name.as_str());
+    let header: Vec<String> =
+        ["phase", from].into_iter().chain(names).chain(latencies).map(str::to_string).collect();
+    let mut rows = vec![header];
+    rows.extend(stats.phases.iter().map(|phase| format_phase_row(phase, &measure_indices)));
+    fit_table_to_width(rows, max_width)
+}
+
+/// Formats a table, dropping optional columns while the table is wider than `max_width`.
+fn fit_table_to_width(mut rows: Vec<Vec<String>>, max_width: usize) -> Vec<String> {
+    let mut lines = align_columns(&rows);
+    for optional in OPTIONAL_COLUMNS {
+        let column = rows[0].iter().position(|name| name == optional);
+        if let Some(column) = column.filter(|_| lines[0].chars().count() > max_width) {
+            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+            lines = align_columns(&rows);
+        }
+    }
+    lines
+}
+
+fn is_client_measure(name: &str) -> bool {
+    ["throughput", "goodput"].contains(&name)
+}
+
+fn has_nonzero_value(stats: &Stats, index: usize) -> bool {
+    stats.phases.iter().any(|phase| phase.derived[index].is_some_and(|value| value.raw > 0))
+}
+
+fn format_phase_row(phase: &PhaseStats, measure_indices: &[usize]) -> Vec<String> {
+    let placeholder = || "-".to_string();
+    let mut cells = vec![phase.name.clone(), format_duration(phase.from.as_nanos())];
+    let value =
+        |index: &usize| phase.derived[*index].map_or_else(placeholder, |value| value.to_string());
+    cells.extend(measure_indices.iter().map(value));
+    let quantiles = [500, 900, 990, 999, 1000];
+    let latency =
+        |per_mille| phase.latency.quantile(per_mille).map_or_else(placeholder, format_duration);
+    cells.extend(quantiles.map(latency));
+    cells
+}
+
+/// Aligns cells in columns. The first column is left-aligned and the others are right-aligned.
+fn align_columns(rows: &[Vec<String>]) -> Vec<String> {
+    let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
+    let widths: Vec<usize> = (0..rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
+    let line = |row: &Vec<String>| {
+        let cells =
+            row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| match column {
+                0 => format!("{cell:<width$}"),
+                _ => format!("  {cell:>width$}"),
+            });
+        cells.collect::<String>()
+    };
+    rows.iter().map(line).collect()
+}
+
+/// Formats each derived measure as a list item, such as `goodput 758.2/s`. If a bound applies to
+/// only part of the run, the value for that part is shown.
+fn derived_measure_items(stats: &Stats) -> Vec<String> {
+    let is_protocol_measure = |name: &str| {
+        !is_client_measure(name) && !["retry-ratio", PER_NODE_MESSAGE_RATE].contains(&name)
+    };
+    let shown =
+        stats.derived.iter().filter(|measure| measure.asked || is_protocol_measure(&measure.name));
+    let item = |measure: &DerivedValue| {
+        let value = measure.judged.filter(|_| measure.asked).or(measure.whole)?;
+        Some(format!("{} {value}", measure.name))
+    };
+    shown.filter_map(item).collect()
+}
+
+/// Formats the minimum and maximum of each measure that the scenario breaks down by node or by node
+/// kind.
+fn per_node_items(stats: &Stats) -> Vec<String> {
+    let per_node = stats.measures.iter().filter(|measure| measure.by.len() > 1);
+    let item = |measure: &MeasureStats| {
+        let value_of = |tally: &Tally| match tally.samples.mean() {
+            Some(mean) => mean,
+            None => tally.count,
+        };
+        let format_value =
+            |value: u64| if measure.time { format_duration(value) } else { format_ratio(value, 1) };
+        let min = measure.by.iter().min_by_key(|(_, tally)| value_of(tally))?;
+        let max = measure.by.iter().max_by_key(|(_, tally)| value_of(tally))?;
+        let (low, high) = (format_value(value_of(&min.1)), format_value(value_of(&max.1)));
+        Some(format!("{} from {low} ({}) to {high} ({})", measure.name, min.0, max.0))
+    };
+    per_node.filter_map(item).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn narrow_table_drops_optional_columns() {
+        let row = |cells: [&str; 5]| cells.map(str::to_string).to_vec();
+        let rows = vec![
+            row(["phase", "throughput", "p90", "p99", "p99.9"]),
+            row(["calm", "9.5/s", "16 ms", "25 ms", "30 ms"]),
+        ];
+        let columns =
+            |max_width| fit_table_to_width(rows.clone(), max_width)[0].split_whitespace().count();
+        assert_eq!([columns(usize::MAX), columns(37), columns(30), columns(0)], [5, 4, 3, 2]);
+    }
+}

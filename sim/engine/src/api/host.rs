@@ -1,0 +1,162 @@
+//! Hosts, which store the nodes of a run and execute their handlers. The kernel passes inputs to a
+//! host and receives effects; time, messages, disks and faults remain in the kernel.
+
+use crate::api::effect::StagedEffects;
+use crate::api::node::{Context, Node, Session};
+pub use crate::api::node_env::NodeEnv;
+use crate::api::protocol::{Boot, Protocol};
+use crate::base::ids::NodeId;
+use crate::env::disk::{DiskError, Ticket};
+
+use crate::base::view::View;
+#[doc(hidden)]
+pub use crate::compat::host::*;
+
+/// The message type of a protocol.
+pub type MessageOf<P> = <<P as Protocol>::Node as Node>::Message;
+/// The timer type of a protocol.
+pub type TimerOf<P> = <<P as Protocol>::Node as Node>::Timer;
+
+/// An event that is passed to a node's handler.
+#[derive(Debug)]
+pub enum Input<M, T> {
+    /// The node has booted.
+    Start,
+    /// A message arrived.
+    Message {
+        /// The sender of the message.
+        from: NodeId,
+        /// The message payload.
+        message: M,
+    },
+    /// A timer fired.
+    Timer(T),
+    /// An asynchronous sync has completed.
+    Disk {
+        /// The ticket that identifies the sync.
+        ticket: Ticket,
+        /// The result of the sync.
+        result: Result<(), DiskError>,
+    },
+    /// A session with another participant began or ended.
+    Session {
+        /// The participant at the other end of the session.
+        peer: NodeId,
+        /// Whether the session is up or down.
+        session: Session,
+    },
+}
+
+/// An error from booting a node or running its handler. The run ends with the violation
+/// `host/failed`, which includes this message.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostError(pub String);
+
+/// Stores the nodes of a run and executes their handlers.
+///
+/// Implement this trait for nodes that are not Rust values in the current thread, such as external
+/// programs. In [`Host::handle`], build a [`Context`] from `env` and `out`, and use it on the
+/// node's behalf to send messages, access the disk and consume time. To sleep until a deadline, set
+/// a timer; setting the same timer again moves the deadline.
+pub trait Host<P: Protocol> {
+    /// Whether running the same plan twice on this host gives identical runs.
+    const REPRODUCIBLE: bool;
+
+    /// Boots a node, for the first time or after a crash.
+    ///
+    /// # Errors
+    /// Returns an error if the node cannot be booted.
+    fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError>;
+
+    /// Runs a handler of a node that is up, and writes the handler's effects to `out`.
+    ///
+    /// # Errors
+    /// Returns an error if the handler cannot be run. Effects already written to `out` are still
+    /// applied.
+    fn handle(
+        &mut self,
+        input: Input<MessageOf<P>, TimerOf<P>>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<MessageOf<P>, TimerOf<P>>,
+    ) -> Result<(), HostError>;
+
+    /// Kills a node's process, discarding its in-memory state.
+    fn crash(&mut self, node: NodeId);
+
+    /// Returns the in-memory state of a running node, for monitors. The default returns `None`.
+    fn node(&self, node: NodeId) -> Option<&P::Node> {
+        let _ = node;
+        None
+    }
+
+    /// Writes the exposed state of a running node into an empty view. Faults select targets by the
+    /// roles in the view, and the replay displays the whole view.
+    fn show(&self, node: NodeId, view: &mut View);
+
+    /// Returns the exposed state of a running node.
+    fn view(&self, node: NodeId) -> View {
+        let mut view = View::default();
+        self.show(node, &mut view);
+        view
+    }
+}
+
+/// The host for nodes that are Rust values in the current thread.
+#[derive(Debug)]
+pub struct NativeHost<P: Protocol> {
+    nodes: Vec<Option<P::Node>>,
+}
+
+impl<P: Protocol> Default for NativeHost<P> {
+    fn default() -> Self {
+        NativeHost { nodes: Vec::new() }
+    }
+}
+
+impl<P: Protocol> Host<P> for NativeHost<P> {
+    const REPRODUCIBLE: bool = true;
+
+    fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError> {
+        let index = boot.id.index();
+        if self.nodes.len() <= index {
+            self.nodes.resize_with(index + 1, || None);
+        }
+        self.nodes[index] = Some(P::node(config, boot));
+        Ok(())
+    }
+
+    #[inline(always)]
+    fn handle(
+        &mut self,
+        input: Input<MessageOf<P>, TimerOf<P>>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<MessageOf<P>, TimerOf<P>>,
+    ) -> Result<(), HostError> {
+        let node = self.nodes[env.id.index()].as_mut().expect("only running nodes receive input");
+        let mut cx = Context::new(env, out);
+        match input {
+            Input::Start => node.on_start(&mut cx),
+            Input::Message { from, message } => node.on_message(&mut cx, from, message),
+            Input::Timer(timer) => node.on_timer(&mut cx, timer),
+            Input::Disk { ticket, result } => node.on_disk(&mut cx, ticket, result),
+            Input::Session { peer, session } => node.on_session(&mut cx, peer, session),
+        }
+        Ok(())
+    }
+
+    fn crash(&mut self, node: NodeId) {
+        if let Some(memory) = self.nodes.get_mut(node.index()) {
+            *memory = None;
+        }
+    }
+
+    fn node(&self, node: NodeId) -> Option<&P::Node> {
+        self.nodes.get(node.index())?.as_ref()
+    }
+
+    fn show(&self, node: NodeId, view: &mut View) {
+        if let Some(node) = self.node(node) {
+            node.view(view);
+        }
+    }
+}

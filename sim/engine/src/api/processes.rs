@@ -1,0 +1,54 @@
+//! End-of-run hooks for protocols whose nodes are real programs. The hooks report whether a node is
+//! still starting and probe whether the cluster serves clients again.
+
+use crate::api::protocol::Protocol;
+use squall_check::Model;
+
+type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
+
+/// The hooks that implement `checks.wait_for_ready` and `checks.recovers_within`.
+pub struct Processes<P: Protocol> {
+    pub(crate) is_starting: fn(&P::Node) -> bool,
+    pub(crate) probes: Option<RecoveryProbes<P>>,
+}
+
+/// The hooks that implement `checks.recovers_within`.
+pub(crate) struct RecoveryProbes<P: Protocol> {
+    pub(crate) class: fn(&OperationOf<P>) -> &'static str,
+    pub(crate) probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
+    pub(crate) last_error: fn() -> Option<String>,
+}
+
+impl<P: Protocol> Processes<P> {
+    /// Creates the hooks. `is_starting` returns true while a node is not ready. The run waits until
+    /// it returns false or a property is violated, so the node must enforce its own readiness
+    /// timeout.
+    #[must_use]
+    pub const fn new(is_starting: fn(&P::Node) -> bool) -> Processes<P> {
+        Processes { is_starting, probes: None }
+    }
+
+    /// Adds support for `checks.recovers_within`.
+    ///
+    /// * `class` returns the class of an operation, such as `write`. One operation of each class
+    ///   must succeed after the faults end.
+    /// * `probe` creates an operation similar to the given one for a client (numbered from 1), with
+    ///   a value that no other operation writes.
+    /// * `last_error` returns the last error that a client received.
+    #[must_use]
+    pub const fn with_probes(
+        mut self,
+        class: fn(&OperationOf<P>) -> &'static str,
+        probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
+        last_error: fn() -> Option<String>,
+    ) -> Processes<P> {
+        self.probes = Some(RecoveryProbes { class, probe, last_error });
+        self
+    }
+}
+
+impl<P: Protocol> std::fmt::Debug for Processes<P> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Processes").finish_non_exhaustive()
+    }
+}

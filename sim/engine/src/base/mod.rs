@@ -1,0 +1,14 @@
+//! The lowest layer: identifiers, units, hashing, random streams and small containers.
+
+pub mod digest;
+pub mod handler_tracker;
+pub mod ids;
+pub mod measure;
+#[doc(hidden)]
+pub mod misuse;
+pub(crate) mod prefetch;
+pub(crate) mod reused;
+pub(crate) mod slab;
+pub mod stream;
+pub mod units;
+pub mod view;

@@ -1,0 +1,107 @@
+//! Views: the state that a node exposes to observers, as a role and named fields. A view is only
+//! built on demand.
+
+use crate::base::misuse::blame_protocol;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+use std::fmt::{self, Write};
+
+/// The state that a node exposes to observers: a role and a list of named fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "SerializedView", into = "SerializedView")]
+pub struct View {
+    role: Cow<'static, str>,
+    /// Each field's name and the end offset of its value in `text`. A value starts where the
+    /// previous value ends.
+    fields: Vec<(Cow<'static, str>, u32)>,
+    text: String,
+}
+
+/// The representation of a view in trace files.
+#[derive(Serialize, Deserialize)]
+struct SerializedView {
+    role: Cow<'static, str>,
+    fields: Vec<(Cow<'static, str>, String)>,
+}
+
+/// Initial capacities that fit most views. Preallocating matters because a view is built for every
+/// recorded event.
+const FIELD_CAPACITY: usize = 12;
+const TEXT_CAPACITY: usize = 96;
+
+impl View {
+    /// Sets the node's role, such as `leader`.
+    pub fn role(&mut self, role: &'static str) {
+        self.role = Cow::Borrowed(role);
+    }
+
+    /// Adds a named field to the view.
+    pub fn field(&mut self, name: &'static str, value: impl fmt::Display) {
+        self.push_field(Cow::Borrowed(name), value);
+    }
+
+    /// Clears the view but keeps its allocated capacity.
+    pub(crate) fn clear(&mut self) {
+        self.role = Cow::Borrowed("");
+        self.fields.clear();
+        self.text.clear();
+    }
+
+    fn push_field(&mut self, name: Cow<'static, str>, value: impl fmt::Display) {
+        if self.fields.is_empty() {
+            self.fields.reserve(FIELD_CAPACITY);
+            self.text.reserve(TEXT_CAPACITY);
+        }
+        let result = write!(self.text, "{value}");
+        blame_protocol(|| result.expect("writing to a string succeeds"));
+        let end = u32::try_from(self.text.len()).expect("a view's text is shorter than 4 GiB");
+        self.fields.push((name, end));
+    }
+
+    /// Returns the role, or an empty string if no role was set.
+    #[must_use]
+    pub fn shown_role(&self) -> &str {
+        &self.role
+    }
+
+    /// Returns the `prints` field, which holds a program's most recent output, or an empty string
+    /// if the field is absent.
+    #[must_use]
+    pub fn prints(&self) -> &str {
+        self.fields().find(|(name, _)| *name == "prints").map_or("", |(_, value)| value)
+    }
+
+    /// Returns the fields in the order in which they were added.
+    pub fn fields(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut start = 0;
+        self.fields.iter().map(move |(name, end)| {
+            let value = &self.text[start..*end as usize];
+            start = *end as usize;
+            (name.as_ref(), value)
+        })
+    }
+
+    /// Returns the value of the `term` or `epoch` field, or 0 if there is none. When several nodes
+    /// have the same role, a role selector picks the node with the highest term.
+    #[must_use]
+    pub fn term(&self) -> u64 {
+        let term = self.fields().find(|(name, _)| matches!(*name, "term" | "epoch"));
+        term.and_then(|(_, value)| value.parse().ok()).unwrap_or(0)
+    }
+}
+
+impl From<SerializedView> for View {
+    fn from(serialized: SerializedView) -> View {
+        let mut view = View { role: serialized.role, ..View::default() };
+        serialized.fields.into_iter().for_each(|(name, value)| view.push_field(name, value));
+        view
+    }
+}
+
+impl From<View> for SerializedView {
+    fn from(view: View) -> SerializedView {
+        let values: Vec<String> = view.fields().map(|(_, value)| value.to_string()).collect();
+        let names = view.fields.into_iter().map(|(name, _)| name);
+        SerializedView { role: view.role, fields: names.zip(values).collect() }
+    }
+}

@@ -1,0 +1,6 @@
+//! Models of the environment that nodes run in: the network, disks and clocks.
+
+pub mod clock;
+pub mod disk;
+pub mod latency;
+pub mod network;

@@ -1,0 +1,199 @@
+//! The `slow` fault: slows down the CPU, the disk or both on selected nodes.
+
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::base::ids::{NodeId, Time};
+use crate::base::units::{
+    FACTOR_ONE, FactorRange, NonZeroSpan, Span, SpanRange, not_zero, scale_span, unscale_span,
+};
+use crate::config::scenario::ScenarioError;
+use crate::config::scenario::fault::Fault;
+use crate::config::scenario::validate::TableValidator;
+use crate::faults::chaos::{ChaosContext, Intensity};
+use crate::faults::storm::{ResolvedTargets, System};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Slows down nodes. Ranges are sampled separately for each node.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub struct Slow {
+    /// The factor by which the node's CPU work takes longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<FactorRange>,
+    /// The factor by which the node's disk operations take longer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk: Option<FactorRange>,
+}
+
+const MISSING_FACTOR_ERROR: &str = "expected `cpu`, `disk` or both";
+
+/// The slowdowns of all active `slow` faults. Overlapping faults use the largest factor, because
+/// multiplying the factors could keep a sync running long after the storm.
+#[derive(Debug, Default)]
+pub(crate) struct ActiveSlowdowns(Vec<NodeSlowdown>);
+
+/// The slowdown that one fault applies to one node.
+#[derive(Clone, Copy, Debug)]
+struct NodeSlowdown {
+    fault: u32,
+    node: NodeId,
+    slowness: Slowness,
+}
+
+/// A node's CPU and disk slowdown factors, and the time at which they expire.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Slowness {
+    /// The CPU slowdown factor in thousandths (1000 is normal speed).
+    pub cpu: u32,
+    /// The disk slowdown factor in thousandths (1000 is normal speed).
+    pub disk: u32,
+    /// The latest time at which the slowdown ends.
+    pub until: Time,
+}
+
+/// Returns the duration of work that starts at `begin` and takes `time` at full speed. `factor_of`
+/// selects the CPU or disk factor of each slowdown.
+pub(crate) fn slowed_duration(
+    slowness: &[Slowness],
+    factor_of: fn(&Slowness) -> u32,
+    begin: Time,
+    time: Span,
+) -> Span {
+    if slowness.is_empty() {
+        return time;
+    }
+    let (mut now, mut remaining) = (begin, time);
+    loop {
+        let active = || slowness.iter().filter(|slow| slow.until > now);
+        let factor = active().map(factor_of).max().unwrap_or(FACTOR_ONE);
+        let done = now + scale_span(remaining, factor);
+        match active().map(|slow| slow.until).min() {
+            Some(until) if until < done => {
+                remaining = remaining.saturating_sub(unscale_span(until.since(now), factor));
+                now = until;
+            }
+            Some(_) | None => return done.since(begin),
+        }
+    }
+}
+
+impl ActiveSlowdowns {
+    fn apply_to_node(&self, system: &mut dyn System, node: NodeId) {
+        let slowdowns = self.0.iter().filter(|slowdown| slowdown.node == node);
+        system.set_slowness(node, &slowdowns.map(|slowdown| slowdown.slowness).collect::<Vec<_>>());
+    }
+}
+
+/// An active `slow` fault and the nodes that it affects.
+struct ActiveSlowFault(Vec<NodeId>);
+
+impl FaultBehaviour for Slow {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if *self == Slow::default() { table.value_error(&[], MISSING_FACTOR_ERROR) } else { Ok(()) }
+    }
+
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        for node in targets.selected_nodes() {
+            let cpu = self.cpu.map_or(FACTOR_ONE, |range| cx.effect_stream.factor(range));
+            let disk = self.disk.map_or(FACTOR_ONE, |range| cx.effect_stream.factor(range));
+            let slowness = Slowness { cpu, disk, until: cx.until };
+            cx.slowdowns.0.push(NodeSlowdown { fault: cx.fault_index, node: *node, slowness });
+            cx.slowdowns.apply_to_node(cx.system, *node);
+        }
+        Some(Box::new(ActiveSlowFault(targets.selected_nodes().to_vec())))
+    }
+}
+
+impl ActiveFault for ActiveSlowFault {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.slowdowns.0.retain(|slowdown| slowdown.fault != cx.fault_index);
+        for node in &self.0 {
+            cx.slowdowns.apply_to_node(cx.system, *node);
+        }
+    }
+}
+
+/// `chaos.slow`: nodes slow down temporarily, one at a time.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct ChaosSlow {
+    /// The mean time between two slowdowns (exponentially distributed).
+    #[serde(deserialize_with = "not_zero")]
+    #[schemars(with = "NonZeroSpan")]
+    pub every: Span,
+    /// How long each fault lasts.
+    #[serde(rename = "for")]
+    pub lasts: SpanRange,
+    /// The factor by which a node's CPU work takes longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<FactorRange>,
+    /// The factor by which a node's disk operations take longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk: Option<FactorRange>,
+}
+
+impl FaultGenerator for ChaosSlow {
+    fn mean_interval(&self) -> Span {
+        self.every
+    }
+
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        let is_empty = self.cpu.is_none() && self.disk.is_none();
+        if is_empty { table.value_error(&[], MISSING_FACTOR_ERROR) } else { Ok(()) }
+    }
+
+    fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
+        stage.generate_node_faults("slow", self.every, self.lasts, |stream| {
+            let mut factor = |range| FactorRange::exactly(stream.factor(range));
+            let (cpu, disk) = (self.cpu.map(&mut factor), self.disk.map(&mut factor));
+            Fault { slow: Some(Slow { cpu, disk }), ..Fault::default() }
+        })
+    }
+
+    fn with_intensity(self, intensity: Intensity) -> Self {
+        let Intensity { lasts, severity: worse, .. } = intensity;
+        ChaosSlow {
+            every: intensity.scale_interval(self.every),
+            lasts: lasts.scale_spans(self.lasts),
+            cpu: self.cpu.map(|factor| worse.scale_factors(factor)),
+            disk: self.disk.map(|factor| worse.scale_factors(factor)),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::faults::storm::run_faults_on_mock;
+    use expect_test::expect;
+
+    #[test]
+    fn overlapping_slow_faults_use_largest_factor() {
+        let transcript = run_faults_on_mock(
+            "[[faults]]
+            at = '1s'
+            for = '5s'
+            nodes = 'n1'
+            slow = { cpu = '2x' }
+            [[faults]]
+            at = '2s'
+            for = '1s'
+            nodes = 'n1'
+            slow = { cpu = '3x', disk = '9x' }",
+        );
+        expect![[r#"
+            1s: slow-1 slow n1
+            1s: n1 takes 2000/1000 of its time, its disk 1000/1000
+            2s: slow-2 slow n1
+            2s: n1 takes 3000/1000 of its time, its disk 9000/1000
+            3s: slow-2 ends
+            3s: n1 takes 2000/1000 of its time, its disk 1000/1000
+            6s: slow-1 ends
+            6s: n1 takes 1000/1000 of its time, its disk 1000/1000
+        "#]]
+        .assert_eq(&transcript);
+    }
+}

@@ -1,0 +1,183 @@
+//! Pinning: records each fault exactly as it was injected, so that it can be replayed without
+//! triggers, roles or random choices.
+//!
+//! A pinned fault starts between the same two events, lasts equally long and has the same targets,
+//! even if other faults are removed from the plan.
+
+use super::{ResolvedTargets, Storm, System};
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::units::SpanRange;
+use crate::config::scenario::fault::{ClientSide, Fault, Partition, Target};
+use crate::config::scenario::target::Selector;
+use crate::env::network::{ALL_SIDES, Cut};
+
+/// The point in a run at which a fault starts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum StartPoint {
+    /// Between two steps of the event loop.
+    #[default]
+    Between,
+    /// After this event's handler has returned, but before its effects are performed.
+    Handler(EventId),
+    /// Just before the given step of the node that fired the trigger or that the fault names.
+    BeforeStep(u64),
+    /// Immediately after the given step, before anything else happens.
+    AfterStep(u64),
+}
+
+impl Storm {
+    /// Returns the pinned form of a fault that is about to start. The caller fills in the duration.
+    pub(super) fn pin_fault(
+        &self,
+        system: &dyn System,
+        index: u32,
+        resolved: &ResolvedTargets,
+    ) -> Fault {
+        let state = &self.faults[index as usize];
+        let fault = &*state.fault;
+        let mut pinned = Fault {
+            at: None,
+            past: None,
+            step: None,
+            after_step: None,
+            of: None,
+            handler: None,
+            when: None,
+            after: None,
+            delay: None,
+            within: None,
+            bind: None,
+            ..fault.clone()
+        };
+        // A pinned plan omits skipped faults, so their events must not be counted.
+        let without_skips =
+            |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
+        let step_node = || {
+            state
+                .trigger_node
+                .map(|step_node| system.roster().name(step_node))
+                .or_else(|| fault.of.clone())
+        };
+        match state.start_point {
+            StartPoint::Between => {
+                pinned.at = Some(SpanRange::exactly(system.now().since(Time::ZERO)));
+                pinned.past = system.tied_with().map(without_skips);
+            }
+            StartPoint::Handler(event) => pinned.handler = Some(without_skips(event)),
+            StartPoint::BeforeStep(step) => (pinned.step, pinned.of) = (Some(step), step_node()),
+            StartPoint::AfterStep(step) => {
+                (pinned.after_step, pinned.of) = (Some(step), step_node())
+            }
+        }
+        match resolved {
+            // The targets of a membership change are resolved repeatedly, so they are not pinned
+            // here.
+            ResolvedTargets::Nodes(nodes) if fault.nodes.is_some() => {
+                pinned.nodes = Some(target_from_nodes(system, nodes));
+            }
+            // A partition that changes over time or blocks individual links is not pinned: the
+            // replay regenerates it from the same random stream.
+            ResolvedTargets::Cut { cut, .. } if cut.has_sides() => {
+                let partition =
+                    fault.partition.as_ref().expect("only partition faults resolve to a cut");
+                if partition.shape.is_none() || partition.phase_duration().is_none() {
+                    let period = partition.period;
+                    pinned.partition =
+                        Some(Partition { period, ..partition_from_cut(system, cut) });
+                }
+            }
+            ResolvedTargets::Nodes(_)
+            | ResolvedTargets::Cut { .. }
+            | ResolvedTargets::Links { .. } => {}
+        }
+        let clients = matches!(resolved, ResolvedTargets::Links { .. });
+        for target in target_specs_mut(&mut pinned) {
+            self.substitute_bindings(system, state.trigger_node, clients, target);
+        }
+        pinned
+    }
+
+    /// Replaces `it` and `$name` with node names, because a pinned plan has no triggers or
+    /// bindings.
+    fn substitute_bindings(
+        &self,
+        system: &dyn System,
+        trigger_node: Option<NodeId>,
+        clients: bool,
+        target: &mut Target,
+    ) {
+        let mut selectors = Vec::new();
+        for selector in target.selectors() {
+            let nodes = match Selector::parse(selector, system.roster(), system.roles()) {
+                Some(Selector::It) => trigger_node.as_slice(),
+                Some(Selector::Bound(name)) => self.bound.get(name).map_or(&[][..], Vec::as_slice),
+                _ => {
+                    selectors.push(selector.clone());
+                    continue;
+                }
+            };
+            let nodes = nodes.iter().filter(|id| clients || !id.is_client());
+            selectors.extend(nodes.map(|node| system.roster().name(*node)));
+        }
+        if selectors != target.selectors() {
+            *target = Target::Many(selectors);
+        }
+    }
+}
+
+/// Returns the target specs that are resolved when the fault starts.
+fn target_specs_mut(fault: &mut Fault) -> Vec<&mut Target> {
+    let mut targets: Vec<&mut Target> = fault.nodes.iter_mut().collect();
+    targets.extend(fault.partition.as_mut().and_then(|spec| spec.among.as_mut()));
+    if let Some(membership) = &mut fault.membership {
+        targets.extend(membership.add.iter_mut().chain(&mut membership.remove));
+    }
+    let ends = [
+        fault.degrade.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.lag.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.clog.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+        fault.hold.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
+    ];
+    for (between, from, to) in ends.into_iter().flatten() {
+        targets.extend(between.iter_mut().flatten().chain(from).chain(to));
+    }
+    targets
+}
+
+fn target_from_nodes(system: &dyn System, nodes: &[NodeId]) -> Target {
+    let name = |node: &NodeId| system.roster().name(*node);
+    match nodes {
+        [node] => Target::One(name(node)),
+        _ => Target::Many(nodes.iter().map(name).collect()),
+    }
+}
+
+/// Converts a cut to a partition with explicitly named groups. A participant that is in no group is
+/// on every side.
+fn partition_from_cut(system: &dyn System, cut: &Cut) -> Partition {
+    let roster = system.roster();
+    let mut groups: Vec<Vec<String>> = Vec::new();
+    for id in roster.participants() {
+        let sides = cut.side_mask(roster.participant_index(id));
+        if sides == ALL_SIDES {
+            continue;
+        }
+        for side in (0..u32::BITS).filter(|side| sides >> side & 1 == 1) {
+            groups.resize(groups.len().max(side as usize + 1), Vec::new());
+            groups[side as usize].push(roster.name(id));
+        }
+    }
+    let mut distinct: Vec<Vec<String>> = Vec::new();
+    for group in groups {
+        if !group.is_empty() && !distinct.contains(&group) {
+            distinct.push(group);
+        }
+    }
+    let mut groups = distinct;
+    if groups.len() < 2 {
+        // The cut blocks no link. Express this as a valid partition whose `others` group is empty.
+        groups = vec![roster.nodes().map(|id| roster.name(id)).collect(), vec!["others".into()]];
+    }
+    let one_way = if cut.is_one_way() { std::mem::take(&mut groups) } else { Vec::new() };
+    Partition { groups, one_way, clients: ClientSide::Both, ..Partition::default() }
+}

@@ -1,0 +1,275 @@
+//! Triggers: conditions on node activity that start a fault.
+//!
+//! A trigger fires at most once, at a time and node that depend on the run. In a run without
+//! triggers, the overhead is one branch per handler and per step.
+
+use super::pin::StartPoint;
+use super::{Storm, System};
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::view::View;
+use crate::config::plan::Plan;
+use crate::config::scenario::fault::{Point, Target, Trigger};
+use crate::config::scenario::target::Selector;
+use crate::env::disk::Ticket;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A trigger that has not fired.
+#[derive(Debug)]
+pub(super) struct ArmedTrigger {
+    fault: u32,
+    trigger: Trigger,
+    /// Number of times that the trigger's condition has matched.
+    count: u64,
+    /// The watched role or field value of each node when its last handler returned.
+    last_values: BTreeMap<NodeId, String>,
+    /// The nodes whose current handler matches the trigger.
+    matching_nodes: BTreeSet<NodeId>,
+    /// Whether the sync in progress matches the trigger.
+    sync_matches: bool,
+    /// Asynchronous syncs that will count as a match when their node is notified of completion.
+    pending_syncs: BTreeSet<(NodeId, Ticket)>,
+}
+
+/// Creates an armed trigger for each fault in the plan that has a `when` condition.
+pub(super) fn arm_triggers(plan: &Plan) -> Vec<ArmedTrigger> {
+    let mut armed = Vec::new();
+    for (index, fault) in plan.faults.iter().enumerate() {
+        if let Some(trigger) = &fault.when {
+            armed.push(ArmedTrigger {
+                fault: index as u32,
+                trigger: trigger.clone(),
+                count: 0,
+                last_values: BTreeMap::new(),
+                matching_nodes: BTreeSet::new(),
+                sync_matches: false,
+                pending_syncs: BTreeSet::new(),
+            });
+        }
+    }
+    armed
+}
+
+/// The input of a handler, in the type-erased form that triggers match against.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HandlerInput {
+    /// The kind of event, which is one of
+    /// [`HANDLER_EVENTS`](crate::scenario::fault::HANDLER_EVENTS).
+    pub event: &'static str,
+    /// The kind of the received message, if the input is a message.
+    pub message: Option<String>,
+    /// The ticket of the completed asynchronous sync, if the input is a sync completion.
+    pub ticket: Option<Ticket>,
+}
+
+/// A send or sync performed by a node, in the form that triggers match against.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Step {
+    /// The node sends a message of the given kind.
+    Send(String),
+    /// A sync completes, for one file or (if `None`) for the whole disk.
+    Sync(Option<Box<str>>),
+    /// An asynchronous sync starts. It covers all earlier writes.
+    SyncBegun(Ticket),
+}
+
+impl ArmedTrigger {
+    /// Returns true if a handler's input and marks and the node's view match the trigger.
+    fn matches_handler(
+        &mut self,
+        node: NodeId,
+        view: &View,
+        input: &HandlerInput,
+        marks: &[&str],
+    ) -> bool {
+        let Trigger { event, role, field, message, prints, changed, point, .. } = &self.trigger;
+        let value = match (role, field) {
+            (Some(_), _) => view.shown_role().to_string(),
+            (None, Some(field)) => field_value(view, field).unwrap_or_default(),
+            (None, None) => String::new(),
+        };
+        let before = self.last_values.insert(node, value.clone());
+        let is_new = before.as_ref() != Some(&value) && (before.is_some() || role.is_some());
+        let sends = point.is_some_and(Point::is_send);
+        let is_event = |event: &String| *event == input.event || marks.contains(&event.as_str());
+        event.as_ref().is_none_or(is_event)
+            && role.as_ref().is_none_or(|role| *role == view.shown_role())
+            && field.as_ref().is_none_or(|field| matches_field(view, field))
+            && prints.as_ref().is_none_or(|text| view.prints().contains(text))
+            && (sends || message.is_none() || *message == input.message)
+            && (!changed || is_new)
+    }
+
+    /// Returns true if a step is at the point that the trigger waits for. The files that a sync
+    /// covers are checked before the sync, while their writes are still unsynced.
+    fn matches_step(
+        &mut self,
+        system: &dyn System,
+        node: NodeId,
+        step: &Step,
+        after: bool,
+    ) -> bool {
+        let Trigger { point: Some(point), file, message, .. } = &self.trigger else {
+            return false;
+        };
+        let covers = || file.as_ref().is_none_or(|file| system.has_unsynced(node, file));
+        match step {
+            Step::Send(kind) => {
+                point.is_send()
+                    && point.is_after() == after
+                    && message.as_ref().is_none_or(|message| message == kind)
+            }
+            // Starting an asynchronous sync makes nothing durable. Its "after" point is when the
+            // node is notified of completion.
+            Step::SyncBegun(_) => !point.is_send() && !after && covers(),
+            Step::Sync(_) if after => point.is_after() && std::mem::take(&mut self.sync_matches),
+            Step::Sync(synced) => {
+                let named = match (synced, file) {
+                    (Some(synced), Some(file)) => **synced == **file,
+                    _ => true,
+                };
+                let is_match = !point.is_send() && named && covers();
+                if point.is_after() {
+                    self.sync_matches = is_match;
+                    return false;
+                }
+                is_match
+            }
+        }
+    }
+
+    /// Records a match. Returns true if this is the `nth` match, which fires the trigger.
+    fn record_match(&mut self) -> bool {
+        self.count += 1;
+        self.count == self.trigger.nth.unwrap_or(1)
+    }
+
+    fn is_within_deadline(&self, now: Time) -> bool {
+        self.trigger.within.is_none_or(|within| now <= Time::ZERO + within)
+    }
+}
+
+/// Returns the value of the view field named by a pattern such as `term` or `term=5`.
+fn field_value(view: &View, field: &str) -> Option<String> {
+    let name = field.split_once('=').map_or(field, |(name, _)| name).trim();
+    view.fields().find(|(other, _)| *other == name).map(|(_, value)| value.to_string())
+}
+
+/// Returns true if the view has the field and, for a `name=value` pattern, the given value.
+fn matches_field(view: &View, field: &str) -> bool {
+    let wanted = field.split_once('=').map(|(_, value)| value.trim());
+    field_value(view, field).is_some_and(|value| wanted.is_none_or(|wanted| wanted == value))
+}
+
+impl Storm {
+    /// Evaluates the armed triggers after a handler has returned, and fires those that match.
+    pub(super) fn check_handler_triggers(
+        &mut self,
+        system: &mut dyn System,
+        node: NodeId,
+        event: EventId,
+        input: &HandlerInput,
+        marks: &[&str],
+    ) {
+        let view = system.view(node);
+        let now = system.now();
+        let mut fired = Vec::new();
+        let mut triggers = std::mem::take(&mut self.armed);
+        for armed in &mut triggers {
+            let is_match = armed.matches_handler(node, &view, input, marks)
+                && self.trigger_applies_to(&*system, &armed.trigger, node, &view)
+                && armed.is_within_deadline(now);
+            let synced =
+                input.ticket.is_some_and(|ticket| armed.pending_syncs.remove(&(node, ticket)));
+            if is_match {
+                armed.matching_nodes.insert(node);
+            } else {
+                armed.matching_nodes.remove(&node);
+            }
+            let at_trigger_point = if armed.trigger.point.is_none() { is_match } else { synced };
+            if at_trigger_point && armed.record_match() {
+                fired.push(armed.fault);
+            }
+        }
+        self.armed = triggers;
+        self.fire_triggers(system, &fired, node, StartPoint::Handler(event));
+    }
+
+    /// Returns true if the trigger's node selectors include `node`.
+    fn trigger_applies_to(
+        &self,
+        system: &dyn System,
+        trigger: &Trigger,
+        node: NodeId,
+        view: &View,
+    ) -> bool {
+        let roster = system.roster();
+        let selectors = trigger.nodes.as_ref().map_or(&[][..], Target::selectors);
+        let selects_node =
+            |selector: &String| match Selector::parse(selector, roster, system.roles()) {
+                Some(Selector::All) => true,
+                Some(Selector::Name(name)) => name == node,
+                Some(Selector::Kind(kind)) => {
+                    roster.members_of(kind).into_iter().flatten().any(|member| member == node)
+                }
+                Some(Selector::Role(role)) => view.shown_role() == role,
+                Some(Selector::Zone(zone)) => roster.zone_of(node) == Some(zone),
+                Some(Selector::Bound(name)) => {
+                    self.bound.get(name).is_some_and(|bound| bound.contains(&node))
+                }
+                Some(Selector::Random(_) | Selector::Others | Selector::It | Selector::Spare)
+                | None => false,
+            };
+        selectors.is_empty() || selectors.iter().any(selects_node)
+    }
+
+    /// Evaluates the armed triggers just before or just after a node's step. `steps` is the number
+    /// of steps that the node has performed.
+    pub fn on_step(
+        &mut self,
+        system: &mut dyn System,
+        node: NodeId,
+        step: &Step,
+        after: bool,
+        steps: u64,
+    ) {
+        let now = system.now();
+        let mut fired = Vec::new();
+        for armed in self.armed.iter_mut().filter(|armed| armed.matching_nodes.contains(&node)) {
+            if !armed.is_within_deadline(now) || !armed.matches_step(&*system, node, step, after) {
+                continue;
+            }
+            let point = armed.trigger.point;
+            if let Step::SyncBegun(ticket) = step
+                && point.is_some_and(Point::is_after)
+            {
+                armed.pending_syncs.insert((node, *ticket));
+            } else if armed.record_match() {
+                fired.push(armed.fault);
+            }
+        }
+        let start_point =
+            if after { StartPoint::AfterStep(steps) } else { StartPoint::BeforeStep(steps + 1) };
+        self.fire_triggers(system, &fired, node, start_point);
+    }
+
+    fn fire_triggers(
+        &mut self,
+        system: &mut dyn System,
+        fired: &[u32],
+        trigger_node: NodeId,
+        start_point: StartPoint,
+    ) {
+        for index in fired.iter().copied() {
+            self.armed.retain(|armed| armed.fault != index);
+            let state = &mut self.faults[index as usize];
+            state.trigger_node = Some(trigger_node);
+            if let Some(delay) = state.fault.delay {
+                let at = system.now() + state.timing.span(delay);
+                self.schedule_fault(system, index, at);
+            } else {
+                state.start_point = start_point;
+                self.begin_fault(system, index);
+            }
+        }
+    }
+}

@@ -1,0 +1,11 @@
+//! The checks that the kernel applies during a run and at its end: monitors, measure bounds, the
+//! client history, progress, roles, availability and protocol warnings.
+
+pub(super) mod bounds;
+pub(super) mod cause;
+pub(super) mod history;
+pub(super) mod monitors;
+pub(super) mod progress;
+pub(super) mod roles;
+pub(super) mod service;
+pub(super) mod warnings;

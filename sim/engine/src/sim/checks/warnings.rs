@@ -1,0 +1,142 @@
+//! Warnings about likely mistakes in a protocol, such as messages to nonexistent nodes, timers
+//! without a handler and responses that no client recognises. Warnings are reported with the
+//! verdict and affect neither the verdict nor the digest.
+
+use crate::base::ids::{EventId, NodeId, Time};
+use crate::config::scenario::roster::Roster;
+use crate::sim::core::Core;
+use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
+
+/// Maximum number of distinct warnings recorded per run.
+const MAX_WARNINGS: usize = 16;
+
+/// A warning about protocol behaviour that is almost certainly unintended.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProtocolWarning {
+    /// The reason code, such as `message-to-nobody`, `timer-unhandled` or `answers-unheard`.
+    pub reason: String,
+    /// A description of the first occurrence.
+    pub sentence: String,
+    /// The event of the first occurrence.
+    pub event: EventId,
+    /// The time of the first occurrence.
+    pub at: Time,
+    /// The number of occurrences.
+    pub times: u64,
+}
+
+/// The warnings collected during a run.
+#[derive(Clone, Debug, Default)]
+pub(in crate::sim) struct Warnings {
+    /// Each warning, paired with the kind of message or timer that caused it.
+    entries: Vec<(String, ProtocolWarning)>,
+    /// Whether any message has been replaced, for example by corruption. An invalid destination may
+    /// then come from the replacement and not from a protocol bug.
+    pub(in crate::sim) message_replaced: bool,
+    /// Number of messages that clients have recognised as responses.
+    responses: u64,
+}
+
+impl Warnings {
+    /// Records a warning. Repeats with the same reason and kind only increment its count.
+    fn record(&mut self, kind: String, occurrence: (EventId, Time), details: (&str, String)) {
+        let ((event, at), (reason, sentence)) = (occurrence, details);
+        let is_same = |(other, warning): &&mut (String, ProtocolWarning)| {
+            *other == kind && warning.reason == reason
+        };
+        if let Some((_, warning)) = self.entries.iter_mut().find(is_same) {
+            warning.times += 1;
+        } else if self.entries.len() < MAX_WARNINGS {
+            let reason = reason.to_string();
+            self.entries.push((kind, ProtocolWarning { reason, sentence, event, at, times: 1 }));
+        }
+    }
+}
+
+impl Core {
+    /// Returns the warnings to report, in order of first occurrence.
+    pub(in crate::sim) fn collect_warnings(&self) -> Vec<ProtocolWarning> {
+        let Warnings { entries, responses, .. } = &self.warnings;
+        let is_reportable = |warning: &&ProtocolWarning| {
+            warning.reason != UNRECOGNISED_RESPONSES || *responses == 0
+        };
+        entries.iter().map(|(_, warning)| warning).filter(is_reportable).cloned().collect()
+    }
+
+    /// Warns that a check could not be performed.
+    pub(in crate::sim) fn warn(&mut self, reason: &str, message: String) {
+        self.warnings.record(message.clone(), (self.last_event, self.now), (reason, message));
+    }
+
+    /// Warns that a message was sent to a node or client that does not exist.
+    pub(in crate::sim) fn warn_unknown_destination(
+        &mut self,
+        (from, to): (NodeId, NodeId),
+        kind: &dyn Fn() -> Cow<'static, str>,
+        event: EventId,
+    ) {
+        if self.warnings.message_replaced {
+            return;
+        }
+        let kind = kind().into_owned();
+        let (sender, existing) =
+            (self.roster.name(from), describe_valid_ids(&self.roster, to.is_client()));
+        let message = format!("{sender} sends {kind} to {to}, but {existing}");
+        self.warnings.record(kind, (event, self.now), ("message-to-nobody", message));
+    }
+
+    /// Warns that a timer fired on a node that has no timer handler.
+    #[cold]
+    pub(in crate::sim) fn warn_unhandled_timer(
+        &mut self,
+        node: NodeId,
+        timer: &str,
+        event: EventId,
+    ) {
+        let kind = timer.chars().take_while(|ch| ch.is_alphanumeric()).collect();
+        let name = self.roster.name(node);
+        let message = format!("{name}'s timer {timer} fires, but its node has no `on_timer`");
+        self.warnings.record(kind, (event, self.now), ("timer-unhandled", message));
+    }
+
+    /// Returns true if no client has recognised any message as a response yet.
+    pub(in crate::sim) fn no_response_recognised(&self) -> bool {
+        self.warnings.responses == 0
+    }
+
+    /// Records that a client recognised a message as a response.
+    pub(in crate::sim) fn count_recognised_response(&mut self) {
+        self.warnings.responses += 1;
+    }
+
+    /// Warns that a client did not recognise a message. Called only while no response has been
+    /// recognised.
+    pub(in crate::sim) fn warn_unrecognised_response(
+        &mut self,
+        (from, to): (NodeId, NodeId),
+        kind: String,
+        event: EventId,
+    ) {
+        let (node, client) = (self.roster.name(from), self.roster.name(to));
+        let message = format!("{node} sends {client} {kind}, but `answer` never returns a reply");
+        self.warnings.record(kind, (event, self.now), (UNRECOGNISED_RESPONSES, message));
+    }
+}
+
+/// Reason code for a run in which clients received messages but recognised none as a response.
+const UNRECOGNISED_RESPONSES: &str = "answers-unheard";
+
+/// Describes which nodes or clients exist, for example `only n1 to n3 exist`.
+fn describe_valid_ids(roster: &Roster, clients: bool) -> String {
+    let (count, first) = match clients {
+        true => (roster.client_count(), NodeId::client(0)),
+        false => (roster.node_count(), NodeId::node(0)),
+    };
+    match count {
+        0 => "there are no clients".to_string(),
+        1 => format!("only {first} exists"),
+        _ if clients => format!("only {first} to {} exist", NodeId::client(count - 1)),
+        _ => format!("only {first} to {} exist", NodeId::node(count - 1)),
+    }
+}

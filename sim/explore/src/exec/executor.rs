@@ -1,0 +1,291 @@
+//! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
+//! share the same watchdog, panic handling and verdicts.
+
+use crate::exec::finished_run::FinishedRun;
+use crate::exec::panics::{self, CaughtPanic};
+use crate::exec::watchdog::Watchdog;
+use crate::results::verdict::RunVerdict;
+use crate::store::repro::{Origin, Repro};
+use crate::store::trace_file::{TraceError, TraceFile};
+use squall_engine::event::Event;
+use squall_engine::plan::Plan;
+use squall_engine::scenario::Roster;
+use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
+use squall_engine::trace::{Reader, RunState};
+use std::borrow::BorrowMut;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::time::Duration;
+
+/// A function that runs a plan, with an optional reader. See [`Executor::runner`].
+pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedRun, PlanError> + 'a;
+
+/// Runs plans of one protocol on the calling thread.
+///
+/// Every method that runs a plan returns an error if the plan is invalid for the protocol, or if
+/// the protocol panics while a reader formats a node or a message. Such an error is not a verdict
+/// on the run. A bug in squall is neither an error nor a violation: it unwinds as a
+/// [`panics::InternalError`].
+pub struct Executor<'a> {
+    subject: &'a dyn Subject,
+    clock: &'a dyn Fn() -> Duration,
+    watchdog: Box<dyn BorrowMut<Watchdog> + 'a>,
+    keep_next: bool,
+}
+
+impl<'a> Executor<'a> {
+    /// Creates an executor that owns or borrows its watchdog. `clock` is used only to measure the
+    /// wall time of each run, and is not visible to the simulation.
+    pub fn new(
+        subject: &'a dyn Subject,
+        clock: &'a dyn Fn() -> Duration,
+        watchdog: impl BorrowMut<Watchdog> + 'a,
+    ) -> Executor<'a> {
+        Executor { subject, clock, watchdog: Box::new(watchdog), keep_next: false }
+    }
+
+    /// Creates an executor that reports a wall time of zero for every run.
+    pub fn untimed(
+        subject: &'a dyn Subject,
+        watchdog: impl BorrowMut<Watchdog> + 'a,
+    ) -> Executor<'a> {
+        Executor::new(subject, &|| Duration::ZERO, watchdog)
+    }
+
+    /// Returns the protocol that this executor runs.
+    #[must_use]
+    pub fn subject(&self) -> &'a dyn Subject {
+        self.subject
+    }
+
+    /// Allows the next run of real programs to write to the directory named by `config.keep`. All
+    /// other runs ignore that setting, so shrinking, explaining and sweeps cannot overwrite files
+    /// that the user kept.
+    pub fn keep_next_run(&mut self) {
+        self.keep_next = true;
+    }
+
+    /// Runs a plan, ignoring `config.keep` unless `keep_next_run` was called. The plan in the
+    /// result never contains `config.keep`.
+    fn run_plan(
+        &mut self,
+        mut plan: Plan,
+        options: RunOptions<'_>,
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
+        if !std::mem::take(&mut self.keep_next) {
+            remove_keep_setting(self.subject, &mut plan);
+        }
+        let (mut run, decisions) = self.run_with(plan, options)?;
+        remove_keep_setting(self.subject, &mut run.plan);
+        Ok((run, decisions))
+    }
+
+    /// Runs a plan. The report includes the history.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn run(
+        &mut self,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, PlanError> {
+        Ok(self.run_plan(plan, RunOptions::default().with_reader(reader))?.0)
+    }
+
+    /// Runs a plan without recording the history if the run passes. Use this for bulk runs, since
+    /// formatting the history takes about as long as the run itself.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn run_without_history(
+        &mut self,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, PlanError> {
+        let options = RunOptions::default().with_reader(reader).without_history();
+        Ok(self.run_plan(plan, options)?.0)
+    }
+
+    /// Wraps [`Executor::run_without_history`] in a closure that can be passed to `shrink` and
+    /// `explain`.
+    pub fn runner(
+        &mut self,
+    ) -> impl FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedRun, PlanError> + use<'_, 'a>
+    {
+        |plan, reader| self.run_without_history(plan.clone(), reader)
+    }
+
+    /// Runs a plan, and also returns the operations that its clients issued and the delivery
+    /// decision for each message. The decisions are `None` if the protocol panicked outside its
+    /// handlers.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn run_with_decisions(
+        &mut self,
+        plan: Plan,
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
+        self.run_plan(plan, RunOptions::default().with_decisions().without_history())
+    }
+
+    /// Runs a plan and records the result as a repro.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn record_repro(&mut self, plan: Plan, origin: Origin) -> Result<Repro, PlanError> {
+        Repro::record(plan, origin, &mut |plan, reader| {
+            Ok(self.run_without_history(plan.clone(), Some(reader))?.report)
+        })
+    }
+
+    /// Runs a plan and writes its trace to `path`. `reader` observes the same run.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be written or the plan cannot be run. No partial file is
+    /// left behind.
+    pub fn write_trace(
+        &mut self,
+        plan: Plan,
+        path: &Path,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, TraceError> {
+        let kinds = self.subject.facts().kinds;
+        let mut trace = TraceFile::create(&path.to_string_lossy(), &plan, &kinds)?;
+        let mut readers = Readers::default().and(Some(&mut trace)).and(reader);
+        let run = self.run(plan, readers.as_reader()).map_err(|error| TraceError(error.0))?;
+        trace.finish(&run.report)?;
+        Ok(run)
+    }
+
+    /// Runs a plan with the given options, overriding `options.pulse` with the watchdog's handler
+    /// tracker.
+    pub(crate) fn run_with(
+        &mut self,
+        plan: Plan,
+        mut options: RunOptions<'_>,
+    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
+        let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
+        let name = format!("{}, seed {}", plan.name, plan.seed);
+        let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
+        options.pulse = Some(watchdog.begin_run(&name, nodes));
+        let mut guard = options.reader.take().map(|reader| PanicGuard { reader, panicked: None });
+        let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
+
+        let started = (self.clock)();
+        let guarded = panics::guard_run(&plan, || self.subject.run_with(&plan, options));
+        watchdog.end_run();
+        let (output, panicked) = guarded.unwrap_or_else(|error| error.raise());
+        let wall = (self.clock)().saturating_sub(started);
+        let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
+
+        if let Some(CaughtPanic { place: location, words: panic_message }) =
+            guard.and_then(|guard| guard.panicked)
+        {
+            let message =
+                format!("{name}: `view` or `Debug` panicked at {location}: {panic_message}");
+            return Err(PlanError(message));
+        }
+        let Some(output) = output else {
+            let message = panicked.as_ref().map_or("no message", |panicked| &panicked.words);
+            let description = format!("the protocol panicked outside its handlers: {message}");
+            let run = FinishedRun::aborted(plan, "panic", "panicked", description);
+            let panicked_at = panicked.map(|panicked| panicked.place);
+            return Ok((FinishedRun { wall_ns, panicked_at, ..run }, None));
+        };
+        let output = output?;
+        let verdict = RunVerdict::from_outcome(&output.report.outcome, &plan);
+        let panicked_at = panicked.map(|panicked| panicked.place);
+        let run =
+            FinishedRun { plan, report: output.report, wall_ns, judgement: verdict, panicked_at };
+        Ok((run, output.decisions))
+    }
+}
+
+impl fmt::Debug for Executor<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let protocol = self.subject.facts().protocol;
+        f.debug_struct("Executor").field("protocol", &protocol).finish_non_exhaustive()
+    }
+}
+
+/// Reruns a plan and returns its decisions, like [`Executor::run_with_decisions`]. There is no
+/// watchdog, so the plan must be known to terminate.
+pub(crate) fn rerun_for_decisions(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
+    let options = RunOptions::default().with_decisions().without_history();
+    let mut plan = plan.clone();
+    remove_keep_setting(subject, &mut plan);
+    let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
+    let (output, _) = guarded.unwrap_or_else(|error| error.raise());
+    output?.ok()?.decisions
+}
+
+fn remove_keep_setting(subject: &dyn Subject, plan: &mut Plan) {
+    if subject.starts_programs()
+        && let Some(config) = plan.config.as_object_mut()
+    {
+        config.remove("keep");
+    }
+}
+
+/// Forwards the events of a run to several readers.
+#[derive(Default)]
+pub struct Readers<'a>(Vec<&'a mut dyn Reader>);
+
+impl<'a> Readers<'a> {
+    /// Adds `reader` to the set if it is `Some`.
+    #[must_use]
+    pub fn and<'r: 'a>(mut self, reader: Option<&'a mut (dyn Reader + 'r)>) -> Readers<'a> {
+        if let Some(reader) = reader {
+            self.0.push(reader);
+        }
+        self
+    }
+
+    /// Returns the set as a single reader, or `None` if it is empty. A run without a reader is
+    /// faster.
+    pub fn as_reader(&mut self) -> Option<&mut dyn Reader> {
+        if self.0.is_empty() { None } else { Some(self) }
+    }
+}
+
+impl Reader for Readers<'_> {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
+        for reader in &mut self.0 {
+            reader.event(event, state);
+        }
+    }
+}
+
+/// Wraps a reader and catches its panics, so that they do not end the run.
+struct PanicGuard<'a> {
+    reader: &'a mut dyn Reader,
+    panicked: Option<CaughtPanic>,
+}
+
+impl Reader for PanicGuard<'_> {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
+        if self.panicked.is_none() {
+            let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, state)));
+            self.panicked = read.err().and_then(|_| panics::last_run_panic());
+        }
+    }
+}
+
+/// Runs a plan. Superseded by [`Executor`]. If the run passes, the report includes the history only
+/// when a reader is given.
+#[doc(hidden)]
+pub fn execute(
+    subject: &dyn Subject,
+    plan: Plan,
+    reader: Option<&mut dyn Reader>,
+    clock: &dyn Fn() -> Duration,
+    watchdog: &mut Watchdog,
+) -> Result<FinishedRun, PlanError> {
+    let mut executor = Executor::new(subject, clock, watchdog);
+    if reader.is_some() {
+        executor.run(plan, reader)
+    } else {
+        executor.run_without_history(plan, None)
+    }
+}

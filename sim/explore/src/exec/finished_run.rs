@@ -1,0 +1,81 @@
+//! The result of running one plan, including its verdict.
+
+use crate::results::symptom::Symptom;
+use crate::results::verdict::RunVerdict;
+use squall_engine::ids::{EventId, Time};
+use squall_engine::plan::Plan;
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::sim::{Stats, Violation};
+use squall_engine::subject::Report;
+
+/// A finished run: its plan, report and verdict.
+#[derive(Clone, Debug)]
+pub struct FinishedRun {
+    /// The plan that was run.
+    pub plan: Plan,
+    /// The outcome and history of the run.
+    pub report: Report,
+    /// Wall-clock duration of the run, in nanoseconds.
+    pub wall_ns: u64,
+    /// The verdict, given what the scenario expects.
+    pub judgement: RunVerdict,
+    /// The source location of the protocol's panic, if it panicked.
+    pub panicked_at: Option<String>,
+}
+
+impl FinishedRun {
+    /// Creates a placeholder for a run whose report is unavailable, so that only its ending is
+    /// known.
+    #[must_use]
+    pub fn from_ending(plan: Plan, ending: Ending) -> FinishedRun {
+        let triggered_faults = plan.faults.iter().filter(|fault| fault.when.is_some());
+        let outcome = Outcome {
+            ending,
+            cause: None,
+            events: 0,
+            simulated: Time::ZERO,
+            digest: Default::default(),
+            stats: Stats::default(),
+            standings: Vec::new(),
+            chances: Vec::new(),
+            strikes: Vec::new(),
+            unfired: triggered_faults.map(|fault| fault.name.clone()).collect(),
+            unsampled: Vec::new(),
+            oversights: Vec::new(),
+            reproducible: false,
+        };
+        let verdict = RunVerdict::from_outcome(&outcome, &plan);
+        let (history, faults, unapplied) = (Vec::new(), Vec::new(), Vec::new());
+        let report = Report { outcome, history, faults, unapplied };
+        FinishedRun { plan, report, wall_ns: 0, judgement: verdict, panicked_at: None }
+    }
+
+    /// Creates a result for a run that was aborted by a failure outside the simulation, and reports
+    /// that failure as a violation.
+    #[must_use]
+    pub fn aborted(plan: Plan, property: &str, reason: &str, message: String) -> FinishedRun {
+        let violation = Violation {
+            property: property.to_string(),
+            reason: reason.to_string(),
+            sentence: message,
+            event: EventId::BEGINNING,
+            at: Time::ZERO,
+            witnesses: Vec::new(),
+        };
+        FinishedRun::from_ending(plan, Ending::Violated(violation))
+    }
+
+    /// Returns the symptom used to group runs that failed in the same way, or `None` if all
+    /// properties held.
+    #[must_use]
+    pub fn symptom(&self) -> Option<Symptom> {
+        Symptom::from_outcome(&self.report.outcome, self.panicked_at.as_deref())
+    }
+
+    /// Returns the violated property and its reason code, or a signature for an inconclusive run.
+    /// Returns `None` if all properties held.
+    #[must_use]
+    pub fn signature(&self) -> Option<String> {
+        self.symptom().map(|symptom| symptom.signature)
+    }
+}

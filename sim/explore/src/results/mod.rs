@@ -1,0 +1,10 @@
+//! Interprets finished runs: verdicts, failure grouping, coverage and the events behind a violation.
+
+pub mod causal_history;
+pub mod coverage;
+pub mod fingerprint;
+pub mod story;
+pub mod symptom;
+pub(crate) mod tally;
+pub mod vacuity;
+pub mod verdict;

@@ -1,0 +1,171 @@
+//! Symptoms, which classify failures before they are shrunk or explained.
+//!
+//! Invariant: run-specific numbers and participant names never affect a symptom. Baselines store
+//! symptoms, so a symptom must not contain squall's own user-facing messages.
+
+use crate::text::{to_single_line, truncate_end};
+use squall_engine::run::{Ending, Outcome};
+use squall_engine::sim::Violation;
+use std::fmt;
+
+#[doc(hidden)]
+pub use crate::compat::symptom::*;
+
+/// Maximum number of characters of a message that are included in a cause.
+const CAUSE_CHARS_MAX: usize = 120;
+
+/// The signature and cause shared by all runs that fail in the same way.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Symptom {
+    /// The violated property and its reason code, or `undecided` or `out of steps` if there was no
+    /// verdict.
+    pub signature: String,
+    /// Additional detail: the panic message and location, or the limit that was reached.
+    pub cause: Option<String>,
+}
+
+impl Symptom {
+    /// Returns the symptom of a run, or `None` if it passed. `panicked_at` is the source location
+    /// of the protocol's panic, if any.
+    #[must_use]
+    pub fn from_outcome(outcome: &Outcome, panicked_at: Option<&str>) -> Option<Symptom> {
+        let symptom = Symptom::from_ending(&outcome.ending, panicked_at)?;
+        Some(Symptom { cause: outcome.cause.clone().or(symptom.cause), ..symptom })
+    }
+
+    /// Like [`Symptom::from_outcome`], for a run without an [`Outcome::cause`]. The cause is
+    /// derived from the panic message or from the message of the protocol's own checker.
+    #[must_use]
+    pub fn from_ending(ending: &Ending, panicked_at: Option<&str>) -> Option<Symptom> {
+        let (signature, cause) = match ending {
+            Ending::Passed => return None,
+            Ending::Violated(violation) => {
+                let location =
+                    panicked_at.map(|location| format!(" at {location}")).unwrap_or_default();
+                let cause =
+                    panic_message(violation).map(|message| normalize_message(message) + &location);
+                (violation.signature(), cause)
+            }
+            Ending::Undecided(reason) => ("undecided".to_string(), Some(normalize_message(reason))),
+            Ending::OutOfSteps(reason) => {
+                ("out of steps".to_string(), Some(normalize_message(reason)))
+            }
+        };
+        Some(Symptom { signature, cause })
+    }
+}
+
+impl fmt::Display for Symptom {
+    /// Formats the symptom, for example `panic/panicked: the queue is full at src/queue.rs:41:9`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.signature)?;
+        self.cause.iter().try_for_each(|cause| write!(f, ": {cause}"))
+    }
+}
+
+/// Returns the protocol's panic message if the violation is a panic. The violation's text has the
+/// form `SOURCE: MESSAGE`.
+pub(crate) fn panic_message(violation: &Violation) -> Option<&str> {
+    let (_, message) = violation.sentence.split_once(": ").unwrap_or_default();
+    (violation.property == "panic").then_some(message)
+}
+
+/// Returns the first line of a message, with every word that contains a digit replaced by `…`.
+fn normalize_message(message: &str) -> String {
+    let first = message.trim().lines().next().unwrap_or_default();
+    let mask_digits =
+        |mask_digits: &str| match mask_digits.bytes().any(|byte| byte.is_ascii_digit()) {
+            true => "…".to_string(),
+            false => mask_digits.to_string(),
+        };
+    let tokens: Vec<String> = first.split_whitespace().map(mask_digits).collect();
+    truncate_end(&to_single_line(&tokens.join(" ")), CAUSE_CHARS_MAX)
+}
+
+/// Strips the trailing line and column from a cause, so that it still matches after the code has
+/// moved.
+#[must_use]
+pub fn strip_line_and_column(cause: &str) -> &str {
+    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let mut rest = cause;
+    while let Some((before, _)) = rest.rsplit_once(':').filter(|(_, after)| is_number(after)) {
+        rest = before;
+    }
+    rest
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::FinishedRun;
+    use crate::exec::watchdog::HangReport;
+    use crate::sweep::example_plan;
+    use squall_engine::handler_tracker::Callback;
+    use squall_engine::ids::{EventId, Time};
+    use std::time::Duration;
+
+    fn assert_symptom(property: &str, message: &str, location: Option<&str>, want: &str) {
+        let violation = Violation {
+            property: property.to_string(),
+            reason: "r".to_string(),
+            sentence: message.to_string(),
+            event: EventId(7),
+            at: Time::ZERO,
+            witnesses: Vec::new(),
+        };
+        let symptom = Symptom::from_ending(&Ending::Violated(violation), location);
+        assert_eq!(symptom.map(|symptom| symptom.to_string()).as_deref(), Some(want));
+    }
+
+    #[test]
+    fn panic_symptom_includes_message_and_location() {
+        let at = Some("src/main.rs:4:9");
+        let want = "panic/r: index … is full at src/main.rs:4:9";
+        assert_symptom("panic", "a handler of n1 panicked: index 3 is full", at, want);
+        assert_symptom("panic", "a handler of n2 panicked: index 5 is full\nleft: 7", at, want);
+        assert_symptom("panic", "a monitor or model panicked: no", None, "panic/r: no");
+        assert_symptom("linear", "c1 read 7: a stale value", at, "linear/r");
+    }
+
+    #[test]
+    fn out_of_steps_symptom_includes_reason() {
+        let symptom_text =
+            |ending| Symptom::from_ending(&ending, None).map(|symptom| symptom.to_string());
+        let events =
+            symptom_text(Ending::OutOfSteps("500 events, the limit, were reached".to_string()));
+        assert_eq!(events.as_deref(), Some("out of steps: … events, the limit, were reached"));
+        let other =
+            symptom_text(Ending::OutOfSteps("more than 9 messages were in flight".to_string()));
+        assert_ne!(events, other);
+        assert_eq!(symptom_text(Ending::Passed), None);
+    }
+
+    #[test]
+    fn outcome_cause_takes_precedence_over_message() {
+        let mut run =
+            FinishedRun::from_ending(example_plan(), Ending::OutOfSteps("reworded".to_string()));
+        run.report.outcome.cause = Some("status 2".to_string());
+        let symptom = run.symptom().map(|symptom| symptom.to_string());
+        assert_eq!(symptom.as_deref(), Some("out of steps: status 2"));
+    }
+
+    /// An isolated run reports a stuck handler as text, so the wording is part of the baseline
+    /// format.
+    #[test]
+    fn stuck_handler_cause_is_stable() {
+        let stuck = HangReport {
+            run: "a/b, seed 1".to_string(),
+            handler: Some(("n1".to_string(), EventId(5))),
+            outside: Callback::View,
+            patience: Duration::from_secs(10),
+        };
+        let want = "a/b, seed … the handler of … for … has not returned for … s";
+        assert_eq!(normalize_message(&stuck.to_string()), want);
+    }
+
+    #[test]
+    fn line_and_column_are_stripped_from_cause() {
+        assert_eq!(strip_line_and_column("full at src/main.rs:4:9"), "full at src/main.rs");
+        assert_eq!(strip_line_and_column("full"), "full");
+    }
+}

@@ -1,0 +1,7 @@
+//! Reads and writes the files that describe a run: repros and traces.
+
+pub(crate) mod decimal;
+pub mod files;
+pub(crate) mod json;
+pub mod repro;
+pub mod trace_file;

@@ -1,0 +1,298 @@
+//! Draws the space-time diagram, with one event per row and the lanes to the left of the event
+//! text.
+//!
+//! A message is a horizontal arrow on the row of its delivery or loss, so arrows never cross.
+
+use super::RenderContext;
+use super::canvas::{Canvas, TextStyle};
+use super::lanes::{self, ColumnLayout, draw_lane_lines, event_endpoints};
+use crate::causality::{CausalCones, CausalOrder};
+use crate::recording::Recording;
+use crate::tui::view::View;
+use ratatui::layout::Rect;
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::EventId;
+use squall_explore::text::truncate_middle;
+
+enum DiagramLine {
+    Event(EventId),
+    /// A placeholder for the given number of hidden events before the given event.
+    Hidden(u64, EventId),
+    /// A spacer row that represents time passing before the given event.
+    TimeGap(EventId),
+}
+
+pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, area: Rect) {
+    let RenderContext { recording, view } = scene;
+    let columns = ColumnLayout::new(scene, area);
+    let is_partitioned = recording.is_partitioned(view.cursor);
+    let top = first_body_row(scene, area);
+    lanes::draw_lane_header(canvas, &columns, area);
+    if is_partitioned {
+        lanes::draw_partition_sides(canvas, scene, &columns, area.y + 1);
+    }
+    let lines = visible_lines(recording, view, usize::from(area.bottom().saturating_sub(top)));
+    let shown = lines.iter().filter_map(|line| match line {
+        DiagramLine::Event(id) => Some(*id),
+        DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
+    });
+    let shown: Vec<EventId> = shown.collect();
+    let (first, last) = (shown.first().copied(), shown.last().copied());
+    let first = first.unwrap_or(view.cursor).min(view.cursor);
+    let last = last.unwrap_or(view.cursor).max(view.cursor);
+    let cones = CausalCones::new(recording, view.cursor, first, last);
+    for (y, line) in (top..area.bottom()).zip(&lines) {
+        match line {
+            DiagramLine::Event(id) => {
+                let event = recording.event(*id).expect("rows are events of the run");
+                draw_event_row(canvas, scene, &columns, y, &event, cones.causal_order(*id));
+            }
+            DiagramLine::Hidden(count, next) => {
+                draw_lane_lines(canvas, recording, &columns, y, *next, Some('⋮'));
+                let plural = if *count == 1 { "" } else { "s" };
+                let text = format!("{count} event{plural} hidden");
+                canvas.draw_text(columns.text, y, &text, TextStyle::Dim);
+            }
+            DiagramLine::TimeGap(next) => {
+                draw_lane_lines(canvas, recording, &columns, y, *next, None)
+            }
+        }
+    }
+}
+
+/// Returns the screen row of the first line below the diagram's header.
+fn first_body_row(scene: &RenderContext<'_>, area: Rect) -> u16 {
+    area.y + 1 + u16::from(scene.recording.is_partitioned(scene.view.cursor))
+}
+
+/// Returns the event displayed on screen row `y`, if any.
+pub(crate) fn event_at_row(scene: &RenderContext<'_>, area: Rect, y: u16) -> Option<EventId> {
+    let top = first_body_row(scene, area);
+    let height = usize::from(area.bottom().saturating_sub(top));
+    let index = usize::from(y.checked_sub(top)?);
+    match visible_lines(scene.recording, scene.view, height).get(index)? {
+        DiagramLine::Event(id) => Some(*id),
+        DiagramLine::Hidden(..) | DiagramLine::TimeGap(_) => None,
+    }
+}
+
+/// Returns the visible lines, with the cursor two thirds of the way down where possible.
+fn visible_lines(recording: &Recording, view: &View, height: usize) -> Vec<DiagramLine> {
+    let rows = &view.rows;
+    let here = view.cursor_row();
+    let after = height / 3;
+    let mut before = Vec::new();
+    let mut index = here.min(rows.len());
+    let has_cursor = rows.get(here) == Some(&view.cursor);
+    if !has_cursor {
+        before.push(DiagramLine::Event(view.cursor));
+        push_gap_lines(
+            recording,
+            view,
+            index.checked_sub(1).map(|at| rows[at]),
+            view.cursor,
+            &mut before,
+        );
+    } else {
+        index += 1;
+    }
+    while index > 0 && before.len() < height {
+        index -= 1;
+        before.push(DiagramLine::Event(rows[index]));
+        let earlier = index.checked_sub(1).map(|at| rows[at]);
+        push_gap_lines(recording, view, earlier, rows[index], &mut before);
+    }
+    before.truncate(height);
+    let mut later = Vec::new();
+    let mut previous = view.cursor;
+    for row in &rows[(here + usize::from(has_cursor)).min(rows.len())..] {
+        if later.len() >= height {
+            break;
+        }
+        let mut gap = Vec::new();
+        push_gap_lines(recording, view, Some(previous), *row, &mut gap);
+        later.extend(gap.into_iter().rev());
+        later.push(DiagramLine::Event(*row));
+        previous = *row;
+    }
+    let keep = before.len().min(height - after.min(later.len()));
+    before.truncate(keep);
+    later.truncate(height - keep);
+    before.into_iter().rev().chain(later).collect()
+}
+
+/// Pushes the lines that precede an event: spacers for elapsed time and a placeholder for hidden
+/// events.
+fn push_gap_lines(
+    recording: &Recording,
+    view: &View,
+    earlier: Option<EventId>,
+    event: EventId,
+    lines: &mut Vec<DiagramLine>,
+) {
+    let before = earlier.unwrap_or(EventId::BEGINNING);
+    if view.spaced {
+        let at = |id| recording.event(id).map_or(0, |event| event.at.as_nanos());
+        let elapsed = at(event).saturating_sub(at(before));
+        let rows = [1_000_000, 10_000_000, 100_000_000].iter().filter(|step| elapsed >= **step);
+        lines.extend(rows.map(|_| DiagramLine::TimeGap(event)));
+    }
+    let hidden = event.0.saturating_sub(before.0 + 1);
+    // Story mode hides nearly all events, so placeholders would fill the screen.
+    if hidden > 0 && view.is_filtered() && !view.story {
+        lines.push(DiagramLine::Hidden(hidden, event));
+    }
+}
+
+fn draw_event_row(
+    canvas: &mut Canvas<'_>,
+    scene: &RenderContext<'_>,
+    columns: &ColumnLayout,
+    y: u16,
+    event: &Event,
+    cone: CausalOrder,
+) {
+    let recording = scene.recording;
+    let (mark, tone) = match cone {
+        CausalOrder::Before => ("<", TextStyle::Bold),
+        CausalOrder::Here => ("▌", TextStyle::Bold),
+        CausalOrder::After => (">", TextStyle::Bold),
+        CausalOrder::Concurrent => (" ", TextStyle::Dim),
+    };
+    let (numbers, times) = (columns.id_width, columns.time_width);
+    let (id, at) = (event.id.to_string(), event.at.to_string());
+    let front = format!("{mark}{id:>numbers$} {at:>times$}");
+    canvas.draw_text(0, y, &front, tone);
+    draw_lane_lines(canvas, recording, columns, y, event.id, None);
+    draw_event_glyphs(canvas, recording, columns, y, event);
+    let violated = recording.violation().is_some_and(|violation| violation.event == event.id);
+    let witness = recording.violation().filter(|found| found.witnesses.contains(&event.id));
+    let (text, role_change) = describe_event(scene, event);
+    let width = usize::from(columns.right.saturating_sub(columns.text + 1));
+    let max_width = width.saturating_sub(if violated || witness.is_some() { 2 } else { 0 });
+    let role_change = role_change.map(|role| format!("  → {role}")).unwrap_or_default();
+    let text = shorten_description(&text, max_width.saturating_sub(role_change.chars().count()))
+        + &role_change;
+    let text = truncate_middle(&text, max_width);
+    let tone = match (cone, event.kind) {
+        (CausalOrder::Here, _) => TextStyle::Cursor,
+        (_, kind) if is_fault(kind) => TextStyle::Fault,
+        _ => tone,
+    };
+    canvas.draw_text(columns.text, y, &text, tone);
+    if violated || witness.is_some() {
+        let x = columns.text + text.chars().count() as u16 + 1;
+        canvas.draw_glyph(x, y, '‼', TextStyle::Violation);
+    }
+}
+
+/// Shortens an event description to `max_width`, truncating the details before the outcome.
+fn shorten_description(text: &str, max_width: usize) -> String {
+    let both = text.split_once(" · ").filter(|_| text.chars().count() > max_width);
+    let Some((details, outcome)) = both else { return truncate_middle(text, max_width) };
+    let name = details.split(' ').next().unwrap_or(details).chars().count() + 1;
+    let left = max_width.saturating_sub(outcome.chars().count() + 3).max(name);
+    truncate_middle(&format!("{} · {outcome}", truncate_middle(details, left)), max_width)
+}
+
+fn is_fault(kind: EventKind) -> bool {
+    matches!(
+        kind,
+        EventKind::Begin { .. }
+            | EventKind::Turn { .. }
+            | EventKind::End { .. }
+            | EventKind::Skip { .. }
+            | EventKind::Crash
+            | EventKind::Pause
+            | EventKind::Lost { .. }
+    )
+}
+
+/// Returns the story step's description in story mode. Otherwise returns the event's description
+/// and the node's new role, if the role changed.
+fn describe_event<'a>(scene: &RenderContext<'a>, event: &Event) -> (String, Option<&'a str>) {
+    let findings = scene.view.findings.as_ref().filter(|_| scene.view.story);
+    if let Some(step) = findings.and_then(|findings| findings.find_step(event.id)) {
+        return (step.sentence.clone(), None);
+    }
+    (scene.recording.describe_event(event), role_after_change(scene.recording, event))
+}
+
+/// Returns the node's new role if `event` changed it.
+fn role_after_change<'a>(recording: &'a Recording, event: &Event) -> Option<&'a str> {
+    let node = event.place.filter(|participant| !participant.is_client())?.index();
+    let before = EventId(event.id.0 - 1);
+    let changed = recording.find_change(node, None, before, true) == Some(event.id);
+    let role = recording.role(node, event.id);
+    let is_transition = changed && !role.is_empty() && !recording.role(node, before).is_empty();
+    is_transition.then_some(role)
+}
+
+fn draw_event_glyphs(
+    canvas: &mut Canvas<'_>,
+    recording: &Recording,
+    columns: &ColumnLayout,
+    y: u16,
+    event: &Event,
+) {
+    let [from, to] = event_endpoints(recording, event);
+    let lane = |end: usize| columns.groups.lane_of(end);
+    let Some(to) = to.map(lane) else { return draw_global_event(canvas, columns, y) };
+    let glyph = match event.kind {
+        EventKind::Deliver { .. } => '●',
+        EventKind::Lost { .. } => '╳',
+        EventKind::Timer => '◆',
+        EventKind::Crash => '✕',
+        EventKind::Start { restarts: 1.. } | EventKind::Resume => '↻',
+        _ => '◇',
+    };
+    let tone = match event.kind {
+        EventKind::Crash | EventKind::Lost { .. } | EventKind::Pause => TextStyle::Fault,
+        _ => TextStyle::Bold,
+    };
+    if let Some(from) = from.map(lane).filter(|from| *from != to) {
+        draw_arrow(canvas, columns, y, (from, to));
+    }
+    if let Some(x) = columns.lane_column(to) {
+        canvas.draw_glyph(x, y, glyph, tone);
+    }
+}
+
+/// Draws a horizontal arrow between two lanes. An endpoint that is scrolled out of view is clamped
+/// to the edge.
+fn draw_arrow(canvas: &mut Canvas<'_>, columns: &ColumnLayout, y: u16, (from, to): (usize, usize)) {
+    let edge = |lane: usize| match columns.lane_column(lane) {
+        Some(x) => x,
+        None if lane < columns.first => columns.lanes,
+        None => columns.text.saturating_sub(2),
+    };
+    let (start, end) = (edge(from), edge(to));
+    let (low, high) = (start.min(end), start.max(end));
+    for x in low + 1..high {
+        canvas.draw_glyph(
+            x,
+            y,
+            if columns.is_lane_column(x) { '┼' } else { '─' },
+            TextStyle::Plain,
+        );
+    }
+    if columns.lane_column(from).is_some() {
+        canvas.draw_glyph(start, y, '○', TextStyle::Plain);
+    }
+    match high.checked_sub(low) {
+        Some(distance) if distance > 1 && end > start => {
+            canvas.draw_glyph(end - 1, y, '►', TextStyle::Plain)
+        }
+        Some(distance) if distance > 1 => canvas.draw_glyph(end + 1, y, '◄', TextStyle::Plain),
+        _ => {}
+    }
+}
+
+/// Draws a dashed line across all lanes, for an event that belongs to no single participant.
+fn draw_global_event(canvas: &mut Canvas<'_>, columns: &ColumnLayout, y: u16) {
+    for x in columns.lanes..columns.text.saturating_sub(1) {
+        if !columns.is_lane_column(x) {
+            canvas.draw_glyph(x, y, '╌', TextStyle::Fault);
+        }
+    }
+}

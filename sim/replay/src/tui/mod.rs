@@ -1,0 +1,11 @@
+//! The interactive terminal replay: key handling, navigation, screen state and rendering.
+
+pub(crate) mod frame;
+pub(crate) mod key_notation;
+pub(crate) mod keys;
+pub(crate) mod lane_groups;
+pub(crate) mod navigation;
+pub(crate) mod query;
+pub(crate) mod session;
+pub(crate) mod terminal;
+pub(crate) mod view;
