@@ -8,7 +8,6 @@ mod checkers;
 mod codec;
 pub mod command;
 mod compat;
-mod escape;
 pub mod format;
 mod generator;
 mod hashing;

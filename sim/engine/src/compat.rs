@@ -790,3 +790,35 @@ impl Target {
         self.selectors()
     }
 }
+
+impl Event {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn words(&self) -> String {
+        self.describe()
+    }
+}
+
+impl crate::env::disk::DiskError {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn words(self) -> &'static str {
+        self.describe()
+    }
+}
+
+impl crate::env::network::Loss {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn words(self) -> &'static str {
+        self.describe()
+    }
+}
+
+impl crate::config::plan::Override {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn words(&self) -> String {
+        self.describe()
+    }
+}

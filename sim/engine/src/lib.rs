@@ -1,5 +1,28 @@
 //! The simulation kernel of squall. It executes one run of a protocol under faults determined by a
 //! seed.
+//!
+//! # Where to start
+//!
+//! To write a protocol, import `squall::prelude`. It re-exports what you need from [`protocol`],
+//! [`node`], [`monitor`], [`disk`], [`view`], [`ids`] and [`units`]; [`harness`] drives a single
+//! node in a unit test. To run plans from your own tool, start at [`subject::Subject`].
+//!
+//! # Layers
+//!
+//! From the bottom up, each layer builds on those before it:
+//!
+//! * **Base**: [`ids`], [`units`], [`digest`], [`stream`], [`measure`], [`view`] and
+//!   [`handler_tracker`] are the value types that every layer uses.
+//! * **Configuration**: [`scenario`] parses and validates scenario files, and [`plan`] holds what a
+//!   scenario and a seed determine. [`derived`] defines rates and ratios over counters.
+//! * **Environment**: [`network`], [`latency`], [`disk`] and [`clock`] model the hardware.
+//! * **Protocol API**: a protocol implements [`protocol`] and [`node`], and declares [`monitor`]s
+//!   and [`fault_points`]. The kernel sees it through [`host`], [`effect`] and [`event`], and takes
+//!   every random choice from a [`decider`].
+//! * **Faults**: [`chaos`] generates faults before a run, and [`storm`] injects them during it.
+//! * **Simulation**: [`sim`] is the event loop, together with the checks that it applies.
+//! * **Entry points**: [`run`] runs a simulation to its end, [`trace`] records it, and [`subject`]
+//!   offers both without the protocol's types.
 
 mod api;
 mod base;

@@ -484,3 +484,27 @@ impl Watchdog {
         self.timeout()
     }
 }
+
+#[doc(hidden)]
+pub fn execute(
+    subject: &dyn squall_engine::subject::Subject,
+    plan: Plan,
+    reader: Option<&mut dyn squall_engine::trace::Reader>,
+    clock: &dyn Fn() -> Duration,
+    watchdog: &mut Watchdog,
+) -> Result<FinishedRun, squall_engine::subject::PlanError> {
+    let mut executor = crate::Executor::new(subject, clock, watchdog);
+    if reader.is_some() {
+        executor.run(plan, reader)
+    } else {
+        executor.run_without_history(plan, None)
+    }
+}
+
+impl crate::fingerprint::Fingerprint {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of(violation: &Violation, steps: &[Step]) -> Self {
+        crate::fingerprint::legacy::hash_steps(violation, steps)
+    }
+}

@@ -13,7 +13,7 @@ pub mod sweep;
 pub mod text;
 pub mod what_if;
 
-pub use exec::executor::{Executor, Readers, Run, execute};
+pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{capture, determinism, isolated, panics, watchdog, worker};
@@ -27,4 +27,4 @@ pub use store::json::pretty;
 pub use store::{files, repro, trace_file};
 
 #[doc(hidden)]
-pub use crate::compat::root::*;
+pub use crate::compat::{execute, root::*};

@@ -1,6 +1,6 @@
 //! Helpers for truncating, wrapping and quoting user-facing text.
 
-use squall_check::markup::is_unsafe_char;
+use squall_check::markup::is_unsafe_in_line;
 
 #[doc(hidden)]
 pub use crate::compat::text::*;
@@ -42,7 +42,7 @@ fn truncate_keeping_suffix(text: &str, width: usize, end: usize) -> String {
 /// Replaces line breaks and other control characters with spaces.
 #[must_use]
 pub fn to_single_line(text: &str) -> String {
-    text.replace(|ch: char| ch.is_control() || is_unsafe_char(ch), " ")
+    text.replace(is_unsafe_in_line, " ")
 }
 
 /// Wraps text at word boundaries into lines of at most `width` characters.

@@ -1,10 +1,18 @@
 //! Hidden aliases that keep the names of version 0.1.0 working. New code must not use them.
 
-use crate::channel::{Closed, WatchReceiver};
+use crate::channel::{Closed, OneshotReceiver, OneshotSender, WatchReceiver, WatchSender};
 use crate::{Handle, Message, Programs, TaskNode};
 use squall_engine::node::Context;
 use squall_engine::view::View;
 use std::path::PathBuf;
+
+pub(crate) mod channel {
+    #[doc(hidden)]
+    pub use crate::channel::{
+        OneshotReceiver as Kept, OneshotSender as Promise, WatchReceiver as Watcher,
+        WatchSender as Shower,
+    };
+}
 
 pub(crate) mod models {
     #[doc(hidden)]
@@ -25,6 +33,11 @@ pub(crate) mod strategies {
 }
 
 impl<M: Message> Handle<M> {
+    #[doc(hidden)]
+    pub fn tell(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
+        self.with_context(action);
+    }
+
     #[doc(hidden)]
     pub async fn ask<R: 'static>(
         &self,
@@ -50,5 +63,38 @@ impl<T> WatchReceiver<T> {
     #[doc(hidden)]
     pub async fn updated(&mut self) -> Result<(), Closed> {
         self.wait_for_update().await
+    }
+}
+
+impl crate::Check {
+    #[doc(hidden)]
+    pub fn overlook(self, warning: &str) -> Self {
+        self.allow(warning)
+    }
+
+    #[doc(hidden)]
+    pub fn twice_every(self, seeds: u32) -> Self {
+        self.check_determinism_every(seeds)
+    }
+}
+
+impl<T> OneshotSender<T> {
+    #[doc(hidden)]
+    pub fn keep(self, value: T) {
+        self.send(value);
+    }
+}
+
+impl<T> OneshotReceiver<T> {
+    #[doc(hidden)]
+    pub async fn wait(self) -> Option<T> {
+        self.recv().await
+    }
+}
+
+impl<T> WatchSender<T> {
+    #[doc(hidden)]
+    pub fn show(&self, value: T) {
+        self.send(value);
     }
 }

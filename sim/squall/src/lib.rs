@@ -32,6 +32,10 @@
 //! | define client operations and their correct results | [`models`] |
 //! | write nodes as async tasks | [`task_node`] |
 //! | unit-test a single node | [`Harness`] |
+//! | inspect the result of each run | [`Outcome`], [`Ending`] |
+//! | add a protocol to a command line | [`Subject`], [`ProtocolSubject`] |
+//! | check a history without a simulation | [`check_histories`] |
+//! | use the kernel directly | [`engine`], whose front page describes its layers |
 //! | look something up | the [`guide`] |
 //!
 //! # Features
@@ -75,10 +79,12 @@ pub use squall_engine as engine;
 ///
 /// let read = node.request(RegisterOp::Read);
 /// node.deliver(NodeId::client(0), Message::Ask(read));
-/// let (to, answer) = node.sent().remove(0);
+/// let (to, answer) = node.take_sent().remove(0);
 /// assert_eq!(format!("{to} {answer:?}"), "c1 Tell(c1#1 Value(5))");
 /// ```
 pub use squall_engine::harness::Harness;
+pub use squall_engine::run::{Ending, Outcome};
+pub use squall_engine::subject::{ProtocolSubject, Subject};
 #[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};

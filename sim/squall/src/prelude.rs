@@ -176,7 +176,7 @@ pub use squall_engine::protocol::Protocol;
 ///             terms.sort_unstable();
 ///             match terms.windows(2).find(|pair| pair[0] == pair[1]) {
 ///                 Some(pair) => {
-///                     Err(Breach::new("two-leaders", format!("two nodes lead term {}.", pair[0])))
+///                     Err(PropertyFailure::new("two-leaders", format!("two nodes lead term {}.", pair[0])))
 ///                 }
 ///                 None => Ok(()),
 ///             }

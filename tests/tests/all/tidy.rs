@@ -3,6 +3,8 @@
 //! Each test reports all offending locations, not just the first.
 
 mod architecture;
+mod layers;
+mod renames;
 mod source_scan;
 
 use squall_tests::workspace::{files, read};

@@ -4,6 +4,7 @@
 //! These tests recompile squall, so they only run on request:
 //! `cargo test -p squall-tests --features outside --test outside`.
 
+mod released_crates;
 mod tutorial;
 
 use squall_tests::workspace::{cargo_in, root};

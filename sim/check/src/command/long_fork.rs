@@ -3,9 +3,9 @@
 
 use super::reporter::Reporter;
 use super::{CheckError, CheckOptions, CheckResult, CheckVerdict};
-use crate::escape::escape_for_terminal;
 use crate::format::{Call, ClientNames, Datum, FormatError, Outcome, Recording};
 use crate::hashing::FixedMap;
+use crate::markup::escape_for_terminal;
 use serde_json::json;
 
 pub(super) const NAME: &str = "long-fork";

@@ -364,22 +364,12 @@ fn report_nothing_checked(
     Ok(CheckResult { said: verdict, read_as, operations, answered: 0, text, data, page: None })
 }
 
-/// Formats a count with a pluralised noun, such as `1 operation` or `2,000 operations`.
-fn format_count(number: usize, noun: &str) -> String {
-    format!("{} {noun}{}", format_thousands(number), if number == 1 { "" } else { "s" })
+fn format_count(count: usize, noun: &str) -> String {
+    crate::markup::format_count(count as u64, noun)
 }
 
-/// Formats a number with thousands separators, such as `1,234,567`.
 fn format_thousands(number: usize) -> String {
-    let digits = number.to_string();
-    let mut text = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
+    crate::markup::format_number(number as u64)
 }
 
 /// Checks one history file and prints the verdict, followed by the evidence. If `page` is given,

@@ -446,7 +446,7 @@ impl FileModel {
                 let unknown =
                     if nil_is_unknown { remove_unknown_reads(&mut transcript) } else { 0 };
                 if unknown > 0 {
-                    let reads = if unknown == 1 { "1 read" } else { &format!("{unknown} reads") };
+                    let reads = super::format_count(unknown, "read");
                     notes.push(format!(
                         "{reads} of nil after a write treated as an unknown value, as in \
                          Knossos; use --nil absent if nil means no value"

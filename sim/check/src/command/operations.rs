@@ -20,9 +20,9 @@ use crate::checkers::weaker::{
 };
 use crate::codec::value_names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
-use crate::escape::escape_for_terminal;
 use crate::format::{Call, ClientNames, FormatError, Recording, SourceLocation, Transcript};
 use crate::history::History;
+use crate::markup::escape_for_terminal;
 use crate::message::HistoryPoint;
 use crate::model::{Growth, Model};
 use crate::models::{Bank, GrowingSet, Queue};

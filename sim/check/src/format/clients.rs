@@ -4,9 +4,9 @@
 //! [`ClientNames::restore`] substitutes the names back into checker messages.
 
 use super::{Datum, FormatError, NEMESIS};
-use crate::escape::escape_for_terminal;
 use crate::hashing::Interner;
 use crate::history::Process;
+use crate::markup::escape_for_terminal;
 
 /// The id of the first named client. It is deliberately not a round number, so that data values
 /// rarely collide with it.

@@ -2,7 +2,7 @@
 
 use super::FormatError;
 use super::edn::parse_first_form;
-use crate::escape::quote_string;
+use crate::markup::quote_string;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 

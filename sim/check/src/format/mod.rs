@@ -28,8 +28,8 @@ pub(crate) use pair::{PairingMode, SourceLocation, Transcript};
 pub use settings::CheckSettings;
 pub use write::{write_edn, write_edn_with_settings, write_json_lines};
 
-use crate::escape::escape_for_terminal;
 use crate::history::Process;
+use crate::markup::escape_for_terminal;
 use std::fmt;
 
 /// The name of Jepsen's fault-injecting process. Its entries are not client operations.

@@ -2,43 +2,13 @@
 
 use squall_engine::measure::Distribution;
 
+pub(crate) use squall_check::markup::{format_count, format_number};
 pub(crate) use squall_explore::text::{
     shell_quote, shell_quote_path, to_single_line, truncate_middle, wrap_list, wrap_words,
 };
 
 /// Column at which prose output is wrapped.
 pub(crate) const WIDTH: usize = 100;
-
-/// Formats an integer with thousands separators, such as `1,204,551`.
-pub(crate) fn format_number(value: u64) -> String {
-    let digits = value.to_string();
-    let mut grouped = String::new();
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            grouped.push(',');
-        }
-        grouped.push(digit);
-    }
-    grouped
-}
-
-/// Formats a count with a singular or plural noun, such as `1 seed` or `1,204 events`.
-pub(crate) fn format_count(total: u64, noun: &str) -> String {
-    match total {
-        1 => format!("1 {noun}"),
-        _ => format!("{} {}", format_number(total), pluralize(noun)),
-    }
-}
-
-fn pluralize(noun: &str) -> String {
-    if let Some(stem) = noun.strip_suffix('y')
-        && !stem.ends_with(['a', 'e', 'o', 'u'])
-    {
-        return format!("{stem}ies");
-    }
-    let needs_es = ["s", "x", "z", "ch", "sh"].iter().any(|end| noun.ends_with(end));
-    format!("{noun}{}", if needs_es { "es" } else { "s" })
-}
 
 /// Formats nanoseconds with three significant digits in a suitable unit, such as `12.3 ms` or
 /// `30 s`.

@@ -149,12 +149,6 @@ impl Event {
             true => line.replace(is_unprintable, " "),
         }
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
 }
 
 impl EventKind {

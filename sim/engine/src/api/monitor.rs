@@ -11,6 +11,8 @@ use crate::env::disk::Disk;
 use squall_check::{History, Model};
 use std::fmt::Display;
 
+pub use crate::config::scenario::protocol_info::PropertyKind;
+
 #[doc(hidden)]
 pub use crate::compat::monitor::*;
 
@@ -87,20 +89,6 @@ pub trait World<P: Protocol> {
 pub fn at_rest<P: Protocol>(world: &dyn World<P>) -> impl Iterator<Item = (NodeId, &P::Node)> {
     let ids = (0..world.size()).map(NodeId::node);
     ids.filter_map(move |id| world.node(id).map(|node| (id, node)))
-}
-
-/// The kind of a property, which determines when it must hold.
-#[derive(
-    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
-)]
-#[serde(rename_all = "snake_case")]
-pub enum PropertyKind {
-    /// The property must hold at all times.
-    Always,
-    /// The property must hold in at least one run among the seeds of a command.
-    Sometimes,
-    /// The property must hold at some point during the calm.
-    Eventually,
 }
 
 type AlwaysFn<P> = dyn FnMut(&dyn World<P>, Moment) -> Result<(), PropertyFailure>;

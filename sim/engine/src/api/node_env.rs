@@ -13,7 +13,7 @@ use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::{self, Clocks};
 use crate::env::clock::Clock;
 use crate::env::disk::Disk;
-use crate::faults::kinds::{Slowness, slowed_duration};
+use crate::env::slowness::{Slowness, slowed_duration};
 use std::collections::BTreeSet;
 use std::rc::Rc;
 

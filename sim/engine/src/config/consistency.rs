@@ -2,9 +2,9 @@
 //! the convergence check needs at the end of a run. These phases are part of the plan, so checking
 //! against a different consistency model does not change the run.
 
-use crate::api::monitor::PropertyKind;
 use crate::base::units::Span;
 use crate::config::plan::Plan;
+use crate::config::scenario::protocol_info::PropertyKind;
 use crate::config::scenario::protocol_info::{PropertyInfo, ProtocolInfo};
 use crate::config::scenario::tables::{Consistency, Phase, Scenario, ScenarioHeader};
 use squall_check::{

@@ -8,15 +8,12 @@ use crate::base::stream::Stream;
 use crate::base::units::Span;
 use crate::config::scenario::tables::Clocks;
 
+pub use crate::base::units::drift_limits::{MAX_DRIFT, MIN_DRIFT};
+
 #[doc(hidden)]
 pub use crate::compat::clock::*;
 
 const BILLION: i64 = 1_000_000_000;
-
-/// The minimum clock drift relative to true time, in parts per billion.
-pub const MIN_DRIFT: i64 = -900_000_000;
-/// The maximum clock drift relative to true time, in parts per billion.
-pub const MAX_DRIFT: i64 = 9_000_000_000;
 
 /// The wall-clock time at the start of a run, before any offset: 2025-01-01T00:00:00Z.
 pub const WALL_EPOCH: WallTime = WallTime::from_nanos(1_735_689_600_000_000_000);

@@ -4,3 +4,4 @@ pub mod clock;
 pub mod disk;
 pub mod latency;
 pub mod network;
+pub(crate) mod slowness;

@@ -301,8 +301,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         state.busy = true;
         state.current_event = event;
         self.core.running = Some(state.env.id);
-        if let Some(pulse) = &self.core.tracker {
-            pulse.begins(state.env.id, event);
+        if let Some(tracker) = &self.core.tracker {
+            tracker.begins(state.env.id, event);
         }
         let result = self.host.handle(input, &mut state.env, &mut self.staged);
         self.finish_handler(node, event);

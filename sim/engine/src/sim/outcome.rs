@@ -35,8 +35,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.check_end_properties();
             }
         }
-        if let Some(pulse) = &self.core.tracker {
-            pulse.checks_history();
+        if let Some(tracker) = &self.core.tracker {
+            tracker.checks_history();
         }
         let undecided = match self.core.violation {
             None => self.check_history(),

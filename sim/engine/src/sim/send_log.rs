@@ -129,12 +129,6 @@ impl Override {
         };
         format!("the {nth}{suffix} {kind} from {from} to {to}")
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(&self) -> String {
-        self.describe()
-    }
 }
 
 impl Core {

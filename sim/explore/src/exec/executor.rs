@@ -158,7 +158,7 @@ impl<'a> Executor<'a> {
         Ok(run)
     }
 
-    /// Runs a plan with the given options, overriding `options.pulse` with the watchdog's handler
+    /// Runs a plan with the given options, overriding `options.tracker` with the watchdog's handler
     /// tracker.
     pub(crate) fn run_with(
         &mut self,
@@ -168,7 +168,7 @@ impl<'a> Executor<'a> {
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
-        options.pulse = Some(watchdog.begin_run(&name, nodes));
+        options.tracker = Some(watchdog.begin_run(&name, nodes));
         let mut guard = options.reader.take().map(|reader| PanicGuard { reader, panicked: None });
         let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
 
@@ -269,23 +269,5 @@ impl Reader for PanicGuard<'_> {
             let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, state)));
             self.panicked = read.err().and_then(|_| panics::last_run_panic());
         }
-    }
-}
-
-/// Runs a plan. Superseded by [`Executor`]. If the run passes, the report includes the history only
-/// when a reader is given.
-#[doc(hidden)]
-pub fn execute(
-    subject: &dyn Subject,
-    plan: Plan,
-    reader: Option<&mut dyn Reader>,
-    clock: &dyn Fn() -> Duration,
-    watchdog: &mut Watchdog,
-) -> Result<FinishedRun, PlanError> {
-    let mut executor = Executor::new(subject, clock, watchdog);
-    if reader.is_some() {
-        executor.run(plan, reader)
-    } else {
-        executor.run_without_history(plan, None)
     }
 }

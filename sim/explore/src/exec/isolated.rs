@@ -139,8 +139,8 @@ impl Subject for Isolated {
     /// Runs the plan in a worker process. If the worker exits mid-run, the result is a violation.
     /// If a handler hangs, the run is undecided.
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
-        if let Some(pulse) = &options.pulse {
-            pulse.leaves();
+        if let Some(tracker) = &options.tracker {
+            tracker.leaves();
         }
         let request = RunRequest {
             plan: plan.clone(),

@@ -5,7 +5,7 @@
 
 pub(crate) mod legacy;
 
-use crate::results::causal_history::{CausalHistoryReader, Step};
+use crate::results::causal_history::{CausalHistoryReader};
 use crate::results::symptom::panic_message;
 use crate::shrink::Run;
 use serde::{Deserialize, Serialize};
@@ -91,14 +91,6 @@ impl Fingerprint {
             hasher.write(strip_numbers(message).as_bytes());
         }
         Fingerprint(hasher.finish())
-    }
-
-    /// Computes a fingerprint in the format of version 0.1.0, which depends on the wording of the
-    /// steps.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn of(violation: &Violation, steps: &[Step]) -> Fingerprint {
-        legacy::hash_steps(violation, steps)
     }
 }
 

@@ -18,13 +18,13 @@ mod settings;
 mod subset_search;
 mod violation_class;
 
-#[doc(hidden)]
-pub use crate::compat::shrink::*;
 #[cfg(test)]
 mod tests;
 mod times;
 mod trial;
 
+#[doc(hidden)]
+pub use crate::compat::shrink::*;
 pub use crate::exec::executor::Run;
 pub use changes::SettingChange;
 pub use limits::{RunMany, ShrinkLimits, StopReason};

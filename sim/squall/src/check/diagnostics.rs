@@ -3,6 +3,7 @@
 
 use super::failure::{LabelledRow, NOT_DETERMINISTIC};
 use super::{environment, regressions, runs};
+use squall_check::markup::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::sim::Violation;
@@ -185,12 +186,9 @@ fn find_violation(report: &Report) -> Option<&Violation> {
 }
 
 /// Formats the size of a run, such as `13 events, 1 fault and 2 operations`.
-fn size_summary(size_summary: &Size) -> String {
-    let count =
-        |count: u64, noun: &str| format!("{count} {noun}{}", if count == 1 { "" } else { "s" });
-    let (events, faults) =
-        (count(size_summary.events, "event"), count(size_summary.faults, "fault"));
-    format!("{events}, {faults} and {}", count(size_summary.operations, "operation"))
+fn size_summary(size: &Size) -> String {
+    let (events, faults) = (format_count(size.events, "event"), format_count(size.faults, "fault"));
+    format!("{events}, {faults} and {}", format_count(size.operations, "operation"))
 }
 
 /// Creates the output directory and returns the path of a run's files without an extension:

@@ -152,18 +152,6 @@ impl Check {
         Check { subject: isolated::isolate_subject(self.subject), ..self }
     }
 
-    /// The former name of [`Check::allow`].
-    #[doc(hidden)]
-    pub fn overlook(self, warning: &str) -> Check {
-        self.allow(warning)
-    }
-
-    /// The former name of [`Check::check_determinism_every`].
-    #[doc(hidden)]
-    pub fn twice_every(self, seeds: u32) -> Check {
-        self.check_determinism_every(seeds)
-    }
-
     /// Asserts that every seed passes and that the runs together cover what the scenario requires.
     /// Seeds that failed previously run first.
     ///

@@ -12,6 +12,9 @@
 //! assert_eq!(receiver.try_recv(), Some("a"));
 //! ```
 
+#[doc(hidden)]
+pub use crate::compat::channel::*;
+
 use squall_engine::misuse::blame_protocol;
 use std::cell::{Ref, RefCell};
 use std::collections::VecDeque;
@@ -255,12 +258,6 @@ impl<T> OneshotSender<T> {
     pub fn try_send(self, value: T) -> Result<(), T> {
         self.0.try_send(value)
     }
-
-    /// The former name of [`OneshotSender::send`].
-    #[doc(hidden)]
-    pub fn keep(self, value: T) {
-        self.send(value);
-    }
 }
 
 /// The receiving end of a oneshot channel. It can be awaited directly as a future.
@@ -279,12 +276,6 @@ impl<T> OneshotReceiver<T> {
     /// Waits for the value. Returns `None` if the sender was dropped without sending.
     pub async fn recv(mut self) -> Option<T> {
         self.0.recv().await
-    }
-
-    /// The former name of [`OneshotReceiver::recv`].
-    #[doc(hidden)]
-    pub async fn wait(self) -> Option<T> {
-        self.recv().await
     }
 }
 
@@ -356,12 +347,6 @@ impl<T> WatchSender<T> {
     #[must_use]
     pub fn subscribe(&self) -> WatchReceiver<T> {
         WatchReceiver { state: self.0.clone(), seen_version: self.0.borrow().version }
-    }
-
-    /// The former name of [`WatchSender::send`].
-    #[doc(hidden)]
-    pub fn show(&self, value: T) {
-        self.send(value);
     }
 }
 
@@ -441,16 +426,3 @@ impl<T: Clone> WatchReceiver<T> {
         self.wait_for_update().await.ok().map(|()| self.latest())
     }
 }
-
-/// The former name of [`OneshotSender`].
-#[doc(hidden)]
-pub type Promise<T> = OneshotSender<T>;
-/// The former name of [`OneshotReceiver`].
-#[doc(hidden)]
-pub type Kept<T> = OneshotReceiver<T>;
-/// The former name of [`WatchSender`].
-#[doc(hidden)]
-pub type Shower<T> = WatchSender<T>;
-/// The former name of [`WatchReceiver`].
-#[doc(hidden)]
-pub type Watcher<T> = WatchReceiver<T>;

@@ -228,12 +228,6 @@ impl<M: Message> Handle<M> {
         self.with_state(|state| state.commands.push_back(Box::new(action)));
     }
 
-    /// The former name of [`Handle::with_context`].
-    #[doc(hidden)]
-    pub fn tell(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
-        self.with_context(action);
-    }
-
     /// Runs a closure like [`Handle::with_context`] and waits for its result.
     pub async fn query_context<R: 'static>(
         &self,

@@ -3,11 +3,11 @@
 //!
 //! Every test starts from the initial screen and navigates with key presses only.
 
-use super::harness::{TempDir, mask_digests, run_squall};
+use super::harness::{TempDir, mask_digests, run_cli, run_squall};
 use expect_test::{ExpectFile, expect_file};
 use squall_replay::{
-    ColorDepth, Key, Recording, Session, Theme, View, frame_to_text, parse_keys, read_trace,
-    render_frame,
+    ColorDepth, Key, Recording, Session, Theme, View, frame_to_svg, frame_to_text, parse_keys,
+    read_trace, render_frame,
 };
 use std::fs::File;
 
@@ -242,4 +242,18 @@ fn truncated_or_invalid_trace_is_rejected() {
     let error = error_for("old.trace", b"{\"header\":{\"version\":1}}\n");
     let want = "squall: FILE: not a trace: unsupported version 1; this squall reads 2\n";
     assert_eq!(error, want);
+}
+
+#[test]
+fn readme_picture_shows_current_replay_screen() {
+    let run = "raft/bugs/read-local-leader --seed 1";
+    let dir = TempDir::new("readme-picture");
+    let path = dir.path().join("run.trace");
+    run_cli(&squall_scenarios::catalogue(), &format!("run {run} --trace {}", path.display()));
+    let file = File::open(&path).expect("the trace was written");
+    let recording = read_trace(file).expect("a valid trace");
+    let view = View::new(&recording, &format!("squall replay {run}"));
+    let theme = Theme { depth: ColorDepth::True, ascii: false };
+    let frame = render_frame(&recording, &view, (120, 32), theme);
+    expect_file!["../../../../sim/replay/screen.svg"].assert_eq(&frame_to_svg(&frame));
 }

@@ -4,6 +4,7 @@
 //! Invariant: every quantity is stored as an integer (nanoseconds, parts per million or parts per
 //! billion), and its [`Display`](fmt::Display) output parses back to the same value.
 
+pub(crate) mod drift_limits;
 mod factor;
 mod limits;
 
@@ -368,7 +369,7 @@ pub struct DriftRange {
 
 fn parse_drift(text: &str) -> Result<i64, String> {
     let (negative, ppb) = parse_signed(text.trim(), |text| parse_ratio(text, 1_000_000_000))?;
-    let limit = if negative { crate::env::clock::MIN_DRIFT } else { crate::env::clock::MAX_DRIFT };
+    let limit = if negative { drift_limits::MIN_DRIFT } else { drift_limits::MAX_DRIFT };
     let bad = || format!("`{text}` is a drift beyond {}", format_drift(limit));
     let ppb = i64::try_from(ppb).ok().filter(|ppb| *ppb <= limit.abs()).ok_or_else(bad)?;
     Ok(if negative { -ppb } else { ppb })

@@ -2,6 +2,7 @@
 //!
 //! Invariant: an error always prints as exactly one line.
 
+use squall_check::markup::escape_for_terminal;
 use std::fmt;
 
 #[doc(hidden)]
@@ -47,32 +48,19 @@ impl Position {
 
 impl fmt::Display for ScenarioError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&escape_control_chars(&self.name))?;
+        f.write_str(&escape_for_terminal(&self.name))?;
         if let Some(Position { line, column }) = self.position {
             write!(f, ":{line}:{column}")?;
         }
-        write!(f, ": {}", escape_control_chars(&self.message))?;
+        write!(f, ": {}", escape_for_terminal(&self.message))?;
         match &self.help {
-            Some(help) => write!(f, "; {}", escape_control_chars(help)),
+            Some(help) => write!(f, "; {}", escape_for_terminal(help)),
             None => Ok(()),
         }
     }
 }
 
 impl std::error::Error for ScenarioError {}
-
-/// Escapes control characters, which would break the line or move the cursor.
-fn escape_control_chars(text: &str) -> String {
-    let mut line = String::with_capacity(text.len());
-    for character in text.chars() {
-        if character.is_control() {
-            line.extend(character.escape_default());
-        } else {
-            line.push(character);
-        }
-    }
-    line
-}
 
 /// Returns the entry of `known` that is closest to `input`, if `input` is a plausible typo of it.
 #[must_use]

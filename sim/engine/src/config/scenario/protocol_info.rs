@@ -4,12 +4,25 @@
 
 use super::bound::Unit;
 use super::tables::{Consistency, Isolation};
-pub use crate::api::monitor::PropertyKind;
 use crate::config::derived::{DerivedMeasure, built_in_measures};
 
 #[doc(hidden)]
 pub use crate::compat::scenario_protocol_info::*;
 use squall_check::Kind;
+
+/// The kind of a property, which determines when it must hold.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum PropertyKind {
+    /// The property must hold at all times.
+    Always,
+    /// The property must hold in at least one run among the seeds of a command.
+    Sometimes,
+    /// The property must hold at some point during the calm.
+    Eventually,
+}
 
 /// A protocol's capabilities and the names that its scenarios may refer to.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,7 @@ use super::{Bytes, Change, Disk, DiskError, FileName, Log, Slot, SyncOutcome, Ti
 use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::node_env::{NodeEnv, halt};
 use crate::base::units::Span;
-use crate::faults::kinds::slowed_duration;
+use crate::env::slowness::slowed_duration;
 
 /// A handler's access to its node's disk. Reads include the changes that the handler has staged.
 ///

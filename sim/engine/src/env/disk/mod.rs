@@ -60,12 +60,6 @@ impl DiskError {
             DiskError::Corrupt => "its disk is corrupt",
         }
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        self.describe()
-    }
 }
 
 /// A modification of the files on a disk.

@@ -120,12 +120,6 @@ impl Loss {
             Loss::Congested => "lost: the link's queue is full",
         }
     }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn words(self) -> &'static str {
-        self.describe()
-    }
 }
 
 /// The sender and recipient of a message in transit.

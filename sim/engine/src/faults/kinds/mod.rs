@@ -36,8 +36,8 @@ pub use membership::{ChaosMembership, Membership};
 pub use partition::{ChaosPartition, ClientSide, Partition, Shape};
 pub use pause::{ChaosPause, Pause};
 pub use restart::{ChaosRestart, Restart};
-pub(crate) use slow::{ActiveSlowdowns, slowed_duration};
-pub use slow::{ChaosSlow, Slow, Slowness};
+pub(crate) use slow::ActiveSlowdowns;
+pub use slow::{ChaosSlow, Slow};
 pub use wipe::{ChaosWipe, Wipe};
 
 use crate::api::event::EventKind;

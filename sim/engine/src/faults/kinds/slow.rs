@@ -1,13 +1,12 @@
 //! The `slow` fault: slows down the CPU, the disk or both on selected nodes.
 
 use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
-use crate::base::ids::{NodeId, Time};
-use crate::base::units::{
-    FACTOR_ONE, FactorRange, NonZeroSpan, Span, SpanRange, not_zero, scale_span, unscale_span,
-};
+use crate::base::ids::NodeId;
+use crate::base::units::{FACTOR_ONE, FactorRange, NonZeroSpan, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::fault::Fault;
 use crate::config::scenario::validate::TableValidator;
+use crate::env::slowness::Slowness;
 use crate::faults::chaos::{ChaosContext, Intensity};
 use crate::faults::storm::{ResolvedTargets, System};
 use schemars::JsonSchema;
@@ -38,43 +37,6 @@ struct NodeSlowdown {
     fault: u32,
     node: NodeId,
     slowness: Slowness,
-}
-
-/// A node's CPU and disk slowdown factors, and the time at which they expire.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Slowness {
-    /// The CPU slowdown factor in thousandths (1000 is normal speed).
-    pub cpu: u32,
-    /// The disk slowdown factor in thousandths (1000 is normal speed).
-    pub disk: u32,
-    /// The latest time at which the slowdown ends.
-    pub until: Time,
-}
-
-/// Returns the duration of work that starts at `begin` and takes `time` at full speed. `factor_of`
-/// selects the CPU or disk factor of each slowdown.
-pub(crate) fn slowed_duration(
-    slowness: &[Slowness],
-    factor_of: fn(&Slowness) -> u32,
-    begin: Time,
-    time: Span,
-) -> Span {
-    if slowness.is_empty() {
-        return time;
-    }
-    let (mut now, mut remaining) = (begin, time);
-    loop {
-        let active = || slowness.iter().filter(|slow| slow.until > now);
-        let factor = active().map(factor_of).max().unwrap_or(FACTOR_ONE);
-        let done = now + scale_span(remaining, factor);
-        match active().map(|slow| slow.until).min() {
-            Some(until) if until < done => {
-                remaining = remaining.saturating_sub(unscale_span(until.since(now), factor));
-                now = until;
-            }
-            Some(_) | None => return done.since(begin),
-        }
-    }
 }
 
 impl ActiveSlowdowns {

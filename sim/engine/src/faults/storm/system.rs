@@ -10,7 +10,7 @@ use crate::config::scenario::fault::{Disk, Unsynced};
 use crate::config::scenario::roster::Roster;
 use crate::env::clock::Clock;
 use crate::env::network::Network;
-pub use crate::faults::kinds::Slowness;
+pub use crate::env::slowness::Slowness;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;

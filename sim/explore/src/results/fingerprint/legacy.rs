@@ -167,7 +167,7 @@ fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
 }
 
 /// Computes the legacy fingerprint from the text of the steps.
-pub(super) fn hash_steps(violation: &Violation, steps: &[Step]) -> Fingerprint {
+pub(crate) fn hash_steps(violation: &Violation, steps: &[Step]) -> Fingerprint {
     let label = |step: &Step| {
         let word = match step.kind {
             StepKind::Fault | StepKind::FaultEnd => step.text.split(' ').nth(1).unwrap_or_default(),

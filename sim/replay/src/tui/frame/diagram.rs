@@ -10,6 +10,7 @@ use crate::causality::{CausalCones, CausalOrder};
 use crate::recording::Recording;
 use crate::tui::view::View;
 use ratatui::layout::Rect;
+use squall_check::markup::format_count;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::EventId;
 use squall_explore::text::truncate_middle;
@@ -49,8 +50,7 @@ pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, a
             }
             DiagramLine::Hidden(count, next) => {
                 draw_lane_lines(canvas, recording, &columns, y, *next, Some('⋮'));
-                let plural = if *count == 1 { "" } else { "s" };
-                let text = format!("{count} event{plural} hidden");
+                let text = format!("{} hidden", format_count(*count as u64, "event"));
                 canvas.draw_text(columns.text, y, &text, TextStyle::Dim);
             }
             DiagramLine::TimeGap(next) => {

@@ -5,6 +5,7 @@ use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
 use crate::recording::status::NodeStatus;
+use squall_check::markup::format_count;
 use squall_engine::ids::{EventId, NodeId};
 use squall_explore::text::truncate_end;
 
@@ -188,9 +189,8 @@ fn render_state_diff(scene: &RenderContext<'_>, width: usize) -> Vec<Row> {
             unchanged += 1;
         }
     }
-    let others = if here.is_some() { "other " } else { "" };
-    let nodes = if unchanged == 1 { "node" } else { "nodes" };
-    let footer = format!("{unchanged} {others}{nodes} unchanged (u: fields, d D: base)");
+    let nodes = format_count(unchanged as u64, if here.is_some() { "other node" } else { "node" });
+    let footer = format!("{nodes} unchanged (u: fields, d D: base)");
     rows.push(vec![(truncate_end(&footer, width), TextStyle::Dim)]);
     rows
 }

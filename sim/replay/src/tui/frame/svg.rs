@@ -66,11 +66,28 @@ fn color_to_hex(color: Color) -> Option<String> {
     let (red, green, blue) = match color {
         Color::Rgb(red, green, blue) => (red, green, blue),
         Color::Indexed(166) | Color::Red => (213, 94, 0),
-        Color::Indexed(214) | Color::Yellow => (230, 159, 0),
-        Color::Indexed(74) | Color::Cyan => (86, 180, 233),
-        Color::Indexed(36) | Color::Green => (0, 158, 115),
-        Color::Indexed(227) | Color::LightYellow => (240, 228, 66),
+        Color::Indexed(136) | Color::Magenta => (176, 132, 0),
+        Color::Indexed(32) | Color::Blue => (0, 135, 215),
+        Color::Indexed(29) | Color::Green => (0, 150, 105),
+        Color::Indexed(169) => (204, 102, 170),
         _ => return None,
     };
     Some(format!("#{red:02x}{green:02x}{blue:02x}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::canvas::TextStyle;
+    use super::super::theme::{ColorDepth, Theme};
+    use super::*;
+
+    #[test]
+    fn palette_colors_export_as_their_true_colors() {
+        use TextStyle::{Added, Changed, Fault, Leader, Violation};
+        for style in [Violation, Fault, Leader, Added, Changed] {
+            let hex = |depth| Theme { depth, ascii: false }.style(style).fg.and_then(color_to_hex);
+            assert_eq!(hex(ColorDepth::Palette), hex(ColorDepth::True), "{style:?}");
+            assert!(hex(ColorDepth::Sixteen).is_some(), "{style:?}");
+        }
+    }
 }

@@ -1,0 +1,106 @@
+//! The options and the output of [`Subject::run_with`](super::Subject::run_with).
+
+use crate::base::handler_tracker::HandlerTracker;
+use crate::config::plan::PlannedOperation;
+use crate::config::scenario::fault::Fault;
+use crate::run::Outcome;
+use crate::sim::SentMessage;
+use crate::trace::{OperationRecord, Reader};
+use serde::{Deserialize, Serialize};
+use std::rc::Rc;
+
+/// A run's outcome, together with the client history in text form.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Report {
+    /// The outcome of the run.
+    pub outcome: Outcome,
+    /// The clients' operations and their results.
+    pub history: Vec<OperationRecord>,
+    /// The injected faults, with their times and targets resolved, for use with
+    /// [`Plan::pinned`](crate::plan::Plan::pinned).
+    pub faults: Vec<Fault>,
+    /// One message for each part of the plan that the run never applied.
+    pub unapplied: Vec<String>,
+}
+
+/// The decisions made during a run, recorded so that a plan can specify them in advance.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Decisions {
+    /// The operations that each client issued.
+    pub operations: Vec<Vec<PlannedOperation>>,
+    /// Every message that was sent, with its delivery outcome.
+    pub sends: Vec<SentMessage>,
+}
+
+/// Options that select what to observe and record in a run. No option changes the run or its
+/// outcome.
+#[non_exhaustive]
+pub struct RunOptions<'a> {
+    /// Observer that receives every event.
+    pub reader: Option<&'a mut dyn Reader>,
+    /// Tracker that is notified of every handler call, so that a watchdog can identify a handler
+    /// that never returns.
+    pub tracker: Option<Rc<dyn HandlerTracker>>,
+    /// Whether to include the history in the report of a passing run. The reports of other runs
+    /// always include the history.
+    pub history: bool,
+    /// Whether to record the run's [`Decisions`].
+    pub decisions: bool,
+}
+
+impl Default for RunOptions<'_> {
+    /// Returns options that record only the history.
+    fn default() -> Self {
+        RunOptions { reader: None, tracker: None, history: true, decisions: false }
+    }
+}
+
+impl RunOptions<'_> {
+    /// Sets the reader that receives every event.
+    #[must_use]
+    pub fn with_reader<'a>(self, reader: Option<&'a mut (dyn Reader + '_)>) -> RunOptions<'a> {
+        let reader = reader.map(|reader| reader as &mut dyn Reader);
+        RunOptions {
+            reader,
+            tracker: self.tracker,
+            history: self.history,
+            decisions: self.decisions,
+        }
+    }
+
+    /// Sets the tracker that is notified of every handler call.
+    #[must_use]
+    pub fn with_tracker(self, tracker: Option<Rc<dyn HandlerTracker>>) -> Self {
+        RunOptions { tracker, ..self }
+    }
+
+    /// Omits the history from the report of a passing run.
+    #[must_use]
+    pub fn without_history(self) -> Self {
+        RunOptions { history: false, ..self }
+    }
+
+    /// Enables recording of the run's [`Decisions`].
+    #[must_use]
+    pub fn with_decisions(self) -> Self {
+        RunOptions { decisions: true, ..self }
+    }
+}
+
+/// The result of [`Subject::run_with`](super::Subject::run_with).
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RunOutput {
+    /// The run's outcome and client history.
+    pub report: Report,
+    /// The run's decisions. Present if [`RunOptions::decisions`] was set.
+    pub decisions: Option<Decisions>,
+}
+
+impl RunOutput {
+    /// Creates a run output from a report and, if they were recorded, the decisions.
+    #[must_use]
+    pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
+        RunOutput { report, decisions }
+    }
+}
