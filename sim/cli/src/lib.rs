@@ -11,6 +11,7 @@ mod commands;
 mod compat;
 mod host;
 mod ops;
+mod options;
 mod output;
 
 pub use catalogue::{BenchmarkFn, Catalogue};
@@ -70,13 +71,8 @@ fn dispatch(
     let isolated = command.isolation_timeout()?.map(|timeout| catalogue.with_isolation(timeout));
     let catalogue = isolated.as_ref().unwrap_or(catalogue);
     match command {
-        Command::List { pattern, json } => {
-            commands::list::list(catalogue, pattern.as_deref(), *json, console)
-        }
-        Command::Describe { name, toml: true } => {
-            commands::describe::print_scenario_toml(catalogue, name, console)
-        }
-        Command::Describe { name, .. } => commands::describe::describe(catalogue, name, console),
+        Command::List(options) => commands::list::list(catalogue, options, console),
+        Command::Describe(options) => commands::describe::describe(catalogue, options, console),
         Command::Maelstrom(options) => {
             commands::maelstrom::run_maelstrom_test(catalogue, options, console)
         }
@@ -90,16 +86,14 @@ fn dispatch(
         Command::Bench(options) => commands::bench::run_benchmark(catalogue, options, console),
         Command::Report(options) => commands::report::write_report(catalogue, options, console),
         Command::Export(options) => commands::export::export(catalogue, options, console),
-        Command::Worker { compare } => ops::worker::run_worker(catalogue, *compare, console),
+        Command::Worker(options) => commands::worker::run_worker(catalogue, options, console),
         Command::Check(options) => commands::check::check(options, console),
         Command::New(options) => commands::new::create_project(options, console),
-        Command::Schema { protocol, repro } => {
-            commands::manual::print_schema(catalogue, protocol.as_deref(), *repro, console)
+        Command::Schema(options) => commands::schema::print_schema(catalogue, options, console),
+        Command::Completions(options) => {
+            commands::completions::print_completions(catalogue, options, console)
         }
-        Command::Completions { shell } => {
-            commands::completions::print_completions(catalogue, *shell, console)
-        }
-        Command::Man { command } => commands::manual::print_man_page(command.as_deref(), console),
+        Command::Man(options) => commands::man::print_man_page(options, console),
     }
 }
 

@@ -1,9 +1,9 @@
 //! `squall check`: finds and opens recorded histories and passes them to `squall_check`.
 
-use crate::args::{AssumptionArg, CheckArgs, FailMeaningArg, NilMeaningArg};
 use crate::host::console::{Console, IgnoreBrokenPipe, WrappingWriter};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{missing_file_hint, suggest_names};
+use clap::ValueEnum;
 use squall_check::command::{
     self, Batch, CheckError, CheckOptions, LEVELS, MODELS, NilMeans, ORDERS, check_files,
     check_table, read_table,
@@ -14,6 +14,115 @@ use squall_check::{Budget, FailMeans};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
+
+/// Arguments of `squall check`.
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = check_help_footer())]
+pub(crate) struct CheckArgs {
+    /// A history file, a directory of histories, or - for standard input; may be gzipped.
+    #[arg(value_name = "FILE|DIR|-", required_unless_present = "verdicts")]
+    path: Option<String>,
+    /// The model to check against; by default it is inferred from the operations.
+    #[arg(long, value_name = "MODEL")]
+    model: Option<String>,
+    /// The consistency level to check; by default `linearizable`, or for transactions the strongest
+    /// level that holds.
+    #[arg(long, value_name = "LEVEL", alias = "consistency-models")]
+    level: Option<String>,
+    /// The file format; detected by default.
+    #[arg(long, value_name = "FORMAT")]
+    format: Option<String>,
+    /// How to interpret a failed compare-and-set; by default, it did not happen.
+    #[arg(long, value_name = "MEANING")]
+    fail: Option<FailMeaningArg>,
+    /// The initial state: a value, a list such as '[1 2]', or a map of keys to values such as '{x
+    /// 1}'.
+    #[arg(long, value_name = "VALUE")]
+    initial: Option<String>,
+    /// How to interpret a read of nil after a write; `unknown` by default for Jepsen files.
+    #[arg(long, value_name = "MEANING")]
+    nil: Option<NilMeaningArg>,
+    /// The maximum clock error of the `at` or `time` fields, in the file's time unit (seconds for
+    /// timestamps).
+    #[arg(long, value_name = "NUMBER", default_value_t = 0.0)]
+    clock_error: f64,
+    /// An assumption about the registers that transactions access.
+    #[arg(long, value_name = "WHAT")]
+    assume: Vec<AssumptionArg>,
+    /// A file with the version order of each register that transactions access, such as {x [1 2], y
+    /// [3]}.
+    #[arg(long, value_name = "FILE")]
+    versions: Option<String>,
+    /// Give up a search after this many steps.
+    #[arg(long, value_name = "STEPS", default_value_t = Budget::default().0)]
+    budget: u64,
+    /// Verify the result with a second, independent implementation.
+    #[arg(long)]
+    verify: bool,
+    /// Also render the history as an HTML page and write it to this file.
+    #[arg(long, value_name = "FILE", conflicts_with = "verdicts")]
+    html: Option<String>,
+    /// Check the files listed in this CSV table and compare with its expected verdicts.
+    #[arg(long, value_name = "FILE.csv")]
+    verdicts: Option<String>,
+    /// The base directory for paths in the table; by default DIR, or the table's directory.
+    #[arg(long, value_name = "DIR", requires = "verdicts")]
+    root: Option<String>,
+    /// Print JSON: one object per line for each verdict.
+    #[arg(long)]
+    json: bool,
+}
+
+/// How to interpret a failed compare-and-set.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum FailMeaningArg {
+    /// The operation did not happen and implies nothing about the state.
+    DidNotHappen,
+    /// The operation found a value other than the expected value.
+    Mismatch,
+}
+
+/// How to interpret a read that returns nil after a write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum NilMeaningArg {
+    /// The read returned an unknown value.
+    Unknown,
+    /// The read found no value.
+    Absent,
+}
+
+/// An assumption about the registers that transactions access.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum AssumptionArg {
+    /// Each individual register is sequentially consistent.
+    SequentialKeys,
+    /// Each individual register is linearizable.
+    LinearizableKeys,
+    /// Reads may return values written by transactions that are not in the file.
+    UnseenWrites,
+}
+
+fn check_help_footer() -> String {
+    let list = |names: Vec<&str>| names.join(", ");
+    let models = MODELS.iter().map(|(name, about)| format!("  {name}: {about}\n"));
+    let formats = Format::ALL.iter().map(|format| format.name());
+    format!(
+        "Models, and the names of their operations in files:\n{}\n\
+         Levels for single operations: {}.\n\n\
+         Levels for transactions: {}. Elle's names are also accepted, as is a comma-separated \
+         list of levels.\n\n\
+         Formats: {}.\n\n\
+         The table for --verdicts is a CSV file with the columns `file` and `verdict` (or \
+         `valid`), and optionally `model` and `level` (or `consistency_model`). Without a header, \
+         its columns are file, level, verdict.\n\n\
+         Exit codes: 0 the level holds, or every verdict is as expected; 1 it does not, or a \
+         verdict differs; 2 bad usage, or an unreadable file; 4 undecided.",
+        models.collect::<String>(),
+        list(ORDERS.to_vec()),
+        list(LEVELS.to_vec()),
+        list(formats.collect()),
+    )
+}
 
 pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<Exit, CliError> {
     let options = build_options(arguments)?;

@@ -8,12 +8,20 @@ use crate::host::exit::{CliError, Exit};
 use clap_complete::Shell;
 use squall_check::command::MODELS;
 
+/// Arguments of `squall completions`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct CompletionsArgs {
+    /// The shell to generate completions for.
+    shell: Shell,
+}
+
 /// Prints a completion script that includes the names in the catalogue.
 pub(crate) fn print_completions(
     catalogue: &Catalogue,
-    shell: Shell,
+    options: &CompletionsArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
+    let shell = options.shell;
     let scenarios: Vec<&str> = catalogue.scenarios().map(|(name, _)| name).collect();
     let protocols: Vec<&str> = catalogue.subjects().map(|(name, _)| name).collect();
     let models: Vec<&str> = MODELS.iter().map(|(name, _)| *name).collect();

@@ -19,14 +19,29 @@ use squall_engine::scenario::tables::Consistency;
 use squall_engine::subject::Subject;
 use std::collections::BTreeMap;
 
+/// Arguments of `squall describe`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct DescribeArgs {
+    /// A scenario, protocol or model, or a topic: faults, checks, models, format.
+    #[arg(value_name = "NAME")]
+    name: String,
+    /// Print only the scenario's TOML file, to use as a template.
+    #[arg(long)]
+    toml: bool,
+}
+
 /// The topics that `describe` accepts in addition to scenario, protocol and model names.
 const TOPICS: [&str; 4] = ["faults", "checks", "models", "format"];
 
 pub(crate) fn describe(
     catalogue: &Catalogue,
-    name: &str,
+    options: &DescribeArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
+    let name = options.name.as_str();
+    if options.toml {
+        return print_scenario_toml(catalogue, name, console);
+    }
     let mut page = ManualPage { lines: Vec::new(), paint: console.paint };
     match name {
         "faults" => page.add_faults_topic(),
@@ -42,7 +57,7 @@ pub(crate) fn describe(
 }
 
 /// Prints the TOML source of a scenario.
-pub(crate) fn print_scenario_toml(
+fn print_scenario_toml(
     catalogue: &Catalogue,
     name: &str,
     console: &mut Console<'_>,
@@ -241,9 +256,9 @@ impl ManualPage {
     }
 
     /// Adds a built-in model, with an example call and response for each operation.
-    fn add_builtin_model(&mut self, catalogue: &Catalogue, add_builtin_model: &BuiltinModel) {
-        self.add_title(add_builtin_model.name, add_builtin_model.about);
-        let examples = add_builtin_model.examples();
+    fn add_builtin_model(&mut self, catalogue: &Catalogue, model: &BuiltinModel) {
+        self.add_title(model.name, model.about);
+        let examples = model.examples();
         for Example { kind, operation, answer } in &examples {
             self.add_field(kind.name, &format!("{operation} -> {answer}"));
         }
@@ -251,14 +266,12 @@ impl ManualPage {
         self.add_field("weights", &format_weights(&kinds));
         // Strip generic arguments, so that the names can be pasted into a `use` statement.
         let import = |name: &'static str| name.split('<').next().unwrap_or(name);
-        let [operation, answer] = add_builtin_model.type_names().map(import);
+        let [operation, answer] = model.type_names().map(import);
         self.add_field(
             "types",
-            &format!("squall::models::{{{}, {operation}, {answer}}}", add_builtin_model.name),
+            &format!("squall::models::{{{}, {operation}, {answer}}}", model.name),
         );
-        let users = catalogue
-            .subjects()
-            .filter(|(_, subject)| uses_model(add_builtin_model, &subject.facts()));
+        let users = catalogue.subjects().filter(|(_, subject)| uses_model(model, &subject.facts()));
         let users: Vec<&str> = users.map(|(name, _)| name).collect();
         if !users.is_empty() {
             self.add_field("used by", &users.join(", "));
@@ -312,13 +325,13 @@ impl ManualPage {
         self.lines.extend(lines.iter().map(|line| format!("        {line}")));
     }
 
-    fn add_name_list(&mut self, title: &str, add_name_list: &[&str]) {
-        if add_name_list.is_empty() {
+    fn add_name_list(&mut self, title: &str, names: &[&str]) {
+        if names.is_empty() {
             return;
         }
         self.add_section(title);
         self.lines.extend(
-            wrap_words(&add_name_list.join(", "), self.paint.wrap_width() - 4)
+            wrap_words(&names.join(", "), self.paint.wrap_width() - 4)
                 .iter()
                 .map(|line| format!("    {line}")),
         );

@@ -2,42 +2,41 @@
 //! on, when it became inevitable, and the closest passing run. `--json` prints the [`Explanation`]
 //! with three extra keys: `kind`, `changed` (the settings that shrinking modified) and `complete`.
 
-use crate::args::{FailureArgs, LimitArgs, SearchArgs};
 use crate::catalogue::Catalogue;
-use crate::commands::shrink::{
-    FailingRun, SearchLimits, format_shrink_summary, load_failing_run, shrink_if_needed,
-};
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::explanation::explain_with_progress;
+use crate::ops::failing_run::{FailingRun, load_failing_run};
+use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::repro_file::planner_from_origin;
+use crate::ops::shrinking::shrink_if_needed;
+use crate::options::{FailureArgs, LimitArgs, SearchArgs};
 use crate::output::formatting::{format_count, to_single_line, truncate_middle, wrap_list};
+use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
+use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
 use crate::output::verdict::format_heading;
-use squall_engine::plan::Plan;
-use squall_engine::subject::{Planner, Subject};
 use squall_explore::causal_history::Step;
 use squall_explore::explain::{
-    Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, Options,
-    RemovalResult, Scope, explain_with,
+    Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, RemovalResult,
+    Scope,
 };
-use squall_explore::shrink::ShrinkError;
-use std::time::Duration;
 
 /// Arguments of `squall explain`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ExplainArgs {
     #[command(flatten)]
-    pub(crate) failure: FailureArgs,
+    failure: FailureArgs,
     #[command(flatten)]
-    pub(crate) search: SearchArgs,
+    search: SearchArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Explain the run as is; by default, an unshrunk run is shrunk first.
     #[arg(long)]
-    pub(crate) no_shrink: bool,
+    no_shrink: bool,
     /// Print JSON: one object on one line.
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 pub(crate) fn explain(
@@ -79,49 +78,6 @@ pub(crate) fn explain(
     }
     console.flush()?;
     Ok(search_exit_status(timed_out, console))
-}
-
-/// Returns the exit status after a search, and prints a warning if the search timed out.
-pub(crate) fn search_exit_status(timed_out: bool, console: &mut Console<'_>) -> Exit {
-    if (console.interrupted)() {
-        return Exit::Interrupted;
-    }
-    if timed_out {
-        console.eprint_line("squall: time ran out before everything was tried");
-    }
-    Exit::Fine
-}
-
-/// Explains a failure while showing a progress line. After the deadline, only the original plan is
-/// run.
-pub(crate) fn explain_with_progress(
-    (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
-    scope: Scope,
-    name: &str,
-    console: &mut Console<'_>,
-    limits: SearchLimits,
-) -> Result<Explanation, CliError> {
-    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
-    let mut options = Options::from(scope);
-    (options.stop, options.many) = (&stop, many.as_deref());
-    let mut executor = limits.executor(subject, console);
-    let mut run = executor.runner();
-    let (clock, mut last_update) = (console.clock, Duration::ZERO);
-    let mut progress = |stage: &str, done: u64, total: u64| {
-        let now = clock();
-        if now.saturating_sub(last_update) > Duration::from_millis(100) {
-            last_update = now;
-            console.show_progress(&format!("{stage} · {done} of {total}"));
-        }
-    };
-    let explanation = explain_with(subject, plan, planner, options, &mut run, &mut progress);
-    console.show_progress("");
-    explanation.map_err(|error| match error {
-        ShrinkError::Plan(error) => error.into(),
-        ShrinkError::Nothing(ending) => CliError::Usage(format!(
-            "{name}: nothing to explain: no property was violated ({ending})"
-        )),
-    })
 }
 
 /// Formats the full explanation. `timed_out` is true if the analysis was cut short by the deadline.
@@ -253,27 +209,6 @@ fn format_ingredients(
             .push(format!("  operations {unneeded} more, not needed (each may affect the timing)"));
     }
     lines
-}
-
-pub(crate) fn ingredient_kind_name(kind: IngredientKind) -> &'static str {
-    match kind {
-        IngredientKind::Fault => "fault",
-        IngredientKind::Operation => "operation",
-        IngredientKind::Delivery => "delivery",
-        IngredientKind::Override => "message",
-    }
-}
-
-/// Describes the outcome of rerunning without an ingredient.
-pub(crate) fn describe_removal_outcome(without: &RemovalResult) -> String {
-    match without {
-        RemovalResult::Same => "not needed".to_string(),
-        RemovalResult::SameAtOtherTimes => "only affects timing".to_string(),
-        RemovalResult::Passes => "needed".to_string(),
-        RemovalResult::Other(signature) => format!("needed; without it, {signature}"),
-        RemovalResult::Undecided => "undecided without it".to_string(),
-        RemovalResult::Untried => "not tried".to_string(),
-    }
 }
 
 /// Formats the fraction of reseeded runs that still fail at each sampled event.

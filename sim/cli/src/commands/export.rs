@@ -1,12 +1,47 @@
 //! `squall export`: converts a run to the file formats of other tools.
 
-use crate::args::{ExportArgs, ExportFormat};
 use crate::catalogue::Catalogue;
-use crate::commands::replay::{LoadedRun, load_run};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use squall_engine::ids::EventId;
+use crate::ops::recording::{LoadedRun, load_run, resolve_event_id};
+use crate::options::SourceArgs;
+use clap::ValueEnum;
 use squall_replay::{Format, Recording};
+
+/// Arguments of `squall export`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ExportArgs {
+    #[command(flatten)]
+    pub(crate) source: SourceArgs,
+    /// The format to write.
+    #[arg(long, value_name = "FORMAT")]
+    format: ExportFormat,
+    /// Export the causal history of this event (mermaid, dot, and shiviz for long runs); by
+    /// default, the violation or the last event is used.
+    #[arg(long, value_name = "N")]
+    at: Option<u64>,
+    /// Write the history (jepsen-edn) even if `squall check` would reach a different verdict than
+    /// the run did.
+    #[arg(long)]
+    unchecked: bool,
+}
+
+/// The output formats of `squall export`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum ExportFormat {
+    /// JSON Lines: one object per event.
+    Jsonl,
+    /// ShiViz: a log with vector clocks.
+    Shiviz,
+    /// Perfetto: a track per node and client, with arrows for messages.
+    Perfetto,
+    /// Jepsen: the client history, in the format that `squall check` reads.
+    JepsenEdn,
+    /// Mermaid: a sequence diagram of one event's causal history.
+    Mermaid,
+    /// Graphviz: a graph of one event's causal history.
+    Dot,
+}
 
 /// Writes a run to standard output in the requested format.
 pub(crate) fn export(
@@ -61,15 +96,4 @@ fn export_history(
         console.eprint_line(&format!("note: {caveat}"));
     }
     Ok(Exit::Fine)
-}
-
-/// Validates the value of `--at` and returns the id of that event.
-pub(crate) fn resolve_event_id(recording: &Recording, at: u64) -> Result<EventId, CliError> {
-    match recording.event(EventId(at)) {
-        Some(event) => Ok(event.id),
-        None => {
-            let last = recording.last_event_id().0;
-            Err(CliError::Usage(format!("--at {at}: the run has events 1 to {last}")))
-        }
-    }
 }

@@ -8,13 +8,23 @@ use crate::output::json::VERSION;
 use serde_json::json;
 use squall_engine::scenario::tables::ScenarioHeader;
 
+/// Arguments of `squall list`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ListArgs {
+    /// List only scenarios whose names match this pattern.
+    #[arg(value_name = "GLOB")]
+    pattern: Option<String>,
+    /// Print JSON: one object per line for each scenario.
+    #[arg(long)]
+    json: bool,
+}
+
 pub(crate) fn list(
     catalogue: &Catalogue,
-    pattern: Option<&str>,
-    json: bool,
+    options: &ListArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let names = match pattern {
+    let names = match options.pattern.as_deref() {
         Some(name) if catalogue.scenario_text(name).is_some() => vec![name],
         Some(pattern) => match_scenario_names(catalogue, pattern)?,
         None => match_scenario_names(catalogue, "all")?,
@@ -23,7 +33,7 @@ pub(crate) fn list(
     for (name, text) in catalogue.scenarios().filter(|(name, _)| names.contains(name)) {
         let ScenarioHeader { about, protocol, expect, .. } =
             parse_catalogue_scenario(name, text)?.scenario()?.scenario;
-        if !json {
+        if !options.json {
             table.push((name, about));
             continue;
         }
@@ -47,8 +57,7 @@ pub(crate) fn list(
 fn format_table(table: &[(&str, String)], paint: OutputStyle) -> Vec<String> {
     let longest = |lengths: &mut dyn Iterator<Item = usize>| lengths.max().unwrap_or(0);
     let width = longest(&mut table.iter().map(|(name, _)| name.len()));
-    let about_width =
-        longest(&mut table.iter().map(|(_, about_width)| about_width.chars().count()));
+    let about_width = longest(&mut table.iter().map(|(_, about)| about.chars().count()));
     let mut lines = Vec::new();
     for (name, description) in table {
         if width + 2 + about_width > paint.max_width() {

@@ -330,12 +330,7 @@ latency = {}
             line(format_chaos_table(&self.nemesis, self.nemesis_interval, nodes) + &first);
         }
         if let Some(given) = &self.availability {
-            let share = if given == "total" { Ok(1.0) } else { given.parse::<f64>() };
-            let Some(share) = share.ok().filter(|share| (0.0..=1.0).contains(share)) else {
-                return usage_error(&format!(
-                    "--availability {given}: expected `total` or a number from 0 to 1"
-                ));
-            };
+            let share = parse_availability(given)?;
             line(format!("\n[measures]\navailability = {{ min = \"{}%\" }}", share * 100.0));
         }
         Ok(text)
@@ -402,6 +397,17 @@ latency = {}
     /// Returns the client timeout in milliseconds, which matches Maelstrom's.
     fn client_timeout_ms(&self) -> u32 {
         if self.workload == "lin-kv" { (self.latency * 10).max(1000) } else { 5000 }
+    }
+}
+
+/// Parses the value of `--availability` as a fraction from 0 to 1.
+fn parse_availability(text: &str) -> Result<f64, CliError> {
+    let share = if text == "total" { Ok(1.0) } else { text.parse::<f64>() };
+    match share {
+        Ok(share) if (0.0..=1.0).contains(&share) => Ok(share),
+        _ => {
+            usage_error(&format!("--availability {text}: expected `total` or a number from 0 to 1"))
+        }
     }
 }
 

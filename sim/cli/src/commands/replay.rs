@@ -1,36 +1,40 @@
 //! `squall replay`: opens a run in the interactive terminal viewer.
 
-use crate::args::{ReplayArgs, SourceArgs};
 use crate::catalogue::Catalogue;
-use crate::commands::export;
-use crate::host::console;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::ops::inputs;
+use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, resolve_event_id};
 use crate::ops::repro_file::planner_from_origin;
 use crate::ops::what_if::ReplayRunner;
-use crate::ops::{inputs, repro_file};
-use crate::output::formatting::{shell_quote, shell_quote_path};
+use crate::options::SourceArgs;
+use crate::output::formatting::shell_quote_path;
 use squall_engine::plan::Plan;
-use squall_engine::subject::Subject;
-use squall_explore::Executor;
-use squall_explore::files::{self, format_read_error};
-use squall_explore::repro::{Origin, Repro};
-use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
-use squall_replay::{
-    ColorDepth, MIN_SCREEN_SIZE, Recording, RecordingBuilder, Runner, Session, Theme, View,
-    ViewerOptions,
-};
-use std::fs::File;
-use std::path::Path;
-use std::time::Duration;
+use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
 
-/// A recorded run, with the command-line arguments that select it.
-pub(crate) struct LoadedRun<'a> {
-    pub(crate) recording: Recording,
-    /// The arguments that follow the subcommand, such as `raft/partition --seed 3`.
-    pub(crate) args: String,
-    /// The protocol and the origin of the plan. `None` for a trace file, which cannot be rerun.
-    pub(crate) code: Option<(&'a dyn Subject, Origin)>,
+/// Arguments of `squall replay`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ReplayArgs {
+    #[command(flatten)]
+    pub(crate) source: SourceArgs,
+    /// Start at this event instead of at the violation.
+    #[arg(long, value_name = "N")]
+    at: Option<u64>,
+    /// Send these keystrokes at startup, such as `]]<Enter>` or `<C-d>`.
+    #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true)]
+    keys: String,
+    /// Print one screen as text and exit.
+    #[arg(long)]
+    headless: bool,
+    /// The size of the screen that --headless prints.
+    #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x36", requires = "headless")]
+    size: String,
+    /// Draw with ASCII characters only.
+    #[arg(long)]
+    ascii: bool,
+    /// Enable mouse support: scrolling, and clicking on rows, the timeline and panel names.
+    #[arg(long)]
+    mouse: bool,
 }
 
 /// Opens a run in the viewer, or prints a single frame with `--headless`.
@@ -49,14 +53,14 @@ pub(crate) fn replay(
     let LoadedRun { recording, args, code } = load_run(catalogue, &options.source, console)?;
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
-        view.cursor = export::resolve_event_id(&recording, at)?;
+        view.cursor = resolve_event_id(&recording, at)?;
     }
     if options.headless {
         view.remark = None;
         view.small = squall_replay::is_small_screen(size);
     }
     let planner = code.as_ref().and_then(|(subject, origin)| planner_from_origin(*subject, origin));
-    let mut bench = code.map(|(subject, origin)| ReplayRunner {
+    let mut replay_runner = code.map(|(subject, origin)| ReplayRunner {
         subject,
         origin,
         planner: planner.as_ref(),
@@ -64,7 +68,7 @@ pub(crate) fn replay(
         flags: options.source.isolation.format_flag(),
         clock: console.clock,
     });
-    let runner = bench.as_mut().map(|bench| bench as &mut dyn Runner);
+    let runner = replay_runner.as_mut().map(|replay_runner| replay_runner as &mut dyn Runner);
     let source = match runner {
         Some(_) => None,
         None => rerun_args_for_trace(catalogue, &options.source.source, &recording.header.plan),
@@ -94,63 +98,6 @@ pub(crate) fn replay(
     Ok(Exit::Fine)
 }
 
-/// Loads a run from a trace file, a repro file, or a scenario and a seed.
-pub(crate) fn load_run<'a>(
-    catalogue: &'a Catalogue,
-    source: &SourceArgs,
-    console: &mut Console<'_>,
-) -> Result<LoadedRun<'a>, CliError> {
-    let name = source.source.as_str();
-    let args = format!("{}{}", shell_quote_path(name), source.isolation.format_flag());
-    let is_fixed_run = name.ends_with(".trace") || name.ends_with(repro_file::EXTENSION);
-    if is_fixed_run && (source.seed.is_some() || !source.sets.is_empty()) {
-        let message = format!("{name} already determines the run: omit --seed and --set");
-        return Err(CliError::Usage(message));
-    }
-    if name.ends_with(".trace") {
-        return Ok(LoadedRun { recording: read_trace(name)?, args, code: None });
-    }
-    if name.ends_with(repro_file::EXTENSION) {
-        let (subject, repro) = repro_file::read(catalogue, name)?;
-        let mut recording = record_run(subject, repro.plan.clone(), console.clock)?;
-        if let Some(plan) = repro_file::fallback_plan(subject, &repro, &recording.outcome) {
-            let original = record_run(subject, plan, console.clock)?;
-            if original.violation().is_some() {
-                repro_file::warn_stale_repro(name, &repro.origin, console);
-                recording = original;
-            }
-        }
-        return Ok(LoadedRun { recording, args, code: Some((subject, repro.origin)) });
-    }
-    let Some(seed) = &source.seed else {
-        // Report an unknown scenario name before complaining about the missing seed.
-        inputs::load_documents(catalogue, name)?;
-        let message = format!("{name} is a scenario: add --seed N to choose a run");
-        return Err(CliError::Usage(message));
-    };
-    let seed = inputs::parse_seed(seed)?;
-    let selected = inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets)?;
-    let [selected] = selected.as_slice() else {
-        let message = format!("{name} matches several scenarios; name one");
-        return Err(CliError::Usage(message));
-    };
-    let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-    let recording = record_run(subject, plan, console.clock)?;
-    let sets: String =
-        source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let origin = repro_file::build_origin(selected, seed, &source.sets);
-    let args = format!("{args} --seed {seed}{sets}");
-    Ok(LoadedRun { recording, args, code: Some((subject, origin)) })
-}
-
-/// Returns the path and origin of the repro file next to a trace, if it exists and has the same
-/// plan.
-pub(crate) fn find_sibling_repro(trace: &str, plan: &Plan) -> Option<(String, Origin)> {
-    let path = format!("{}{}", trace.strip_suffix(".trace")?, repro_file::EXTENSION);
-    let repro = Repro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
-    (repro.plan == *plan).then_some((path, repro.origin))
-}
-
 /// Returns arguments that reproduce a trace's run from the protocol's code, if there are any. The
 /// scenario and seed alone give a different run if the trace was shrunk or recorded with `--set`.
 fn rerun_args_for_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Option<String> {
@@ -170,32 +117,6 @@ fn rerun_args_for_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Opti
     Some(format!("{} --seed {}", shell_quote_path(&name), plan.seed))
 }
 
-fn read_trace(path: &str) -> Result<Recording, CliError> {
-    let open_error = |error| {
-        CliError::Usage(
-            format_read_error(Path::new(path), &error) + &inputs::missing_file_hint(path),
-        )
-    };
-    let file = File::open(path).map_err(open_error)?;
-    squall_replay::read_trace(file).map_err(|error| CliError::Usage(format!("{path}: {error}")))
-}
-
-/// Runs a plan and returns its recording.
-pub(crate) fn record_run(
-    subject: &dyn Subject,
-    plan: Plan,
-    clock: &dyn Fn() -> Duration,
-) -> Result<Recording, CliError> {
-    let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
-    let run = Executor::new(subject, clock, default_watchdog()).run(plan, Some(&mut builder))?;
-    builder.finish(run.report).map_err(CliError::Usage)
-}
-
-/// Creates a watchdog with the default handler timeout.
-pub(crate) fn default_watchdog() -> Watchdog {
-    console::exiting_watchdog(DEFAULT_TIMEOUT)
-}
-
 /// Parses a screen size such as `120x36`.
 fn parse_screen_size(text: &str) -> Result<(u16, u16), CliError> {
     let parts = text.split_once('x').and_then(|(width, height)| {
@@ -206,7 +127,8 @@ fn parse_screen_size(text: &str) -> Result<(u16, u16), CliError> {
     parts.filter(in_range).ok_or_else(|| {
         let (width, height) = MIN_SCREEN_SIZE;
         CliError::Usage(format!(
-            "--size {text}: expected COLUMNSxROWS from {width}x{height} to 1000x1000, such as 120x36"
+            "--size {text}: expected COLUMNSxROWS from {width}x{height} to 1000x1000, \
+             such as 120x36"
         ))
     })
 }

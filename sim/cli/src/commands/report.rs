@@ -1,20 +1,39 @@
 //! `squall report`: renders a run as an HTML page.
 
-use crate::args::ReportArgs;
 use crate::catalogue::Catalogue;
-use crate::commands::explain::{explain_with_progress, search_exit_status};
-use crate::commands::replay::{LoadedRun, find_sibling_repro, load_run, record_run};
-use crate::commands::shrink::{
-    SearchLimits, format_shrink_summary, run_file_stem, shrink_if_needed,
-};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::repro_file::planner_from_origin;
+use crate::ops::explanation::explain_with_progress;
+use crate::ops::limits::{SearchLimits, search_exit_status};
+use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, record_run};
+use crate::ops::repro_file::{planner_from_origin, run_file_stem};
+use crate::ops::shrinking::shrink_if_needed;
 use crate::ops::what_if;
+use crate::options::{SearchArgs, SourceArgs};
+use crate::output::shrink_summary::format_shrink_summary;
 use squall_explore::explain::Scope;
 use squall_explore::files;
 use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use std::path::Path;
+
+/// Arguments of `squall report`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct ReportArgs {
+    #[command(flatten)]
+    pub(crate) source: SourceArgs,
+    /// Skip the analyses that need many extra runs: shrinking, finding the necessary faults and
+    /// operations, and finding when the violation became inevitable.
+    #[arg(long)]
+    quick: bool,
+    /// Report the run as is; by default, an unshrunk run is shrunk first.
+    #[arg(long)]
+    no_shrink: bool,
+    #[command(flatten)]
+    search: SearchArgs,
+    /// Write the report to this file; by default it is named after the run.
+    #[arg(long, value_name = "FILE")]
+    html: Option<String>,
+}
 
 /// Writes the HTML report. Unless `--quick` is given, a failing run is shrunk and explained first.
 pub(crate) fn write_report(

@@ -3,12 +3,13 @@
 //! Results go to `out` and diagnostics go to `err`. No other module of this crate reads the host's
 //! clock, entropy or environment directly.
 
-use crate::args::Color;
+use crate::host::color::Color;
 use crate::host::exit::{CliError, Exit};
 use crate::host::invocation::program_invocation;
 use crate::host::signals;
-use crate::output::formatting::{WIDTH, truncate_middle, wrap_words};
+use crate::output::formatting::WIDTH;
 use squall_check::markup::is_unsafe_char;
+use squall_explore::text::{truncate_middle, wrap_words};
 use squall_explore::watchdog::{HangReport, Watchdog, cleanup};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};

@@ -1,10 +1,10 @@
 //! Exit codes and the error type of commands.
 
 use crate::host::console::Console;
-use crate::output::formatting::to_single_line;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
 use squall_explore::RunVerdict;
+use squall_explore::text::to_single_line;
 use squall_explore::trace_file::TraceError;
 use std::io;
 use std::process::ExitCode;

@@ -1,6 +1,6 @@
 //! Detects how this program was invoked, so that printed commands can be pasted into a shell.
 
-use crate::output::formatting::shell_quote;
+use squall_explore::text::shell_quote;
 use std::path::{Path, PathBuf};
 use toml::{Table, Value};
 

@@ -1,5 +1,6 @@
 //! The CLI's interface to the host process: standard streams, exit codes and signals.
 
+pub(crate) mod color;
 pub(crate) mod console;
 pub(crate) mod exit;
 pub(crate) mod invocation;

@@ -1,7 +1,12 @@
 //! Operations that several commands share, such as resolving inputs and loading repros.
 
 pub(crate) mod determinism;
+pub(crate) mod explanation;
+pub(crate) mod failing_run;
 pub(crate) mod inputs;
+pub(crate) mod limits;
+pub(crate) mod recording;
 pub(crate) mod repro_file;
+pub(crate) mod shrinking;
 pub(crate) mod what_if;
 pub(crate) mod worker;

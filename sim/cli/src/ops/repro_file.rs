@@ -144,3 +144,9 @@ pub(crate) fn describe_changes(
     lines.extend(unapplied.map(|text| format!("no longer applies: {text}")));
     Ok(lines)
 }
+
+/// Returns a file stem that identifies a run, such as `raft-partition-42`.
+pub(crate) fn run_file_stem(name: &str, seed: &str) -> String {
+    let stem = name.strip_suffix(".toml").unwrap_or(name);
+    format!("{}-{seed}", stem.trim_start_matches(['.', '/']).replace('/', "-"))
+}

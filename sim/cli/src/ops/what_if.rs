@@ -3,11 +3,11 @@
 //!
 //! Invariant: an existing file is never overwritten.
 
-use crate::commands::explain::{describe_removal_outcome, ingredient_kind_name};
-use crate::commands::replay::{default_watchdog, record_run};
 use crate::host::exit::CliError;
+use crate::ops::recording::{default_watchdog, record_run};
 use crate::ops::repro_file;
 use crate::output::formatting::shell_quote;
+use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;

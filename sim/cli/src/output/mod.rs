@@ -2,7 +2,9 @@
 
 pub(crate) mod event_log;
 pub(crate) mod formatting;
+pub(crate) mod ingredients;
 pub(crate) mod json;
+pub(crate) mod shrink_summary;
 pub(crate) mod space_time;
 pub(crate) mod tally;
 pub(crate) mod verdict;

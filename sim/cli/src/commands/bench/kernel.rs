@@ -11,16 +11,16 @@ use std::num::NonZeroU16;
 /// Arguments of `squall bench kernel`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
-pub(crate) struct KernelArgs {
+pub(super) struct KernelArgs {
     /// Measure only these workloads; by default, all of them.
     #[arg(value_name = "WORKLOAD")]
-    pub(crate) workloads: Vec<String>,
+    workloads: Vec<String>,
     /// The number of measurements of each implementation; the median is reported.
     #[arg(long, value_name = "N", default_value_t = NonZeroU16::new(9).expect("9 is non-zero"))]
-    pub(crate) turns: NonZeroU16,
+    turns: NonZeroU16,
     /// Print JSON: one object per line for each workload.
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 const AFTER: &str = "\
@@ -33,7 +33,7 @@ messages in flight, and forwards each message that it receives to a random node.
 also resets its timer on each message.";
 
 /// Benchmarks the selected workloads and prints one row for each.
-pub(crate) fn bench_kernel(
+pub(super) fn bench_kernel(
     catalogue: &Catalogue,
     options: &KernelArgs,
     console: &mut Console<'_>,

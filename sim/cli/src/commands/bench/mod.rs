@@ -12,12 +12,12 @@ use crate::host::exit::{CliError, Exit};
 pub(crate) struct BenchArgs {
     /// The benchmark to run.
     #[command(subcommand)]
-    pub(crate) what: BenchCommand,
+    what: BenchCommand,
 }
 
 /// The available benchmarks.
 #[derive(Clone, Debug, clap::Subcommand)]
-pub(crate) enum BenchCommand {
+enum BenchCommand {
     /// Measure how often and how quickly each strategy finds each known bug.
     Search(search::SearchArgs),
     /// Measure how many messages per second the simulator delivers.

@@ -1,10 +1,11 @@
 //! `squall bench search`: measures how quickly each search strategy finds known bugs.
 
 use crate::catalogue::Catalogue;
-use crate::commands::sweep::{StrategyName, available_cores};
 use crate::host::console::{Console, exiting_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
+use crate::ops::limits::available_cores;
+use crate::options::StrategyName;
 use crate::output::formatting::format_number;
 use crate::output::json::VERSION;
 use serde_json::{Value, json};
@@ -19,28 +20,28 @@ use std::time::Duration;
 /// Arguments of `squall bench search`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = AFTER)]
-pub(crate) struct SearchArgs {
+pub(super) struct SearchArgs {
     /// Scenarios that expect a violation; by default, all of them.
     #[arg(value_name = "NAME|GLOB|FILE")]
-    pub(crate) scenarios: Vec<String>,
+    scenarios: Vec<String>,
     /// Measure only this strategy; may be repeated.
     #[arg(long, value_name = "NAME")]
-    pub(crate) strategy: Vec<StrategyName>,
+    strategy: Vec<StrategyName>,
     /// The number of runs used to estimate the hit rate.
     #[arg(long, value_name = "N", default_value_t = 1_000)]
-    pub(crate) seeds: u64,
+    seeds: u64,
     /// The number of campaigns, each of which runs until its first hit.
     #[arg(long, value_name = "N", default_value_t = 30)]
-    pub(crate) campaigns: u64,
+    campaigns: u64,
     /// The maximum number of runs per campaign.
     #[arg(long, value_name = "N", default_value_t = 2_000)]
-    pub(crate) cap: u64,
+    cap: u64,
     /// The number of parallel runs; by default one per core.
     #[arg(long, value_name = "N")]
-    pub(crate) jobs: Option<usize>,
+    jobs: Option<usize>,
     /// Print JSON: one object per line for each scenario and strategy.
     #[arg(long)]
-    pub(crate) json: bool,
+    json: bool,
 }
 
 const AFTER: &str = "\
@@ -83,7 +84,7 @@ struct ResultRow {
 }
 
 /// Measures each selected strategy on each selected scenario and prints one row per pair.
-pub(crate) fn bench_search(
+pub(super) fn bench_search(
     catalogue: &Catalogue,
     options: &SearchArgs,
     console: &mut Console<'_>,

@@ -2,7 +2,7 @@
 //!
 //! The directory is created atomically, and existing files are never modified.
 
-pub(crate) mod program;
+mod program;
 
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -16,18 +16,18 @@ use std::path::{Path, PathBuf};
 pub(crate) struct NewArgs {
     /// The directory to create; its last path component becomes the crate name.
     #[arg(value_name = "NAME", required_unless_present = "program")]
-    pub(crate) path: Option<String>,
+    path: Option<String>,
     /// Write a scenario for this program instead, such as target/release/my-service or app.py.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall"])]
-    pub(crate) program: Option<String>,
+    program: Option<String>,
     /// The port on which the program serves HTTP.
     #[arg(long, value_name = "N", default_value_t = 8080, requires = "program")]
-    pub(crate) port: u16,
+    port: u16,
     /// The source of the crate's squall dependency: a git URL or the path of a checkout. By
     /// default, the repository that this binary was installed from, or else the directory it was
     /// built in.
     #[arg(long, value_name = "GIT|DIR")]
-    pub(crate) squall: Option<String>,
+    squall: Option<String>,
 }
 
 /// The repository URL from the workspace manifest, or an empty string if there is none.

@@ -22,7 +22,7 @@ const INTERPRETERS: [(&str, &[&str]); 5] = [
 ];
 
 /// Writes a scenario for a program that listens on a port.
-pub(crate) fn create_program_scenario(
+pub(super) fn create_program_scenario(
     program: &str,
     port: u16,
     console: &mut Console<'_>,

@@ -2,14 +2,14 @@
 //!
 //! The seed is always printed before the run starts.
 
-pub(crate) mod multi_run;
-pub(crate) mod slow_property;
-pub(crate) mod stale_repro;
+mod args;
+mod multi_run;
+mod slow_property;
+mod stale_repro;
 
-use crate::args::RunArgs;
+pub(crate) use args::RunArgs;
+
 use crate::catalogue::Catalogue;
-use crate::commands::run::slow_property::find_slow_property;
-use crate::commands::run::stale_repro::StaleRepro;
 use crate::host::console::{Console, exiting_watchdog, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::SelectedScenario;
@@ -17,9 +17,9 @@ use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::shell_quote;
 use crate::output::json;
-use crate::output::verdict::format_heading;
-use crate::output::verdict::{VerdictInput, format_verdict};
+use crate::output::verdict::{VerdictInput, format_heading, format_verdict};
 use serde_json::Value;
+use slow_property::find_slow_property;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
@@ -32,6 +32,7 @@ use squall_explore::story::{Story, StoryBuilder};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers, Tally};
+use stale_repro::StaleRepro;
 use std::ops::RangeInclusive;
 
 /// Runs the scenarios or repros named on the command line.
@@ -370,11 +371,7 @@ impl ReplayableRun<'_> {
 }
 
 /// Prints the heading before the first run. With `--json`, the heading goes to standard error.
-pub(crate) fn print_heading(
-    line: &str,
-    options: &RunArgs,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
+fn print_heading(line: &str, options: &RunArgs, console: &mut Console<'_>) -> Result<(), CliError> {
     match options.json {
         true => console.eprint_line(line),
         false => console.print_title(line)?,
@@ -468,17 +465,12 @@ fn print_verdict(
 }
 
 /// Formats the command that repeats a run.
-pub(crate) fn format_rerun_command(
-    program: &str,
-    name: &str,
-    seed: u64,
-    options: &RunArgs,
-) -> String {
+fn format_rerun_command(program: &str, name: &str, seed: u64, options: &RunArgs) -> String {
     format_run_command(program, name, &format!("--seed {seed}"), options)
 }
 
 /// Formats the command that repeats a range of seeds.
-pub(crate) fn format_rerun_range_command(
+fn format_rerun_range_command(
     program: &str,
     name: &str,
     seeds: &RangeInclusive<u64>,

@@ -1,16 +1,14 @@
 //! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
 //! summary. The runs use a single-threaded sweep so that results appear in order.
 
-use crate::args::RunArgs;
+use super::stale_repro::StaleRepro;
+use super::{RunArgs, format_rerun_command, format_rerun_range_command, print_heading};
 use crate::catalogue::Catalogue;
-use crate::commands::run::stale_repro::StaleRepro;
-use crate::commands::run::{format_rerun_command, format_rerun_range_command, print_heading};
 use crate::host::console::{Console, OutputStyle, exiting_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
 use crate::output::formatting::{format_count, shell_quote, to_single_line, truncate_middle};
-use crate::output::json;
-use crate::output::tally;
+use crate::output::{json, tally};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Subject};
@@ -30,7 +28,7 @@ use std::time::Duration;
 const MAX_LISTED_SEEDS: usize = 10;
 
 /// Runs one scenario with every seed in a range.
-pub(crate) fn run_seed_range(
+pub(super) fn run_seed_range(
     variant: Variant<'_>,
     seeds: &RangeInclusive<u64>,
     options: &RunArgs,
@@ -80,7 +78,7 @@ pub(crate) fn run_seed_range(
 }
 
 /// Runs several scenarios with the same seed.
-pub(crate) fn run_scenarios(
+pub(super) fn run_scenarios(
     variants: Vec<Variant<'_>>,
     seed: u64,
     options: &RunArgs,
@@ -116,7 +114,7 @@ pub(crate) fn run_scenarios(
     Ok(exits.into_iter().fold(Exit::Fine, Exit::max_severity))
 }
 
-pub(crate) fn run_repros(
+pub(super) fn run_repros(
     catalogue: &Catalogue,
     paths: &[String],
     options: &RunArgs,
@@ -267,7 +265,7 @@ impl SweepEnvironment for SequentialHost<'_> {
 }
 
 /// Returns the label for a verdict and the function that colours the label.
-pub(crate) fn verdict_label(
+pub(super) fn verdict_label(
     verdict: RunVerdict,
 ) -> (&'static str, fn(OutputStyle, &str) -> String) {
     match verdict {

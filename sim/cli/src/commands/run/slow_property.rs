@@ -21,7 +21,7 @@ const SAMPLE_DIVISOR: u64 = 50;
 const MIN_SAMPLE_EVENTS: u64 = 200;
 
 /// Returns a warning if one property accounts for more than half the time of a slow run.
-pub(crate) fn find_slow_property(
+pub(super) fn find_slow_property(
     executor: &mut Executor<'_>,
     run: &FinishedRun,
 ) -> Result<Option<String>, CliError> {

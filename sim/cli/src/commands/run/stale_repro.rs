@@ -2,7 +2,7 @@
 //! run, so the pass does not show that the bug is fixed. The verdict then comes from the original
 //! run that the repro was created from.
 
-use crate::commands::run::multi_run::verdict_label;
+use super::multi_run::verdict_label;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
 use crate::output::json;
@@ -13,7 +13,7 @@ use squall_explore::repro::Repro;
 use squall_explore::{Executor, FinishedRun};
 
 /// A repro that passes but no longer matches its recorded run.
-pub(crate) struct StaleRepro<'a> {
+pub(super) struct StaleRepro<'a> {
     repro: &'a Repro,
     /// The run that the repro was created from, if its plan can be regenerated.
     original: Option<FinishedRun>,
@@ -22,7 +22,7 @@ pub(crate) struct StaleRepro<'a> {
 impl<'a> StaleRepro<'a> {
     /// Returns `None` unless `run` shows that the repro is stale. For a stale repro, calls
     /// `on_start` with the original plan and then runs that plan.
-    pub(crate) fn detect(
+    pub(super) fn detect(
         executor: &mut Executor<'_>,
         repro: &'a Repro,
         run: &FinishedRun,
@@ -40,19 +40,19 @@ impl<'a> StaleRepro<'a> {
     }
 
     /// Returns the run that the repro was created from, if its plan could be regenerated.
-    pub(crate) fn original_run(&self) -> Option<&FinishedRun> {
+    pub(super) fn original_run(&self) -> Option<&FinishedRun> {
         self.original.as_ref()
     }
 
     /// Returns the run that determines the verdict: the original run if available, otherwise
     /// `repro_run`.
-    pub(crate) fn deciding_run<'b>(&'b self, repro_run: &'b FinishedRun) -> &'b FinishedRun {
+    pub(super) fn deciding_run<'b>(&'b self, repro_run: &'b FinishedRun) -> &'b FinishedRun {
         self.original.as_ref().unwrap_or(repro_run)
     }
 
     /// Returns the note printed with the verdict, which explains how the repro's run relates to the
     /// original run.
-    pub(crate) fn verdict_note(&self, name: &str, repro_run: &FinishedRun) -> String {
+    pub(super) fn verdict_note(&self, name: &str, repro_run: &FinishedRun) -> String {
         match &self.original {
             None => "This run has changed since it was recorded, so this does not show that the \
                      bug is gone."
@@ -68,7 +68,7 @@ impl<'a> StaleRepro<'a> {
     }
 
     /// Returns the text that precedes the verdict in a list of repros.
-    pub(crate) fn verdict_prefix(&self) -> &'static str {
+    pub(super) fn verdict_prefix(&self) -> &'static str {
         match &self.original {
             None => "no longer the run that failed: ",
             Some(_) => "original run ",
@@ -76,7 +76,7 @@ impl<'a> StaleRepro<'a> {
     }
 
     /// Adds the original run and its exit code to the JSON object of the repro's run.
-    pub(crate) fn add_to_json(&self, object: &mut Value) {
+    pub(super) fn add_to_json(&self, object: &mut Value) {
         object["original"] = Value::Null;
         if let Some(run) = &self.original {
             let rerun_command = object["again"].as_str().unwrap_or_default();

@@ -1,11 +1,9 @@
 //! Command-line arguments of `squall sweep` and `squall merge`.
 
-use crate::args::LimitArgs;
 use crate::host::exit::CliError;
 use crate::ops::inputs;
+use crate::options::{LimitArgs, StrategyName};
 use crate::output::formatting::shell_quote;
-use clap::ValueEnum;
-use clap::builder::PossibleValue;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
@@ -15,99 +13,77 @@ use std::time::Duration;
 pub(crate) struct SweepArgs {
     /// Scenario names, patterns (`raft/*`) or scenario files.
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
-    pub(crate) scenarios: Vec<String>,
+    pub(super) scenarios: Vec<String>,
     /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
     /// with --for.
     #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
-    pub(crate) seeds: Option<String>,
+    pub(super) seeds: Option<String>,
     /// Stop starting runs after this long, such as 10m.
     #[arg(long = "for", value_name = "TIME")]
-    pub(crate) lasts: Option<String>,
+    pub(super) time_limit: Option<String>,
     /// The number of parallel runs; by default one per core.
     #[arg(long, value_name = "N")]
-    pub(crate) jobs: Option<usize>,
+    pub(super) jobs: Option<usize>,
     /// Stop starting runs after finding this many groups of failures.
     #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(crate) stop_after: Option<u64>,
+    pub(super) stop_after: Option<u64>,
     /// The output directory.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
-    pub(crate) out: String,
+    pub(super) out: String,
     /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
     /// job scheduler's environment.
     #[arg(long, value_name = "I/N|auto")]
-    pub(crate) shard: Option<String>,
+    pub(super) shard: Option<String>,
     /// Run every combination of the [vary] values with every seed, instead of one random
     /// combination.
     #[arg(long)]
-    pub(crate) grid: bool,
+    pub(super) grid: bool,
     /// The search strategy.
     ///
     /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
     /// faults. pct: links get random priorities, some of which change at a random message. guided:
     /// plans that reached new states are mutated and rerun. portfolio: all of these in rotation.
     #[arg(long, value_name = "NAME", default_value = "uniform")]
-    pub(crate) strategy: StrategyName,
+    pub(super) strategy: StrategyName,
     /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
     /// with one run per crash point.
-    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "lasts"])]
-    pub(crate) crash_points: Option<String>,
+    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"])]
+    pub(super) crash_points: Option<String>,
     /// A file of known failures, which are reported but do not fail the sweep.
     #[arg(long, value_name = "FILE")]
-    pub(crate) baseline: Option<String>,
+    pub(super) baseline: Option<String>,
     /// Add newly found failures to the baseline file.
     #[arg(long, requires = "baseline")]
-    pub(crate) write_baseline: bool,
+    pub(super) write_baseline: bool,
     #[command(flatten)]
-    pub(crate) shrinking: ShrinkingArgs,
+    pub(super) shrinking: ShrinkingArgs,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub(crate) sets: Vec<String>,
+    pub(super) sets: Vec<String>,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Print JSON: one object per line for each group of failures, and a summary.
     #[arg(long)]
-    pub(crate) json: bool,
+    pub(super) json: bool,
 }
 
 /// Options that control the shrinking of failing runs.
 #[derive(Clone, Debug, clap::Args)]
-pub(crate) struct ShrinkingArgs {
+pub(super) struct ShrinkingArgs {
     /// Do not shrink failing runs.
     #[arg(long)]
-    pub(crate) no_shrink: bool,
+    pub(super) no_shrink: bool,
     /// Stop shrinking failing runs after this long.
-    #[arg(long, value_name = "TIME", default_value = DEFAULT_SHRINK_TIME, conflicts_with = "no_shrink")]
-    pub(crate) shrink_for: String,
+    #[arg(long, value_name = "TIME", default_value = DEFAULT_SHRINK_TIME)]
+    #[arg(conflicts_with = "no_shrink")]
+    pub(super) shrink_for: String,
 }
 
 impl ShrinkingArgs {
     /// Returns the time limit for shrinking, or `None` if shrinking is disabled.
-    pub(crate) fn time_limit(&self) -> Result<Option<Duration>, CliError> {
+    pub(super) fn time_limit(&self) -> Result<Option<Duration>, CliError> {
         let limit = inputs::parse_duration("--shrink-for", &self.shrink_for)?;
         Ok((!self.no_shrink).then_some(limit))
-    }
-}
-
-/// A search strategy, wrapped so that clap can parse it by name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct StrategyName(pub(crate) StrategyKind);
-
-impl ValueEnum for StrategyName {
-    fn value_variants<'a>() -> &'a [StrategyName] {
-        const ALL: [StrategyName; StrategyKind::ALL.len()] = {
-            let mut all = [StrategyName(StrategyKind::Uniform); StrategyKind::ALL.len()];
-            let mut index = 0;
-            while index < all.len() {
-                all[index] = StrategyName(StrategyKind::ALL[index]);
-                index += 1;
-            }
-            all
-        };
-        &ALL
-    }
-
-    fn to_possible_value(&self) -> Option<PossibleValue> {
-        Some(PossibleValue::new(self.0.name()))
     }
 }
 
@@ -139,7 +115,7 @@ signature, skipped.";
 
 impl SweepArgs {
     /// Formats the command that repeats this sweep.
-    pub(crate) fn format_rerun_command(&self, program: &str) -> String {
+    pub(super) fn format_rerun_command(&self, program: &str) -> String {
         let names: String =
             self.scenarios.iter().map(|name| format!(" {}", shell_quote(name))).collect();
         let mut command = format!("{program} sweep{names}");
@@ -150,7 +126,7 @@ impl SweepArgs {
         };
         let non_default = |value: &String, default: &str| (value != default).then(|| value.clone());
         add("--seeds", self.seeds.clone());
-        add("--for", self.lasts.clone());
+        add("--for", self.time_limit.clone());
         add("--jobs", self.jobs.map(|jobs| jobs.to_string()));
         add("--stop-after", self.stop_after.map(|limit| limit.to_string()));
         add("--out", non_default(&self.out, DEFAULT_OUT_DIR));
@@ -185,15 +161,15 @@ impl SweepArgs {
 pub(crate) struct MergeArgs {
     /// The output directories of all shards.
     #[arg(value_name = "DIR", required = true)]
-    pub(crate) folders: Vec<String>,
+    pub(super) dirs: Vec<String>,
     /// The output directory for the merged results.
     #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
-    pub(crate) out: String,
+    pub(super) out: String,
     #[command(flatten)]
-    pub(crate) shrinking: ShrinkingArgs,
+    pub(super) shrinking: ShrinkingArgs,
     /// Print JSON, like `sweep`.
     #[arg(long)]
-    pub(crate) json: bool,
+    pub(super) json: bool,
 }
 
 const AFTER_MERGE: &str = "\

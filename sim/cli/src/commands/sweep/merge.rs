@@ -7,10 +7,11 @@ use super::host::SweepHost;
 use super::recheck::{RecheckResults, ShardResult};
 use super::report::{ReportOptions, print_sweep_report};
 use super::shrinking::{Finalizer, ShrinkMode};
-use super::{NOT_DETERMINISTIC, available_cores, github, output};
+use super::{NOT_DETERMINISTIC, github, output};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::ops::limits::available_cores;
 use crate::output::formatting::{format_number, shell_quote, to_single_line};
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
@@ -57,7 +58,7 @@ pub(crate) fn merge(
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
     let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
         .and_then(|others| output::write_results(catalogue, &dir, &merged, &others, &host));
-    let dirs = options.folders.iter().map(|name| shell_quote(name));
+    let dirs = options.dirs.iter().map(|name| shell_quote(name));
     let dirs = dirs.collect::<Vec<_>>().join(" ");
     let command = format!("{} merge {dirs} --out {}", console.program, shell_quote(&options.out));
     print_sweep_report(
@@ -84,14 +85,12 @@ fn read_shard_results<'a>(
 ) -> Result<Vec<ShardResult<'a>>, CliError> {
     // If the output directory does not exist yet, it cannot be one of the inputs.
     let out = fs::canonicalize(&options.out).ok();
-    if out.is_some()
-        && options.folders.iter().any(|shard_result| fs::canonicalize(shard_result).ok() == out)
-    {
+    if out.is_some() && options.dirs.iter().any(|dir| fs::canonicalize(dir).ok() == out) {
         let message = format!("--out {}: this is one of the directories to merge", options.out);
         return Err(CliError::Usage(message));
     }
     let mut shard_results = Vec::new();
-    for name in &options.folders {
+    for name in &options.dirs {
         let shard_result = ShardResult { name, remains: read_output_dir(Path::new(name))? };
         shard_result.validate_repros(catalogue)?;
         shard_results.push(shard_result);

@@ -14,13 +14,14 @@ mod report;
 mod shard;
 mod shrinking;
 
-pub(crate) use args::{MergeArgs, StrategyName, SweepArgs};
+pub(crate) use args::{MergeArgs, SweepArgs};
 pub(crate) use merge::merge;
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{self, SelectedScenario};
+use crate::ops::limits::available_cores;
 use crate::ops::repro_file;
 use crate::output::formatting::{format_count, shell_quote};
 use host::SweepHost;
@@ -94,17 +95,9 @@ pub(crate) fn sweep(
     let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
-    let swept = SweepParams {
-        first_seed: *settings.seeds.start(),
-        last_seed: *settings.seeds.end(),
-        strategy: options.strategy.0.name().to_string(),
-        sets: options.sets.clone(),
-    };
-    let summary_builder = output::SummaryBuilder {
-        swept: &swept,
-        shards: &[sweep.space.shard],
-        variants: &sweep.lanes,
-    };
+    let swept = sweep_params(options, &settings);
+    let shards = &[sweep.space.shard];
+    let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
     let progress =
         run_with_progress(&sweep, strategy, &host, &summary_builder, &settings, console)?;
 
@@ -120,11 +113,8 @@ pub(crate) fn sweep(
         Ok(reproduced)
     });
     let command = options.format_rerun_command(&console.program);
-    print_sweep_report(
-        &summary,
-        &ReportOptions { out: &options.out, json: options.json, command },
-        console,
-    )?;
+    let report_options = ReportOptions { out: &options.out, json: options.json, command };
+    print_sweep_report(&summary, &report_options, console)?;
     if let Some(points) = &points {
         crash_points::report_crash_points(points.points(), &dir, options.json, console)?;
     }
@@ -139,6 +129,16 @@ pub(crate) fn sweep(
         SweepStatus::Interrupted => Exit::Interrupted,
         SweepStatus::Running | SweepStatus::Finished => output::sweep_exit_code(&summary),
     })
+}
+
+/// Returns the parameters that identify this sweep in its summary.
+fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
+    SweepParams {
+        first_seed: *settings.seeds.start(),
+        last_seed: *settings.seeds.end(),
+        strategy: options.strategy.0.name().to_string(),
+        sets: options.sets.clone(),
+    }
 }
 
 /// Runs all seeds, displaying progress and periodically saving the summary.
@@ -195,7 +195,7 @@ struct SweepSettings {
 impl SweepSettings {
     fn new(options: &SweepArgs) -> Result<SweepSettings, CliError> {
         let time_limit = options
-            .lasts
+            .time_limit
             .as_deref()
             .map(|text| inputs::parse_duration("--for", text))
             .transpose()?;
@@ -227,10 +227,6 @@ impl SweepSettings {
             None => ShrinkMode::Disabled,
         }
     }
-}
-
-pub(crate) fn available_cores() -> usize {
-    std::thread::available_parallelism().map_or(1, usize::from)
 }
 
 /// Returns one variant per scenario, or one per grid cell if `grid` is true.
@@ -270,8 +266,11 @@ fn print_heading(
         variants if options.grid => format_count(variants.len() as u64, "cell"),
         variants => format_count(variants.len() as u64, "scenario"),
     };
-    let time_limit =
-        options.lasts.as_ref().map(|time_limit| format!(" · for {time_limit}")).unwrap_or_default();
+    let time_limit = options
+        .time_limit
+        .as_ref()
+        .map(|time_limit| format!(" · for {time_limit}"))
+        .unwrap_or_default();
     let shard_label = match shard {
         Shard::WHOLE => String::new(),
         shard => format!(" · shard {shard}"),

@@ -27,7 +27,7 @@ pub(super) struct RecheckResults<'a> {
     /// Repros that no longer reproduce their recorded run, each with the path of the original
     /// trace.
     pub(super) changed: Vec<(&'a Repro, PathBuf)>,
-    /// Messages that tell the user how each changed run differs from its recording.
+    /// Messages that describe how each changed run differs from its recording.
     pub(super) warnings: Vec<String>,
     /// Whether rerunning the same repro twice gave different results.
     pub(super) diverged: bool,

@@ -1,11 +1,11 @@
 //! Prints the final report of a sweep, as text or JSON.
 
 use super::output::{has_unmet_expectations, sweep_exit_code};
-use crate::commands::shrink::format_changed_settings;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::{format_count, format_duration, format_number, shell_quote};
 use crate::output::json::VERSION;
+use crate::output::shrink_summary::format_changed_settings;
 use crate::output::tally;
 use crate::output::verdict::format_row;
 use serde_json::{Value, json};

@@ -52,14 +52,15 @@ impl Drop for TranscriptDir {
     }
 }
 
-/// The data that a program sent to one peer before it blocked. Each character of `said` encodes one
+/// The data that a program sent to one peer before it blocked. Each character of `data` encodes one
 /// byte.
 #[derive(Clone, PartialEq, Eq, Deserialize)]
 struct OutputChunk {
     at_ns: u64,
     from: String,
     to: String,
-    said: String,
+    #[serde(rename = "said")]
+    data: String,
 }
 
 impl OutputChunk {
@@ -71,7 +72,7 @@ impl OutputChunk {
             true => c.to_string(),
             false => (c as u8).escape_ascii().to_string(),
         };
-        let text: String = self.said.chars().skip(start).take(60).map(escape).collect();
+        let text: String = self.data.chars().skip(start).take(60).map(escape).collect();
         let before = if start > 0 { "…" } else { "" };
         format!("{}  to {}  {before}{text}", Time::ZERO + Span::nanos(self.at_ns), self.to)
     }
@@ -93,9 +94,9 @@ fn diff_transcripts(here: &str, there: &str) -> Option<[String; 3]> {
     };
     let (name, [here, there]) =
         next.map(|name| (name, next_chunks(name))).find(|(_, [here, there])| here != there)?;
-    let byte = here.zip(there).filter(|(here, there)| here.said != there.said);
+    let byte = here.zip(there).filter(|(here, there)| here.data != there.data);
     let byte = byte.map(|(here, there)| {
-        let pairs = here.said.chars().zip(there.said.chars());
+        let pairs = here.data.chars().zip(there.data.chars());
         pairs.take_while(|(here, there)| here == there).count()
     });
     let byte_suffix =

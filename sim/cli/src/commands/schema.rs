@@ -1,6 +1,5 @@
-//! `squall schema` and `squall man`: print the JSON schemas and the man pages.
+//! `squall schema`: prints the JSON schema of scenario files or repro files.
 
-use crate::args::clap_command;
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -8,15 +7,25 @@ use crate::ops::inputs::suggest_names;
 use squall_engine::scenario::schema;
 use squall_explore::repro::Repro;
 
+/// Arguments of `squall schema`.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct SchemaArgs {
+    /// Include this protocol's [config] table; by default, [config] accepts any keys.
+    #[arg(conflicts_with = "repro")]
+    protocol: Option<String>,
+    /// Print the schema of repro files instead.
+    #[arg(long)]
+    repro: bool,
+}
+
 /// Prints the JSON schema of scenario files, or of repros.
 pub(crate) fn print_schema(
     catalogue: &Catalogue,
-    protocol: Option<&str>,
-    repro: bool,
+    options: &SchemaArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let schema = match protocol {
-        None if repro => Repro::schema(),
+    let schema = match options.protocol.as_deref() {
+        None if options.repro => Repro::schema(),
         None => schema::schema::<serde_json::Value>().into(),
         Some(name) => match catalogue.subject(name) {
             Some(subject) => subject.schema(),
@@ -36,32 +45,4 @@ fn unknown_protocol_error(catalogue: &Catalogue, name: &str) -> String {
         true => format!("{message}; the protocols are {}", known.join(", ")),
         false => format!("{message}; did you mean {}?", suggestions.join(" or ")),
     }
-}
-
-/// Prints the man page of squall or of one subcommand.
-pub(crate) fn print_man_page(
-    command: Option<&str>,
-    console: &mut Console<'_>,
-) -> Result<Exit, CliError> {
-    let mut root = clap_command();
-    root.build();
-    let page = match command {
-        None => root,
-        Some(name) => {
-            let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
-            let names: Vec<String> =
-                visible.map(|command| command.get_name().to_string()).collect();
-            let found = root.find_subcommand(name).cloned();
-            found.ok_or_else(|| {
-                CliError::Usage(format!(
-                    "no command named `{name}`; the commands are {}",
-                    names.join(", ")
-                ))
-            })?
-        }
-    };
-    let mut text = Vec::new();
-    clap_mangen::Man::new(page).render(&mut text)?;
-    console.print(&String::from_utf8_lossy(&text))?;
-    Ok(Exit::Fine)
 }

@@ -1,0 +1,42 @@
+//! Explains a failing run within the search limits while showing progress.
+
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::ops::limits::SearchLimits;
+use squall_engine::plan::Plan;
+use squall_engine::subject::{Planner, Subject};
+use squall_explore::explain::{Explanation, Options, Scope, explain_with};
+use squall_explore::shrink::ShrinkError;
+use std::time::Duration;
+
+/// Explains a failure while showing a progress line. After the deadline, only the original plan is
+/// run.
+pub(crate) fn explain_with_progress(
+    (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
+    scope: Scope,
+    name: &str,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<Explanation, CliError> {
+    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
+    let mut options = Options::from(scope);
+    (options.stop, options.many) = (&stop, many.as_deref());
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let (clock, mut last_update) = (console.clock, Duration::ZERO);
+    let mut progress = |stage: &str, done: u64, total: u64| {
+        let now = clock();
+        if now.saturating_sub(last_update) > Duration::from_millis(100) {
+            last_update = now;
+            console.show_progress(&format!("{stage} · {done} of {total}"));
+        }
+    };
+    let explanation = explain_with(subject, plan, planner, options, &mut run, &mut progress);
+    console.show_progress("");
+    explanation.map_err(|error| match error {
+        ShrinkError::Plan(error) => error.into(),
+        ShrinkError::Nothing(ending) => CliError::Usage(format!(
+            "{name}: nothing to explain: no property was violated ({ending})"
+        )),
+    })
+}

@@ -1,0 +1,71 @@
+//! Resolves a repro, or a scenario and a seed, to the failing run that it selects.
+
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::ops::limits::SearchLimits;
+use crate::ops::{inputs, repro_file};
+use crate::options::FailureArgs;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use squall_explore::repro::Origin;
+use std::path::Path;
+
+/// A failing run selected on the command line.
+pub(crate) struct FailingRun<'a> {
+    pub(crate) subject: &'a dyn Subject,
+    pub(crate) plan: Plan,
+    pub(crate) origin: Origin,
+    /// The scenario name or file path, shown in the heading.
+    pub(crate) name: String,
+}
+
+/// Resolves the arguments, either a repro or a scenario and a seed, to a failing run.
+pub(crate) fn load_failing_run<'a>(
+    catalogue: &'a Catalogue,
+    arguments: &FailureArgs,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<FailingRun<'a>, CliError> {
+    let FailureArgs { what: source, seed, sets } = arguments;
+    let name = source.clone();
+    if source.ends_with(repro_file::EXTENSION) {
+        if seed.is_some() {
+            let message =
+                format!("{source} is a repro, which already determines the run: omit --seed");
+            return Err(CliError::Usage(message));
+        }
+        let (subject, repro) = repro_file::read(catalogue, source)?;
+        let run =
+            limits.executor(subject, console).run_without_history(repro.plan.clone(), None)?;
+        let plan = match repro_file::fallback_plan(subject, &repro, &run.report.outcome) {
+            Some(original) => {
+                repro_file::warn_stale_repro(source, &repro.origin, console);
+                original
+            }
+            None => repro.plan,
+        };
+        return Ok(FailingRun { subject, plan, origin: repro.origin, name });
+    }
+    if let Some(stem) = source.strip_suffix(".trace") {
+        let repro_path = format!("{stem}{}", repro_file::EXTENSION);
+        return Err(CliError::Usage(match Path::new(&repro_path).is_file() {
+            true => format!("{source} is a trace; use the repro next to it, {repro_path}"),
+            false => format!("{source} is a trace; use a repro, or a scenario with --seed"),
+        }));
+    }
+    let Some(seed) = seed else {
+        // Report an unknown scenario name before complaining about the missing seed.
+        inputs::load_documents(catalogue, source)?;
+        let message = format!("{source} is a scenario: add --seed N to choose a run");
+        return Err(CliError::Usage(message));
+    };
+    let seed = inputs::parse_seed(seed)?;
+    let selected = inputs::select_scenarios(catalogue, std::slice::from_ref(source), sets)?;
+    let [selected] = selected.as_slice() else {
+        return Err(CliError::Usage(format!("{source} matches several scenarios; name one")));
+    };
+    let plan = selected.planner.plan(seed)?;
+    let origin = repro_file::build_origin(selected, seed, sets);
+    Ok(FailingRun { subject: selected.planner.subject(), plan, origin, name })
+}

@@ -1,0 +1,123 @@
+//! Loads or records the run that `replay`, `report` and `export` operate on.
+
+use crate::catalogue::Catalogue;
+use crate::host::console;
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::ops::{inputs, repro_file};
+use crate::options::SourceArgs;
+use crate::output::formatting::{shell_quote, shell_quote_path};
+use squall_engine::ids::EventId;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use squall_explore::Executor;
+use squall_explore::files::{self, format_read_error};
+use squall_explore::repro::{Origin, Repro};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
+use squall_replay::{Recording, RecordingBuilder};
+use std::fs::File;
+use std::path::Path;
+use std::time::Duration;
+
+/// A recorded run, with the command-line arguments that select it.
+pub(crate) struct LoadedRun<'a> {
+    pub(crate) recording: Recording,
+    /// The arguments that follow the subcommand, such as `raft/partition --seed 3`.
+    pub(crate) args: String,
+    /// The protocol and the origin of the plan. `None` for a trace file, which cannot be rerun.
+    pub(crate) code: Option<(&'a dyn Subject, Origin)>,
+}
+
+/// Loads a run from a trace file, a repro file, or a scenario and a seed.
+pub(crate) fn load_run<'a>(
+    catalogue: &'a Catalogue,
+    source: &SourceArgs,
+    console: &mut Console<'_>,
+) -> Result<LoadedRun<'a>, CliError> {
+    let name = source.source.as_str();
+    let args = format!("{}{}", shell_quote_path(name), source.isolation.format_flag());
+    let is_fixed_run = name.ends_with(".trace") || name.ends_with(repro_file::EXTENSION);
+    if is_fixed_run && (source.seed.is_some() || !source.sets.is_empty()) {
+        let message = format!("{name} already determines the run: omit --seed and --set");
+        return Err(CliError::Usage(message));
+    }
+    if name.ends_with(".trace") {
+        return Ok(LoadedRun { recording: read_trace(name)?, args, code: None });
+    }
+    if name.ends_with(repro_file::EXTENSION) {
+        let (subject, repro) = repro_file::read(catalogue, name)?;
+        let mut recording = record_run(subject, repro.plan.clone(), console.clock)?;
+        if let Some(plan) = repro_file::fallback_plan(subject, &repro, &recording.outcome) {
+            let original = record_run(subject, plan, console.clock)?;
+            if original.violation().is_some() {
+                repro_file::warn_stale_repro(name, &repro.origin, console);
+                recording = original;
+            }
+        }
+        return Ok(LoadedRun { recording, args, code: Some((subject, repro.origin)) });
+    }
+    let Some(seed) = &source.seed else {
+        // Report an unknown scenario name before complaining about the missing seed.
+        inputs::load_documents(catalogue, name)?;
+        let message = format!("{name} is a scenario: add --seed N to choose a run");
+        return Err(CliError::Usage(message));
+    };
+    let seed = inputs::parse_seed(seed)?;
+    let selected = inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets)?;
+    let [selected] = selected.as_slice() else {
+        let message = format!("{name} matches several scenarios; name one");
+        return Err(CliError::Usage(message));
+    };
+    let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
+    let recording = record_run(subject, plan, console.clock)?;
+    let sets: String =
+        source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
+    let origin = repro_file::build_origin(selected, seed, &source.sets);
+    let args = format!("{args} --seed {seed}{sets}");
+    Ok(LoadedRun { recording, args, code: Some((subject, origin)) })
+}
+
+/// Returns the path and origin of the repro file next to a trace, if it exists and has the same
+/// plan.
+pub(crate) fn find_sibling_repro(trace: &str, plan: &Plan) -> Option<(String, Origin)> {
+    let path = format!("{}{}", trace.strip_suffix(".trace")?, repro_file::EXTENSION);
+    let repro = Repro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
+    (repro.plan == *plan).then_some((path, repro.origin))
+}
+
+fn read_trace(path: &str) -> Result<Recording, CliError> {
+    let open_error = |error| {
+        CliError::Usage(
+            format_read_error(Path::new(path), &error) + &inputs::missing_file_hint(path),
+        )
+    };
+    let file = File::open(path).map_err(open_error)?;
+    squall_replay::read_trace(file).map_err(|error| CliError::Usage(format!("{path}: {error}")))
+}
+
+/// Runs a plan and returns its recording.
+pub(crate) fn record_run(
+    subject: &dyn Subject,
+    plan: Plan,
+    clock: &dyn Fn() -> Duration,
+) -> Result<Recording, CliError> {
+    let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
+    let run = Executor::new(subject, clock, default_watchdog()).run(plan, Some(&mut builder))?;
+    builder.finish(run.report).map_err(CliError::Usage)
+}
+
+/// Creates a watchdog with the default handler timeout.
+pub(super) fn default_watchdog() -> Watchdog {
+    console::exiting_watchdog(DEFAULT_TIMEOUT)
+}
+
+/// Validates the value of `--at` and returns the id of that event.
+pub(crate) fn resolve_event_id(recording: &Recording, at: u64) -> Result<EventId, CliError> {
+    match recording.event(EventId(at)) {
+        Some(event) => Ok(event.id),
+        None => {
+            let last = recording.last_event_id().0;
+            Err(CliError::Usage(format!("--at {at}: the run has events 1 to {last}")))
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Shrinks a failing run within the search limits while showing progress.
+
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::ops::limits::SearchLimits;
+use crate::ops::repro_file;
+use crate::output::formatting::format_count;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use squall_explore::repro::Origin;
+use squall_explore::shrink::{Run, ShrinkError, ShrinkLimits, ShrinkResult, shrink};
+use std::time::Duration;
+
+/// Shrinks a run before it is explained or reported, using half of the remaining time. Returns
+/// `None` if the run is already shrunk or violates no property, or if time has run out.
+pub(crate) fn shrink_if_needed(
+    subject: &dyn Subject,
+    plan: &Plan,
+    origin: &Origin,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<Option<ShrinkResult>, CliError> {
+    // An explicit list of operations means that the plan has already been shrunk.
+    if plan.operations.is_some() || limits.stop_condition(console)() {
+        return Ok(None);
+    }
+    let limits = limits.with_half_time(console);
+    match shrink_with_progress(subject, plan, origin, ShrinkLimits::SHORT, console, limits) {
+        Ok(shrunk) => Ok(Some(shrunk)),
+        Err(ShrinkError::Nothing(_)) => Ok(None),
+        Err(ShrinkError::Plan(error)) => Err(error.into()),
+    }
+}
+
+/// Shrinks a plan while showing a progress line.
+pub(crate) fn shrink_with_progress(
+    subject: &dyn Subject,
+    plan: &Plan,
+    origin: &Origin,
+    shrink_limits: ShrinkLimits<'_>,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<ShrinkResult, ShrinkError> {
+    let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
+    let shrink_limits = ShrinkLimits { stop: &stop, many: many.as_deref(), ..shrink_limits };
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let (clock, mut last_update) = (console.clock, Duration::ZERO);
+    let mut progress = |stage: &str, runs: u64, best: &Plan| {
+        let now = clock();
+        if now.saturating_sub(last_update) > Duration::from_millis(100) {
+            last_update = now;
+            let operations = best.operations.iter().flatten().map(Vec::len).sum::<usize>();
+            console.show_progress(&format!(
+                "{stage} · {} · {}, {}, {}",
+                format_count(runs, "run"),
+                format_count(best.faults.len() as u64, "fault"),
+                format_count(operations as u64, "operation"),
+                format_count(best.overrides.len() as u64, "message"),
+            ));
+        }
+    };
+    let unpinned =
+        if stop() { None } else { recover_unpinned_plan(subject, plan, origin, &mut run) };
+    let plan = unpinned.as_ref().unwrap_or(plan);
+    let shrunk = shrink(subject, plan, shrink_limits, &mut run, &mut progress);
+    console.show_progress("");
+    shrunk
+}
+
+/// Returns the plan that `--pin` derived `plan` from, unless `plan` was edited or the code has
+/// changed. The unpinned plan produces the same run but shrinks much better: a fault that targets
+/// the leader still hits the leader when a different node wins the election.
+fn recover_unpinned_plan(
+    subject: &dyn Subject,
+    plan: &Plan,
+    origin: &Origin,
+    run: &mut Run<'_>,
+) -> Option<Plan> {
+    let original = repro_file::regenerate_plan(subject, origin)?;
+    if original == *plan || original.pinned(plan.faults.clone()) != *plan {
+        return None;
+    }
+    (run(&original, None).ok()?.report.faults == plan.faults).then_some(original)
+}

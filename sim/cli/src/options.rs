@@ -1,0 +1,117 @@
+//! Command-line option groups that several commands share.
+
+use crate::host::exit::CliError;
+use crate::ops::inputs;
+use crate::output::formatting::shell_quote;
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use squall_explore::sweep::StrategyKind;
+use std::time::Duration;
+
+/// Options that guard against protocols that hang or abort, shared by long-running commands.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct LimitArgs {
+    #[command(flatten)]
+    pub(crate) isolation: IsolationArgs,
+    /// Abort if one handler runs longer than this.
+    #[arg(long, alias = "patience", value_name = "TIME")]
+    #[arg(default_value = LimitArgs::DEFAULT_TIMEOUT)]
+    pub(crate) handler_timeout: String,
+}
+
+impl LimitArgs {
+    /// The default value of `--handler-timeout`.
+    pub(crate) const DEFAULT_TIMEOUT: &str = "60s";
+
+    pub(crate) fn parse_handler_timeout(&self) -> Result<Duration, CliError> {
+        inputs::parse_duration("--handler-timeout", &self.handler_timeout)
+    }
+
+    /// Formats the non-default options for a printed command line, each with a leading space.
+    pub(crate) fn format_flags(&self) -> String {
+        let isolate = self.isolation.format_flag();
+        if self.handler_timeout == LimitArgs::DEFAULT_TIMEOUT {
+            return isolate.to_string();
+        }
+        format!("{isolate} --handler-timeout {}", shell_quote(&self.handler_timeout))
+    }
+}
+
+/// Time and parallelism limits for commands that run many plans.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct SearchArgs {
+    /// Stop after this long and report the results so far.
+    #[arg(long = "for", value_name = "TIME")]
+    pub(crate) time_limit: Option<String>,
+    /// The number of parallel runs; by default one per core. Does not affect the result.
+    #[arg(long, value_name = "N")]
+    pub(crate) jobs: Option<usize>,
+}
+
+/// The `--isolate` option, which gives each run its own process.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct IsolationArgs {
+    /// Use a new process for each run, for protocols that have global state or may abort.
+    #[arg(long)]
+    pub(crate) isolate: bool,
+}
+
+impl IsolationArgs {
+    /// Returns `--isolate` with a leading space if the option is set, or an empty string.
+    pub(crate) fn format_flag(&self) -> &'static str {
+        if self.isolate { " --isolate" } else { "" }
+    }
+}
+
+/// Arguments that select a failing run: a repro, or a scenario and a seed.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct FailureArgs {
+    /// A repro file, or a scenario name or file together with --seed.
+    #[arg(value_name = "REPRO|NAME|FILE")]
+    pub(crate) what: String,
+    /// The seed of the failing run, in decimal or hex (0x…).
+    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    pub(crate) seed: Option<String>,
+    /// Override a scenario key, such as network.loss=5%.
+    #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed")]
+    pub(crate) sets: Vec<String>,
+}
+
+/// Arguments that select the run to replay, report on or export.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct SourceArgs {
+    /// A trace file, a repro file, or a scenario name or file together with --seed.
+    #[arg(value_name = "TRACE|REPRO|NAME|FILE")]
+    pub(crate) source: String,
+    /// The seed, in decimal or hex (0x…).
+    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    pub(crate) seed: Option<String>,
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    pub(crate) sets: Vec<String>,
+    #[command(flatten)]
+    pub(crate) isolation: IsolationArgs,
+}
+
+/// A search strategy, wrapped so that clap can parse it by name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StrategyName(pub(crate) StrategyKind);
+
+impl ValueEnum for StrategyName {
+    fn value_variants<'a>() -> &'a [StrategyName] {
+        const ALL: [StrategyName; StrategyKind::ALL.len()] = {
+            let mut all = [StrategyName(StrategyKind::Uniform); StrategyKind::ALL.len()];
+            let mut index = 0;
+            while index < all.len() {
+                all[index] = StrategyName(StrategyKind::ALL[index]);
+                index += 1;
+            }
+            all
+        };
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.0.name()))
+    }
+}
