@@ -15,7 +15,7 @@ use std::{fs, io};
 const GENERATED_HEADER: &str = "# Written by `squall maelstrom test`";
 
 /// The length of the fault-free phase at the end of a run, in seconds.
-const CALM_SECS: u32 = 12;
+const CALM_SECS: u64 = 12;
 
 /// Arguments of `squall maelstrom`: Maelstrom's options under their original names, plus squall's
 /// own.
@@ -306,7 +306,7 @@ consistency_model = {}
 latency = {}
 ",
             toml_string(&format!("{} on Maelstrom's workload {}", self.bin, self.workload)),
-            self.time_limit + CALM_SECS,
+            u64::from(self.time_limit) + CALM_SECS,
             self.client_count(nodes)?,
             toml_string(&self.workload),
             self.format_command(),
@@ -387,7 +387,9 @@ latency = {}
         let mean = if self.latency == 0 { "100us".into() } else { format!("{}ms", self.latency) };
         match self.latency_dist {
             LatencyDistribution::Constant => format!("{{ constant = \"{mean}\" }}"),
-            LatencyDistribution::Uniform => format!("\"0ms..{}ms\"", self.latency.max(1) * 2),
+            LatencyDistribution::Uniform => {
+                format!("\"0ms..{}ms\"", u64::from(self.latency.max(1)) * 2)
+            }
             LatencyDistribution::Exponential => {
                 format!("{{ exponential = {{ mean = \"{mean}\" }} }}")
             }
@@ -395,8 +397,8 @@ latency = {}
     }
 
     /// Returns the client timeout in milliseconds, which matches Maelstrom's.
-    fn client_timeout_ms(&self) -> u32 {
-        if self.workload == "lin-kv" { (self.latency * 10).max(1000) } else { 5000 }
+    fn client_timeout_ms(&self) -> u64 {
+        if self.workload == "lin-kv" { (u64::from(self.latency) * 10).max(1000) } else { 5000 }
     }
 }
 
@@ -487,6 +489,20 @@ mod tests {
             let parsed = document.scenario().expect(options);
             let cluster = (parsed.cluster.nodes, parsed.cluster.first);
             assert_eq!(cluster, (Nodes::Count(nodes), first), "{options}");
+        }
+    }
+
+    #[test]
+    fn largest_latency_and_time_limit_do_not_overflow() {
+        let line = "squall maelstrom test --bin ./x --latency 4294967295 --latency-dist uniform \
+                    --time-limit 4294967295";
+        let text = generate_scenario(line).expect("the options are valid");
+        for key in [
+            "duration = \"4294967307s\"",
+            "latency = \"0ms..8589934590ms\"",
+            "timeout  = \"42949672950ms\"",
+        ] {
+            assert!(text.contains(key), "{key} is not in\n{text}");
         }
     }
 

@@ -231,14 +231,15 @@ fn run_repro(
     watchdog: &mut Watchdog,
 ) -> Result<Exit, CliError> {
     let (subject, repro) = repro_file::read(catalogue, path)?;
+    let command = |subcommand| format_repro_command(&console.program, subcommand, path, options);
     let case = RunCase {
         name: path,
         subject,
-        rerun_command: format!("{} run {}", console.program, shell_quote(path)),
-        replay_command: format!("{} replay {}", console.program, shell_quote(path)),
+        rerun_command: command("run"),
+        replay_command: command("replay"),
         more_seeds_command: None,
-        shrink_command: Some(format!("{} shrink {}", console.program, shell_quote(path))),
-        explain_command: Some(format!("{} explain {}", console.program, shell_quote(path))),
+        shrink_command: Some(command("shrink")),
+        explain_command: Some(command("explain")),
         origin: repro.origin.clone(),
         repro: Some(&repro),
     };
@@ -493,6 +494,58 @@ fn format_command(
 ) -> String {
     let sets: String =
         options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let isolate = if options.limit.isolation.isolate { " --isolate" } else { "" };
-    format!("{program} {subcommand} {} {seeds}{sets}{isolate}", shell_quote(name))
+    let flags = format_limit_flags(subcommand, options);
+    format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote(name))
+}
+
+/// Formats the command that passes a repro to `subcommand`.
+fn format_repro_command(program: &str, subcommand: &str, path: &str, options: &RunArgs) -> String {
+    let flags = format_limit_flags(subcommand, options);
+    format!("{program} {subcommand} {}{flags}", shell_quote(path))
+}
+
+/// Formats `--isolate` and `--handler-timeout` for a suggested command. `replay` accepts only
+/// `--isolate`.
+fn format_limit_flags(subcommand: &str, options: &RunArgs) -> String {
+    if subcommand == "replay" {
+        options.limit.isolation.format_flag().to_string()
+    } else {
+        options.limit.format_flags()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::{Command, ParsedArgs, parse};
+    use std::ffi::OsString;
+
+    fn parse_command(line: &str) -> Command {
+        match parse(line.split(' ').map(OsString::from)) {
+            ParsedArgs::Command(_, command) => *command,
+            _ => panic!("{line}: not a valid command"),
+        }
+    }
+
+    #[test]
+    fn suggested_commands_keep_handler_timeout() {
+        for (given, subcommand, expected) in [
+            ("", "run", ""),
+            (" --handler-timeout 5m", "run", " --handler-timeout 5m"),
+            (" --handler-timeout 5m", "explain", " --handler-timeout 5m"),
+            (" --handler-timeout 5m --isolate", "shrink", " --isolate --handler-timeout 5m"),
+            (" --handler-timeout 5m --isolate", "replay", " --isolate"),
+        ] {
+            let Command::Run(options) = parse_command(&format!("squall run a/b{given}")) else {
+                panic!("expected the run command");
+            };
+            let for_seed = format_command("squall", subcommand, "a/b", "--seed 7", &options);
+            assert_eq!(for_seed, format!("squall {subcommand} a/b --seed 7{expected}"));
+            let for_repro = format_repro_command("squall", subcommand, "a.json", &options);
+            assert_eq!(for_repro, format!("squall {subcommand} a.json{expected}"));
+            // The subcommand must accept every option that is suggested for it.
+            parse_command(&for_seed);
+            parse_command(&for_repro);
+        }
+    }
 }

@@ -2,12 +2,14 @@
 //! summary. The runs use a single-threaded sweep so that results appear in order.
 
 use super::stale_repro::StaleRepro;
-use super::{RunArgs, format_rerun_command, format_rerun_range_command, print_heading};
+use super::{
+    RunArgs, format_repro_command, format_rerun_command, format_rerun_range_command, print_heading,
+};
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle, exiting_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
-use crate::output::formatting::{format_count, shell_quote, to_single_line, truncate_middle};
+use crate::output::formatting::{format_count, to_single_line, truncate_middle};
 use crate::output::{json, tally};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -134,7 +136,7 @@ pub(super) fn run_repros(
         let run = stale.as_ref().map_or(&repro_run, |stale| stale.deciding_run(&repro_run));
         exit = exit.max_severity(run.judgement.into());
         let line = if options.json {
-            let rerun_command = format!("{} run {}", console.program, shell_quote(path));
+            let rerun_command = format_repro_command(&console.program, "run", path, options);
             let mut object = json::run_to_json(path, &repro_run, &rerun_command);
             stale.iter().for_each(|stale| stale.add_to_json(&mut object));
             object.to_string()

@@ -12,6 +12,7 @@ use squall_engine::scenario::Roster;
 use squall_engine::units::Span;
 use squall_explore::RunVerdict;
 use squall_explore::sweep::{CrashPointResult, CrashPoints, OutputDir, Variant};
+use std::collections::BTreeSet;
 
 /// How long a crashed node stays down.
 const DOWNTIME: Span = Span::secs(1);
@@ -49,8 +50,14 @@ pub(super) fn parse_crash_points(
         };
         nodes.extend(members);
     }
-    nodes.dedup();
+    remove_duplicates(&mut nodes);
     Ok(Some(CrashPoints::new(seed, nodes, DOWNTIME)))
+}
+
+/// Removes repeated node names, preserving the order of first mention.
+fn remove_duplicates(nodes: &mut Vec<String>) {
+    let mut seen = BTreeSet::new();
+    nodes.retain(|node| seen.insert(node.clone()));
 }
 
 /// Writes the results to `crash-points.csv` in the output directory and prints them.
@@ -124,5 +131,17 @@ fn outcome_label(point: &CrashPointResult) -> &'static str {
         RunVerdict::Violated | RunVerdict::Otherwise => "violated",
         RunVerdict::Undecided => "undecided",
         RunVerdict::OutOfSteps => "out of steps",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::remove_duplicates;
+
+    #[test]
+    fn repeated_nodes_are_kept_once_in_order_of_first_mention() {
+        let mut nodes = ["n2", "n1", "n2", "n3", "n3", "n1"].map(String::from).to_vec();
+        remove_duplicates(&mut nodes);
+        assert_eq!(nodes, ["n2", "n1", "n3"]);
     }
 }
