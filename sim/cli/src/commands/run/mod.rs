@@ -2,14 +2,14 @@
 //!
 //! The seed is always printed before the run starts.
 
-pub(crate) mod multi_run;
-pub(crate) mod slow_property;
-pub(crate) mod stale_repro;
+mod args;
+mod multi_run;
+mod slow_property;
+mod stale_repro;
 
-use crate::args::RunArgs;
+pub(crate) use args::RunArgs;
+
 use crate::catalogue::Catalogue;
-use crate::commands::run::slow_property::find_slow_property;
-use crate::commands::run::stale_repro::StaleRepro;
 use crate::host::console::{Console, exiting_watchdog, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::SelectedScenario;
@@ -17,9 +17,9 @@ use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::shell_quote;
 use crate::output::json;
-use crate::output::verdict::format_heading;
-use crate::output::verdict::{VerdictInput, format_verdict};
+use crate::output::verdict::{VerdictInput, format_heading, format_verdict};
 use serde_json::Value;
+use slow_property::find_slow_property;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
@@ -32,6 +32,7 @@ use squall_explore::story::{Story, StoryBuilder};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers, Tally};
+use stale_repro::StaleRepro;
 use std::ops::RangeInclusive;
 
 /// Runs the scenarios or repros named on the command line.
@@ -230,14 +231,15 @@ fn run_repro(
     watchdog: &mut Watchdog,
 ) -> Result<Exit, CliError> {
     let (subject, repro) = repro_file::read(catalogue, path)?;
+    let command = |subcommand| format_repro_command(&console.program, subcommand, path, options);
     let case = RunCase {
         name: path,
         subject,
-        rerun_command: format!("{} run {}", console.program, shell_quote(path)),
-        replay_command: format!("{} replay {}", console.program, shell_quote(path)),
+        rerun_command: command("run"),
+        replay_command: command("replay"),
         more_seeds_command: None,
-        shrink_command: Some(format!("{} shrink {}", console.program, shell_quote(path))),
-        explain_command: Some(format!("{} explain {}", console.program, shell_quote(path))),
+        shrink_command: Some(command("shrink")),
+        explain_command: Some(command("explain")),
         origin: repro.origin.clone(),
         repro: Some(&repro),
     };
@@ -370,11 +372,7 @@ impl ReplayableRun<'_> {
 }
 
 /// Prints the heading before the first run. With `--json`, the heading goes to standard error.
-pub(crate) fn print_heading(
-    line: &str,
-    options: &RunArgs,
-    console: &mut Console<'_>,
-) -> Result<(), CliError> {
+fn print_heading(line: &str, options: &RunArgs, console: &mut Console<'_>) -> Result<(), CliError> {
     match options.json {
         true => console.eprint_line(line),
         false => console.print_title(line)?,
@@ -468,17 +466,12 @@ fn print_verdict(
 }
 
 /// Formats the command that repeats a run.
-pub(crate) fn format_rerun_command(
-    program: &str,
-    name: &str,
-    seed: u64,
-    options: &RunArgs,
-) -> String {
+fn format_rerun_command(program: &str, name: &str, seed: u64, options: &RunArgs) -> String {
     format_run_command(program, name, &format!("--seed {seed}"), options)
 }
 
 /// Formats the command that repeats a range of seeds.
-pub(crate) fn format_rerun_range_command(
+fn format_rerun_range_command(
     program: &str,
     name: &str,
     seeds: &RangeInclusive<u64>,
@@ -501,6 +494,58 @@ fn format_command(
 ) -> String {
     let sets: String =
         options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let isolate = if options.limit.isolation.isolate { " --isolate" } else { "" };
-    format!("{program} {subcommand} {} {seeds}{sets}{isolate}", shell_quote(name))
+    let flags = format_limit_flags(subcommand, options);
+    format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote(name))
+}
+
+/// Formats the command that passes a repro to `subcommand`.
+fn format_repro_command(program: &str, subcommand: &str, path: &str, options: &RunArgs) -> String {
+    let flags = format_limit_flags(subcommand, options);
+    format!("{program} {subcommand} {}{flags}", shell_quote(path))
+}
+
+/// Formats `--isolate` and `--handler-timeout` for a suggested command. `replay` accepts only
+/// `--isolate`.
+fn format_limit_flags(subcommand: &str, options: &RunArgs) -> String {
+    if subcommand == "replay" {
+        options.limit.isolation.format_flag().to_string()
+    } else {
+        options.limit.format_flags()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::args::{Command, ParsedArgs, parse};
+    use std::ffi::OsString;
+
+    fn parse_command(line: &str) -> Command {
+        match parse(line.split(' ').map(OsString::from)) {
+            ParsedArgs::Command(_, command) => *command,
+            _ => panic!("{line}: not a valid command"),
+        }
+    }
+
+    #[test]
+    fn suggested_commands_keep_handler_timeout() {
+        for (given, subcommand, expected) in [
+            ("", "run", ""),
+            (" --handler-timeout 5m", "run", " --handler-timeout 5m"),
+            (" --handler-timeout 5m", "explain", " --handler-timeout 5m"),
+            (" --handler-timeout 5m --isolate", "shrink", " --isolate --handler-timeout 5m"),
+            (" --handler-timeout 5m --isolate", "replay", " --isolate"),
+        ] {
+            let Command::Run(options) = parse_command(&format!("squall run a/b{given}")) else {
+                panic!("expected the run command");
+            };
+            let for_seed = format_command("squall", subcommand, "a/b", "--seed 7", &options);
+            assert_eq!(for_seed, format!("squall {subcommand} a/b --seed 7{expected}"));
+            let for_repro = format_repro_command("squall", subcommand, "a.json", &options);
+            assert_eq!(for_repro, format!("squall {subcommand} a.json{expected}"));
+            // The subcommand must accept every option that is suggested for it.
+            parse_command(&for_seed);
+            parse_command(&for_repro);
+        }
+    }
 }
