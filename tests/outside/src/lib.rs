@@ -30,9 +30,9 @@ pub enum Message {
 /// A desk.
 pub struct Desk {
     careless: bool,
-    own: u64,
+    offset: u64,
     desks: u64,
-    given: u64,
+    issued: u64,
 }
 
 impl Node for Desk {
@@ -40,14 +40,14 @@ impl Node for Desk {
     type Timer = Never;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        self.given = cx.disk().slot("given").read().unwrap_or(0);
+        self.issued = cx.disk().slot("issued").read().unwrap_or(0);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: Message) {
         let Message::Ask(request) = message else { return };
-        let id = Id(self.given * self.desks + self.own);
-        self.given += 1;
-        cx.disk().slot("given").write(&self.given);
+        let id = Id(self.issued * self.desks + self.offset);
+        self.issued += 1;
+        cx.disk().slot("issued").write(&self.issued);
         if !self.careless {
             cx.disk().sync();
         }
@@ -55,7 +55,7 @@ impl Node for Desk {
     }
 
     fn view(&self, view: &mut View) {
-        view.field("given", self.given);
+        view.field("issued", self.issued);
     }
 }
 
@@ -67,7 +67,7 @@ impl Protocol for Office {
 
     fn node(config: &Config, boot: Boot) -> Desk {
         let desks = boot.peers().len() as u64 + 1;
-        Desk { careless: config.careless, own: boot.id.index() as u64, desks, given: 0 }
+        Desk { careless: config.careless, offset: boot.id.index() as u64, desks, issued: 0 }
     }
 
     fn ask(request: Request<UniqueIds>, cluster: &Cluster<'_>) -> (NodeId, Message) {
@@ -81,7 +81,6 @@ impl Protocol for Office {
         }
     }
 }
-
 
 #[cfg(test)]
 mod tests {
