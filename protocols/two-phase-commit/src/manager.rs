@@ -314,7 +314,7 @@ impl Manager {
     }
 
     /// Applies the decision to a prepared transaction. An abort needs no sync, because a manager
-    /// that loses the record asks again and receives the same decision.
+    /// that loses the record retries and receives the same decision.
     fn apply_decision(&mut self, cx: &mut Cx<'_>, txn: TxnId, committed: bool) {
         let Some(TxnState::Prepared(prepared, since)) = self.active.remove(&txn) else { return };
         cx.disk().log(LOG).append(&Record::Ended(txn, committed));

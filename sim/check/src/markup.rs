@@ -1,5 +1,5 @@
-//! Text formatting that all crates share: numbers, counted nouns, and escaping of untrusted text for
-//! terminals, quoted strings and HTML.
+//! Text formatting that all crates share: numbers, counted nouns, and escaping of untrusted text
+//! for terminals, quoted strings and HTML.
 
 use std::borrow::Cow;
 use std::fmt::Write;

@@ -126,9 +126,9 @@ impl Event {
             EventKind::Synced => with_text("its sync is complete"),
             EventKind::Idle => with_text("is done"),
             EventKind::Lost { loss, .. } => format!("{}: {text}", loss.describe()),
-            EventKind::Invoke => format!("asks {text}"),
+            EventKind::Invoke => format!("invokes {text}"),
             EventKind::TimedOut => with_text("times out"),
-            EventKind::Retry => with_text("asks again"),
+            EventKind::Retry => with_text("retries"),
             EventKind::Deliver { .. }
             | EventKind::Effect
             | EventKind::Operate
@@ -140,7 +140,7 @@ impl Event {
             | EventKind::Skip { .. } => text.to_string(),
             EventKind::Crash => with_text("crashes"),
             EventKind::Pause => with_text("pauses"),
-            EventKind::Resume => with_text("goes on"),
+            EventKind::Resume => with_text("resumes"),
             EventKind::Calm => with_text("the calm begins"),
         };
         let is_unprintable = |character: char| character.is_control() || is_unsafe_char(character);

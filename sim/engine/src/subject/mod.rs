@@ -90,8 +90,8 @@ pub trait Subject: Send + Sync {
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError>;
 
     /// Runs [`Subject::check`] and also the protocol's own scenario rules, such as
-    /// [`check_config`](crate::protocol::Protocol::check_config). Shrinking obeys these rules, but a stored repro does not have
-    /// to.
+    /// [`check_config`](crate::protocol::Protocol::check_config). Shrinking obeys these rules, but
+    /// a stored repro does not have to.
     ///
     /// # Errors
     /// Returns the first validation error.

@@ -19,7 +19,7 @@ fn spare_is_down_until_it_joins() {
             5 n1 timer "t"
             6 n2 gets a from n1
             6 n3 gets a from n1
-            6 n4 b from n1 to n4 lost: addressee is down
+            6 n4 b from n1 to n4 lost: recipient is down
             20 + help join n4
             20 n4 starts peers [n1, n2, n3] founder false
             20 - help ends

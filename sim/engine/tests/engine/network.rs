@@ -176,7 +176,7 @@ fn message_to_unknown_node_is_reported_as_lost() {
     assert_transcript(
         "n1 start: send n9 a; send c1 b",
         expect![[r#"
-            0 n1 a from n1 to n9 lost: no such addressee
+            0 n1 a from n1 to n9 lost: no such recipient
             1 c1 gets b from n1
         "#]],
     );

@@ -25,7 +25,7 @@ fn permanently_crashed_node_never_restarts() {
             45 - wipe ends
             500 calm
             600 n2 timer "t"
-            601 n1 a from n2 to n1 lost: addressee is down
+            601 n1 a from n2 to n1 lost: recipient is down
             601 n3 gets a from n2
         "#]],
     );

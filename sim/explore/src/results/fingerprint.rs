@@ -5,7 +5,7 @@
 
 pub(crate) mod legacy;
 
-use crate::results::causal_history::{CausalHistoryReader};
+use crate::results::causal_history::CausalHistoryReader;
 use crate::results::symptom::panic_message;
 use crate::shrink::Run;
 use serde::{Deserialize, Serialize};

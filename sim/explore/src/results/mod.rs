@@ -1,4 +1,5 @@
-//! Interprets finished runs: verdicts, failure grouping, coverage and the events behind a violation.
+//! Interprets finished runs: verdicts, failure grouping, coverage and the events behind a
+//! violation.
 
 pub mod causal_history;
 pub mod coverage;

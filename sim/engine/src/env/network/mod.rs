@@ -111,9 +111,9 @@ impl Loss {
         match self {
             Loss::Dropped => "lost",
             Loss::Cut => "lost: cut off",
-            Loss::Down => "lost: addressee is down",
+            Loss::Down => "lost: recipient is down",
             Loss::Full => "lost: inbox is full",
-            Loss::Nobody => "lost: no such addressee",
+            Loss::Nobody => "lost: no such recipient",
             Loss::Corrupted => "lost: corrupted",
             Loss::Reset => "lost: the session is down",
             Loss::Overflow => "lost: the send buffer is full",

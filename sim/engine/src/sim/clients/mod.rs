@@ -664,8 +664,8 @@ mod tests {
                         retry = { attempts = 2, backoff = '0s..0s' }";
         assert_eq!(
             run_client_without_responses(workload, None),
-            "0 asks , 100 times out, 100 asks again, 200 times out, \
-             200 asks , 300 times out, 300 asks again, 400 times out, "
+            "0 invokes , 100 times out, 100 retries, 200 times out, \
+             200 asks , 300 times out, 300 retries, 400 times out, "
         );
     }
 
@@ -674,9 +674,9 @@ mod tests {
         let workload = "operations = 1\ntimeout = '100ms'
                         retry = { attempts = 1, backoff = '40ms..40ms' }";
         let without_hint = run_client_without_responses(workload, Some(None));
-        assert_eq!(without_hint, "0 asks , 40 asks again, 80 asks again, 100 times out, ");
+        assert_eq!(without_hint, "0 invokes , 40 retries, 80 retries, 100 times out, ");
         let redirect_loop = run_client_without_responses(workload, Some(Some(NodeId::node(1))));
-        assert_eq!(redirect_loop.matches("0 asks again").count(), REDIRECTS_MAX as usize);
+        assert_eq!(redirect_loop.matches("0 retries").count(), REDIRECTS_MAX as usize);
         assert!(redirect_loop.ends_with("100 times out, "), "{redirect_loop}");
     }
 

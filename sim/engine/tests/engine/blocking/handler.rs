@@ -89,7 +89,7 @@ fn delayed_send_is_lost_if_receiver_has_crashed() {
             2 + die crash n2
             2 n2 crashes
             5 n1 sends b to n2
-            6 n2 b from n1 to n2 lost: addressee is down
+            6 n2 b from n1 to n2 lost: recipient is down
             12 - die ends
             12 n2 restarts
         "#]],

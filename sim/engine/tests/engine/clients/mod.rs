@@ -138,7 +138,7 @@ fn client_follows_and_remembers_redirect() {
             0 c1 invokes Write 1
             1 n1 gets ask Write 1 from c1
             2 c1 gets tell 1 from n1
-            2 c1 asks again
+            2 c1 retries
             3 n2 gets ask Write 1 from c1
             4 c1 gets tell 1 from n2
             4 c1 invokes Write 1000
@@ -160,10 +160,10 @@ fn redirect_without_target_retries_after_backoff() {
             0 c1 invokes Write 1
             1 n1 gets ask Write 1 from c1
             2 c1 gets tell 1 from n1
-            12 c1 asks again
+            12 c1 retries
             13 n1 gets ask Write 1 from c1
             14 c1 gets tell 1 from n1
-            24 c1 asks again
+            24 c1 retries
             25 n1 gets ask Write 1 from c1
             25 c1 times out
             26 c1 gets tell 1 from n1
@@ -194,7 +194,7 @@ fn late_response_to_earlier_attempt_completes_operation() {
             0 c1 invokes Write 1
             1 n1 gets ask Write 1 from c1
             10 c1 times out
-            10.683 c1 asks again
+            10.683 c1 retries
             13 n1 sends tell to c1
             13 n1 gets ask Write 1 from c1
             14 c1 gets tell 1 from n1
@@ -240,7 +240,7 @@ fn retries_use_exponential_backoff_with_full_jitter() {
             let lines = transcript.lines().filter(|line| line.contains(pattern));
             lines.filter_map(|line| line.split(' ').next()?.parse().ok()).collect()
         };
-        let (timeouts, retries) = (times_of("times out"), times_of("asks again"));
+        let (timeouts, retries) = (times_of("times out"), times_of("retries"));
         assert_eq!((timeouts.len(), retries.len()), (4, 3), "{transcript}");
         let pairs = waits.iter_mut().zip(timeouts.iter().zip(&retries));
         pairs.for_each(|(waits, (timeout, retry))| waits.push(retry - timeout));

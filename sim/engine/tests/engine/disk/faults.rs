@@ -20,7 +20,7 @@ fn halted_node_crashes_and_restarts() {
             5 n1 crashes
             6 n2 gets b from n1
             500 n2 timer "t"
-            501 n1 d from n2 to n1 lost: addressee is down
+            501 n1 d from n2 to n1 lost: recipient is down
             900 + hold crash n1
             1400 - hold ends
             1400 n1 restarts x

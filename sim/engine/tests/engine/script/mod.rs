@@ -187,7 +187,7 @@ pub fn format_event(event: &Event) -> String {
         }
         EventKind::Invoke => format!("invokes {text}"),
         EventKind::TimedOut => "times out".to_string(),
-        EventKind::Retry => "asks again".to_string(),
+        EventKind::Retry => "retries".to_string(),
         EventKind::Begin { .. } => format!("+ {text}"),
         EventKind::End { .. } => format!("- {text}"),
         EventKind::Skip { .. } => format!("/ {text}"),
