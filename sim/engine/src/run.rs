@@ -24,7 +24,7 @@ pub trait Observer<P: Protocol, D: Decider, H: Host<P>> {
     fn wants_text(&self) -> bool {
         self.words()
     }
-    /// The former name of [`Observer::wants_text`], whose default implementation calls this method.
+    /// The former name of [`Observer::wants_text`]. By default, `wants_text` calls this method.
     #[doc(hidden)]
     fn words(&self) -> bool {
         self.reads()
@@ -52,8 +52,9 @@ pub enum Ending {
 pub struct Outcome {
     /// How the run ended.
     pub ending: Ending,
-    /// A stable key that distinguishes endings with the same signature, such as which limit was
-    /// reached. Baselines store it, so unlike the ending's message it must never be reworded.
+    /// A stable key that distinguishes endings with the same signature, for example by naming the
+    /// limit that was reached. Baselines store this key, so its text must never change. The
+    /// ending's message may change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The number of events in the run.
@@ -73,7 +74,7 @@ pub struct Outcome {
     pub strikes: Vec<Injection>,
     /// The names of faults whose trigger never fired.
     pub unfired: Vec<String>,
-    /// The names of measures whose bounds were not checked because there were no samples.
+    /// The names of the metrics whose bounds were not checked because there were no samples.
     pub unsampled: Vec<String>,
     /// Warnings about likely mistakes in the protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -80,8 +80,8 @@ pub struct ViewRecord {
     pub view: View,
 }
 
-/// The assignment of participants to the sides of the active network partitions, starting at an
-/// event.
+/// Records which side of the active network partitions each participant is on, from a given event
+/// onwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sides {
     /// The event at which the assignment changed.
@@ -115,8 +115,8 @@ pub struct OperationRecord {
     pub transaction: Vec<TxnOp<Datum>>,
 }
 
-/// A JSON value stored as a string. In a long run, parsed values would use more memory than
-/// everything else combined.
+/// A JSON value stored as a string to save memory. In a long run, parsed values would use more
+/// memory than the rest of the run's data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Value", into = "Value")]
 pub struct RawJson(Box<str>);
@@ -177,7 +177,7 @@ pub trait Reader {
         self.words()
     }
 
-    /// The former name of [`Reader::wants_text`], whose default implementation calls this method.
+    /// The former name of [`Reader::wants_text`]. By default, `wants_text` calls this method.
     #[doc(hidden)]
     fn words(&self) -> bool {
         true
@@ -227,8 +227,8 @@ impl Reader for Recorder {
 }
 
 impl Recorder {
-    /// Records only the partition sides, if `event` started, changed or ended a fault and the sides
-    /// have changed.
+    /// Records the partition sides, but not the event or any views. Does nothing unless `event`
+    /// started, changed or ended a fault and the sides have changed.
     pub fn record_sides(&mut self, event: &Event, state: &dyn RunState) {
         let changes = matches!(
             event.kind,

@@ -125,21 +125,22 @@ impl Core {
         }
     }
 
-    /// Returns the time at which the storm ends and the calm begins, or the end of the run if there
-    /// is no calm.
+    /// Returns the time at which the fault phase ends and the fault-free final phase begins. If
+    /// there is no final phase, returns the end of the run.
     #[inline]
     pub(super) fn storm_end(&self) -> Time {
         let heading = &self.plan.scenario;
         Time::ZERO + heading.duration.saturating_sub(heading.calm)
     }
 
-    /// Returns true if the calm has begun.
+    /// Returns true if the fault-free final phase has begun.
     #[inline]
     pub(super) fn is_calm(&self) -> bool {
         self.plan.scenario.calm > Span::ZERO && self.now >= self.storm_end()
     }
 
-    /// Schedules the start of the calm and the first progress check, if the scenario has a calm.
+    /// Schedules the start of the fault-free final phase and the first progress check, if the
+    /// scenario has such a phase.
     pub(super) fn schedule_calm(&mut self) {
         if self.plan.scenario.calm > Span::ZERO {
             self.schedule(self.storm_end(), Scheduled::Calm);
@@ -316,7 +317,7 @@ impl Core {
         self.ledger.record_count(node, measure, by);
     }
 
-    /// Records a sample of a measure, optionally attributing it to a node.
+    /// Records a sample of a metric, optionally attributing it to a node.
     pub(super) fn record_sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
         let index = self.stats.sample(measure, value);
         self.ledger.record_sample(node, index, value);

@@ -170,8 +170,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         Some(event)
     }
 
-    /// Performs the first effect in a list. Common effects are extracted field by field, because
-    /// copying a whole value that was just written in parts would stall store forwarding.
+    /// Performs the first effect in a list. Common effects are read one field at a time for speed.
+    /// Their fields were just written separately, so copying the whole value would cause a
+    /// store-forwarding stall in the CPU.
     #[inline(always)]
     fn perform_first_effect(
         &mut self,

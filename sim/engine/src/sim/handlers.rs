@@ -30,8 +30,8 @@ enum ArrivalOutcome {
 }
 
 impl Core {
-    /// Decides whether an arriving message is handled immediately or lost, and otherwise queues it
-    /// in the node's inbox.
+    /// Decides whether an arriving message is handled immediately, lost or queued. In the last
+    /// case, adds it to the node's inbox.
     fn admit_message(&mut self, node: usize, envelope: u32) -> ArrivalOutcome {
         let state = &mut self.nodes[node];
         if !state.up {
@@ -323,8 +323,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.perform_staged(node, event, total);
     }
 
-    /// Runs `work`, and returns `None` if a handler unwinds out of it by halting its process. In
-    /// that case the handler's staged effects are performed and the rest of `work` is skipped.
+    /// Runs `work`. A handler that halts its process unwinds the stack and skips the rest of
+    /// `work`. This function then performs the handler's staged effects and returns `None`.
     ///
     /// Catching the unwind here instead of around every handler keeps deliveries fast.
     pub(super) fn catch_halt<R>(&mut self, work: impl FnOnce(&mut Self) -> R) -> Option<R> {

@@ -15,8 +15,8 @@ use crate::config::scenario::roster::Roster;
 use crate::env::network::Network;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Returns the time at which the storm ends and the calm begins, or the end of the run if there
-    /// is no calm.
+    /// Returns the time at which the fault phase ends and the fault-free final phase begins. If
+    /// there is no final phase, returns the end of the run.
     #[must_use]
     pub fn storm_end(&self) -> Time {
         self.core.storm_end()
@@ -118,22 +118,22 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.core.describe_unapplied(&self.untriggered_faults(), self.injections())
     }
 
-    /// Returns a node's in-memory state, if the node is up and at rest.
+    /// Returns a node's in-memory state, if the node is up and idle.
     #[must_use]
     pub fn node(&self, node: NodeId) -> Option<&P::Node> {
         self.core.nodes.get(node.index()).filter(|state| state.is_at_rest())?;
         self.host.node(node)
     }
 
-    /// Returns a node's view, if the node is up and at rest.
+    /// Returns a node's view, if the node is up and idle.
     #[must_use]
     pub fn view(&self, node: NodeId) -> Option<View> {
         let mut view = View::default();
         self.write_view(node, &mut view).then_some(view)
     }
 
-    /// Overwrites `view` with a node's view. Returns false, leaving `view` unchanged, unless the
-    /// node is up and at rest.
+    /// If the node is up and idle, overwrites `view` with the node's view and returns true.
+    /// Otherwise leaves `view` unchanged and returns false.
     pub(crate) fn write_view(&self, node: NodeId, view: &mut View) -> bool {
         let is_visible = self.core.nodes.get(node.index()).is_some_and(|state| state.is_at_rest());
         if is_visible {

@@ -93,8 +93,8 @@ enum StepMode {
     All,
 }
 
-/// Number of in-flight messages above which deliveries are prefetched. Up to this number, the data
-/// that they touch stays in the CPU's nearest caches.
+/// Number of in-flight messages above which the data for a delivery is prefetched. With fewer
+/// messages, that data stays in the CPU's fastest caches anyway.
 const PREFETCH_THRESHOLD: u32 = 256;
 
 /// A single simulated run of a protocol.
@@ -110,7 +110,7 @@ pub struct Sim<P: Protocol, D: Decider = SeededDecider, H: Host<P> = NativeHost<
     /// Messages that are in flight or in an inbox, keyed by envelope id.
     messages: Slab<InFlight<MessageOf<P>>>,
     sessions: sessions::Sessions<MessageOf<P>>,
-    /// Each node's timers and, in the next field, its deferred effects.
+    /// Each node's timers. The next field holds each node's deferred effects.
     timers: Vec<timers::Timers<TimerOf<P>>>,
     deferred_effects: Vec<StagedEffects<MessageOf<P>, TimerOf<P>>>,
     operations: clients::Operations<P>,
@@ -222,7 +222,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.catch_halt(|sim| sim.run_steps(until, StepMode::One)).unwrap_or(true)
     }
 
-    /// Executes steps that are due at or before `until`. Returns false if it ran out of steps.
+    /// Executes steps that are due at or before `until`. Returns false if it stopped because no
+    /// further step was due.
     #[inline(never)]
     fn run_steps(&mut self, until: Time, mode: StepMode) -> bool {
         self.core.events.clear();

@@ -41,10 +41,11 @@ pub(super) enum QueuedInput {
 
 /// The kernel's state for one node.
 ///
-/// The fields that every delivery touches come first and must stay in this order, because each
-/// extra cache line is measurable with a thousand nodes. Apart from the node's first timer, a
-/// delivery touches three cache lines: one with the counters, the fast-path flag and the start of
-/// `env`, one with the random stream's buffered values, and one with the clock.
+/// The fields that every delivery touches come first and must stay in this order. With a thousand
+/// nodes, each extra cache line measurably slows the run. Apart from the node's first timer, a
+/// delivery touches three cache lines. The first holds the counters, the fast-path flag and the
+/// start of `env`. The second holds the random stream's buffered values, and the third holds the
+/// clock.
 #[derive(Debug)]
 #[repr(C, align(64))]
 pub(super) struct NodeState {
@@ -58,8 +59,8 @@ pub(super) struct NodeState {
     pub(super) queued_messages: u32,
     /// The event whose handler produced the deferred effects.
     pub(super) current_event: EventId,
-    /// Number of messages sent since the run began, across restarts. `steps` counts disk effects
-    /// and sends in the same way.
+    /// Number of messages sent since the run began. Restarts do not reset it, or `steps`, which
+    /// counts disk effects and sends.
     pub(super) sent: u64,
     pub(super) steps: u64,
     /// The id that keys the node's random streams.
@@ -69,7 +70,7 @@ pub(super) struct NodeState {
     pub(super) paused_at: Option<Time>,
     pub(super) deferred: VecDeque<DeferredEffect>,
     pub(super) inbox: VecDeque<QueuedInput>,
-    /// Faults to inject before a given step, as (step, fault index) pairs with the earliest last.
+    /// Faults to inject before a given step, as (step, fault index) pairs in descending step order.
     pub(super) step_faults: Vec<(u64, u32)>,
     /// Whether the event queue already has an entry to process this node's inbox.
     pub(super) ready: bool,
@@ -84,7 +85,7 @@ pub(super) struct NodeState {
     /// The event that caused the node's latest boot.
     pub(super) booted_by: EventId,
     pub(super) boots: u32,
-    /// The active faults that keep the node down or, if it is up, paused.
+    /// The active faults that are keeping the node down or paused.
     pub(super) held_by: Vec<u32>,
     /// Sequence number of the event queue entry for the first deferred effect.
     pub(super) deferred_entry: u64,

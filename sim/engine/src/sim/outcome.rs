@@ -20,7 +20,7 @@ use std::any::Any;
 #[derive(Default)]
 pub(crate) struct FinalChecks {
     undecided: Option<UndecidedCheck>,
-    /// Measures whose bounds could not be checked because they have no samples.
+    /// Metrics whose bounds could not be checked because they have no samples.
     unsampled: Vec<String>,
 }
 
@@ -59,8 +59,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Returns true if the run reached its planned end and was not extended. For a failed run, this
-    /// means that a check of the calm failed.
+    /// Returns true if the run reached its planned end and was not extended. If such a run failed,
+    /// the cause is a check of the fault-free final phase.
     pub(crate) fn failed_in_calm(&self) -> bool {
         self.core.progress.is_checked && !self.core.extension.is_active()
     }

@@ -19,8 +19,8 @@ use std::collections::VecDeque;
 const RESTART_DELAY: Span = Span::secs(1);
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Stops a node at its own request and schedules its restart. Unsynced writes survive, except
-    /// those that failed.
+    /// Stops a node at its own request and schedules its restart. Unsynced writes survive, but
+    /// failed writes do not.
     pub(super) fn halt_node(&mut self, id: NodeId, reason: &str, cause: EventId) {
         self.core.annotate(cause, &format!("halts: {reason}"));
         self.stop_process(id, cause);
@@ -108,8 +108,8 @@ impl Core {
         }
     }
 
-    /// Resumes a paused node, or boots a node that is down unless it is permanently lost or has
-    /// left the cluster.
+    /// Resumes a paused node, or boots a node that is down. A node that is permanently down or has
+    /// left the cluster is not booted.
     fn resume_or_restart(&mut self, node: usize, cause: EventId) {
         let state = &mut self.nodes[node];
         if let Some(paused_at) = state.paused_at.take() {

@@ -43,7 +43,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Performs an effect. If the effect is a step, then injects the faults that are due after that
+    /// Performs an effect. If the effect is a step, also injects the faults that are due after that
     /// step.
     #[inline(never)]
     pub(super) fn perform_with_step_faults(

@@ -1,5 +1,5 @@
-//! Connects the storm (the fault injector) to the simulator: notifies the storm of events, and
-//! implements `System` so that faults can act on nodes.
+//! Connects the fault injector, `Storm`, to the simulator. This module notifies the injector of
+//! events, and implements `System` so that faults can act on nodes.
 
 use super::core::Core;
 use super::{InFlight, Scheduled, Sim};
@@ -70,8 +70,8 @@ fn effect_to_step<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Opt
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Calls `action` with the storm and the simulator. The storm is moved out of `self` during the
-    /// call, so it is never re-entered.
+    /// Calls `action` with the fault injector and the simulator. The injector is moved out of
+    /// `self` during the call, so it is never re-entered.
     #[cold]
     pub(super) fn with_storm<R>(
         &mut self,
@@ -86,8 +86,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     fn with_storm_dyn(&mut self, action: &mut dyn FnMut(&mut Storm, &mut dyn System)) {
         let mut storm = std::mem::replace(&mut self.storm, Storm::placeholder());
-        // Put the storm back even if a monitor or the protocol panics, so that the fault records
-        // survive.
+        // Put the fault injector back even if a monitor or the protocol panics, so that its fault
+        // records survive.
         let result = catch_unwind(AssertUnwindSafe(|| action(&mut storm, self)));
         self.storm = storm;
         self.update_fault_clocks();
@@ -141,7 +141,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Starts the calm phase, which ends the active faults.
+    /// Starts the fault-free final phase and ends the active faults.
     pub(super) fn begin_calm(&mut self) {
         self.core.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
         self.with_storm(|storm, sim| storm.begin_calm(sim));

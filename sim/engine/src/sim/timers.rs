@@ -246,8 +246,8 @@ impl<T: Eq + Hash> Timers<T> {
         TimerExpiry::Due { sequence: slot.sequence }
     }
 
-    /// Recomputes expiry times after the clock rate has changed. Returns the index, time and
-    /// sequence number of each slot that needs an earlier queue entry.
+    /// Recomputes expiry times after the clock rate has changed. For each timer slot that now needs
+    /// an earlier queue entry, returns the slot's index, expiry time and sequence number.
     fn recompute_due_times(&mut self, due: &dyn Fn(LocalTime) -> Time) -> Vec<(u32, Time, u64)> {
         let mut sooner = Vec::new();
         let overflow = self.overflow.as_mut().map_or(&mut [][..], |overflow| &mut overflow.slots);

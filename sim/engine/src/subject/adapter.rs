@@ -224,7 +224,7 @@ fn build_protocol_info(
 }
 
 /// Returns the consistency models that a protocol's histories can be checked against, starting with
-/// its default. The list is empty if the protocol has no clients.
+/// the protocol's default model. The list is empty if the protocol has no clients.
 fn supported_consistency_models(declared: &ProtocolConstants) -> Vec<Consistency> {
     let own = declared.consistency;
     if declared.operations.is_empty() {

@@ -72,7 +72,7 @@ pub trait Subject: Send + Sync {
     /// protocol provides none.
     fn page(&self) -> &'static str;
 
-    /// Returns the names that a scenario may refer to, such as roles, properties and measures.
+    /// Returns the names that a scenario may refer to, such as roles, properties and metrics.
     fn facts(&self) -> ProtocolInfo;
 
     /// Parses and validates the scenario and the protocol configuration in a document.
@@ -173,8 +173,8 @@ pub trait Subject: Send + Sync {
     /// Returns the documentation of the `[config]` keys.
     fn config_keys(&self) -> TableDoc;
 
-    /// Returns the cost of a run with `events` events, measured in events of an in-process
-    /// protocol. Callers that try many runs use this to limit their work.
+    /// Returns the cost of a run that has `events` events. One unit of cost equals one event of an
+    /// in-process protocol. Callers that try many runs use this to limit their work.
     fn cost(&self, events: u64) -> u64 {
         events
     }

@@ -12,13 +12,14 @@ use serde::Deserialize;
 use serde_json::Value;
 use squall_check::Model;
 
-/// Checks that every key that the protocol declares as shrinkable exists.
+/// Checks that the protocol's configuration contains every key that is declared as shrinkable.
 pub(super) fn check_shrinkable(
     document: &Document,
     subject: &dyn Subject,
     config: &Value,
 ) -> Result<(), ScenarioError> {
-    // Building the schema is slow, so it is only consulted for keys that are not serialised.
+    // Building the schema is slow, so consult it only for keys that are missing from the serialised
+    // configuration.
     let exists = |key: &str| {
         config.get(key).is_some() || subject.config_keys().keys.iter().any(|doc| doc.name == key)
     };

@@ -17,10 +17,11 @@ pub(crate) enum ResolvedTargets {
     /// The links blocked by a network partition.
     Cut {
         cut: Cut,
-        /// The nodes that are cut off: the isolated or randomly chosen nodes, or those that are
-        /// only in the first group.
+        /// The nodes that are cut off. These are the nodes that the fault isolates or chooses at
+        /// random. For a partition into groups, they are the nodes that belong only to the first
+        /// group.
         chosen: Vec<NodeId>,
-        /// The candidate nodes from which a changing partition picks the next nodes to cut off.
+        /// The candidates to be cut off next when the partition changes.
         pool: Vec<NodeId>,
     },
     /// A set of links.
@@ -33,7 +34,8 @@ pub(crate) enum ResolvedTargets {
 }
 
 impl ResolvedTargets {
-    /// Returns the selected nodes, which the fault's `bind` key stores under a name.
+    /// Returns the selected nodes. A fault's `bind` key gives these nodes a name that later faults
+    /// can use.
     pub(crate) fn selected_nodes(&self) -> &[NodeId] {
         match self {
             ResolvedTargets::Nodes(nodes) => nodes,

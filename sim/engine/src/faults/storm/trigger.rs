@@ -99,8 +99,8 @@ impl ArmedTrigger {
             && (!changed || is_new)
     }
 
-    /// Returns true if a step is at the point that the trigger waits for. The files that a sync
-    /// covers are checked before the sync, while their writes are still unsynced.
+    /// Returns true if a step is at the point that the trigger waits for. Which files a sync covers
+    /// is determined before the sync runs, because their writes are still unsynced then.
     fn matches_step(
         &mut self,
         system: &dyn System,
@@ -118,8 +118,8 @@ impl ArmedTrigger {
                     && point.is_after() == after
                     && message.as_ref().is_none_or(|message| message == kind)
             }
-            // Starting an asynchronous sync makes nothing durable. Its "after" point is when the
-            // node is notified of completion.
+            // Starting an asynchronous sync makes nothing durable. A trigger that waits for the
+            // point after the sync therefore matches only when the node is notified of completion.
             Step::SyncBegun(_) => !point.is_send() && !after && covers(),
             Step::Sync(_) if after => point.is_after() && std::mem::take(&mut self.sync_matches),
             Step::Sync(synced) => {

@@ -1,4 +1,4 @@
-//! Checks measures against the bounds that the scenario specifies.
+//! Checks metrics against the bounds that the scenario specifies.
 //!
 //! A counter that was never incremented is checked with the value 0. A distribution without samples
 //! is not checked and is reported as unsampled.
@@ -16,7 +16,7 @@ use crate::sim::{Tally, Totals};
 /// Scale factor for numeric bounds, which are stored in millionths.
 const MILLION: i128 = 1_000_000;
 
-/// The result of checking one measure against its bounds.
+/// The result of checking one metric against its bounds.
 enum BoundResult {
     /// There was no data to check.
     Vacuous,
@@ -25,8 +25,8 @@ enum BoundResult {
     Violated(String),
 }
 
-/// Checks every bounded measure and records the first one that is out of bounds as a violation.
-/// Returns the names of the measures that had no data.
+/// Checks every bounded metric and records the first one that is out of bounds as a violation.
+/// Returns the names of the metrics that had no data.
 pub(in crate::sim) fn check_bounds(run: &mut Core) -> Vec<String> {
     let bounds: Vec<(String, Bounds)> =
         run.plan.measures.iter().map(|(name, bounds)| (name.clone(), bounds.clone())).collect();
@@ -49,7 +49,7 @@ pub(in crate::sim) fn check_bounds(run: &mut Core) -> Vec<String> {
     unsampled
 }
 
-/// Checks a measure that is derived from counters.
+/// Checks a metric that is derived from counters.
 fn check_derived_measure(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> BoundResult {
     let Some((totals, window_start)) = run.ledger.totals_since_window_opened(name, &run.stats)
     else {
@@ -88,7 +88,7 @@ fn violated_bound(value: Quantity, bounds: &Bounds) -> Option<String> {
     low.or(high.map(|bound| format!("at most {bound}")))
 }
 
-/// Checks a measure that is reported by nodes, monitors or clients.
+/// Checks a metric that is reported by nodes, monitors or clients.
 fn check_reported_measure(run: &Core, name: &str, bounds: &Bounds) -> BoundResult {
     let ledger = &run.ledger;
     let (Some(window), Some((totals, _))) =
@@ -108,8 +108,8 @@ fn check_reported_measure(run: &Core, name: &str, bounds: &Bounds) -> BoundResul
         let named = |(part, tally)| (format!("{name} of {part}"), tally);
         parts.extend(window.breakdown(&run.roster).into_iter().map(named));
     }
-    // If no node has incremented the counter, check the total instead, which is 0 like every
-    // per-node count.
+    // If no node has incremented the counter, there are no per-node counts to check. Every node's
+    // count would be 0, so check the total, which is also 0.
     if window.by.is_none() || (parts.is_empty() && count == 0 && !is_distribution) {
         parts.push((name.to_string(), Tally { count, samples: window.samples.clone() }));
     }

@@ -23,8 +23,8 @@ pub(in crate::sim) struct UndecidedCheck {
 }
 
 impl Cause {
-    /// Returns the stable key, which is the message of version 0.1.0 with its numbers removed.
-    /// These strings are part of the file format and must not change.
+    /// Returns the stable key for this cause. Each key is the message that squall 0.1.0 printed,
+    /// with the numbers removed. Keys are part of the file format and must not change.
     pub(in crate::sim) fn key(self) -> String {
         match self {
             Cause::Limit(Overflow::Events) => "… events, the limit, were reached".into(),

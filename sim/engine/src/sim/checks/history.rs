@@ -116,8 +116,8 @@ impl Core {
         self.record_violation_at(consistency.name(), failure, settled, ended_at);
     }
 
-    /// Returns the events of the other operations that the violation message mentions, limited to
-    /// events before the unexplained operation completed.
+    /// Returns the events of the other operations that the violation message mentions. Omits events
+    /// that occurred after the violating operation completed.
     fn mentioned_events(&self, evidence: &Evidence) -> Vec<EventId> {
         let moments = RefCell::new(Vec::new());
         let _ = evidence.message_with(&|moment| {
@@ -135,7 +135,7 @@ impl Core {
     }
 
     /// Returns the invocation and completion events of the operations that conflict with the
-    /// unexplained operation, limited to events before that operation completed.
+    /// violating operation. Omits events that occurred after the violating operation completed.
     fn conflicting_events(&self, evidence: &Evidence) -> Vec<EventId> {
         let unexplained = evidence.unexplained.get();
         let indices = evidence.window.iter().map(|operation| operation.get());

@@ -1,4 +1,4 @@
-//! The checks that the kernel applies during a run and at its end: monitors, measure bounds, the
+//! The checks that the kernel applies during a run and at its end: monitors, metric bounds, the
 //! client history, progress, roles, availability and protocol warnings.
 
 pub(super) mod bounds;

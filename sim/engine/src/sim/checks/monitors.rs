@@ -38,7 +38,7 @@ pub struct Violation {
 }
 
 impl Violation {
-    /// Returns `property/reason`, the identifier of the failure that shrinking preserves.
+    /// Returns the failure's identifier, `property/reason`. Shrinking preserves this identifier.
     #[must_use]
     pub fn signature(&self) -> String {
         format!("{}/{}", self.property, self.reason)
@@ -66,7 +66,8 @@ pub enum Progress {
     Reached(EventId),
     /// The property has not become true yet.
     NotReached,
-    /// The property is only checked in the calm phase, which the run did not reach.
+    /// The run ended before the fault-free final phase, and the property is only checked in that
+    /// phase.
     NotDue,
     /// The property was violated.
     Failed,
@@ -187,7 +188,7 @@ impl Core {
         ends.find(|(other, _)| *other == event).map(|(_, at)| at)
     }
 
-    /// Adds the counts and samples that monitors recorded in `gauge` to the run's measures.
+    /// Adds the counts and samples that monitors recorded in `gauge` to the run's metrics.
     fn record_measurements(&mut self, node: Option<NodeId>, gauge: &mut Gauge) {
         for (measure, added) in gauge.updates.drain(..) {
             match added {
@@ -197,8 +198,8 @@ impl Core {
         }
     }
 
-    /// Marks the first `eventually` property that never became true as failed, and returns its
-    /// index.
+    /// Finds the first `eventually` property that never became true, marks it as failed and returns
+    /// its index.
     fn fail_first_unmet_eventually(&mut self) -> Option<usize> {
         let overdue = |tracked: &TrackedProperty| {
             tracked.form == PropertyKind::Eventually && tracked.reached.is_none()
@@ -218,8 +219,8 @@ pub(in crate::sim) struct Monitors<P: Protocol> {
     change_detector: Option<Box<ChangeFilterFn<P>>>,
     /// The enabled properties, in the same order as [`PropertyTracker::properties`].
     properties: Vec<Property<P>>,
-    /// Index of the first `eventually` property. Earlier properties are skipped when a node has not
-    /// changed.
+    /// Index of the first `eventually` property. Properties at lower indices are skipped when a
+    /// node has not changed.
     first_eventually: usize,
     measuring: Vec<Box<MeasureFn<P>>>,
     at_end: Vec<Box<FinalMeasureFn<P>>>,
@@ -257,8 +258,8 @@ struct Seen<'a, P: Protocol, H: Host<P>> {
     rested: Option<(NodeId, &'a P::Node)>,
 }
 
-/// Builds a [`Seen`] for an event. This is a macro so that it borrows only the fields it needs,
-/// which leaves the stateful monitors free to be borrowed mutably.
+/// Builds a [`Seen`] for an event. Unlike a method, a macro borrows only the fields it needs, so
+/// the caller can still borrow the stateful monitors mutably.
 macro_rules! seen {
     ($sim:ident, $event:expr) => {
         Seen {
@@ -500,7 +501,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// Reports a violation at the end of a run if an `eventually` property never became true in the
-    /// calm phase.
+    /// fault-free final phase.
     pub(crate) fn check_eventually_properties(&mut self) {
         let calm = self.core.plan.scenario.calm;
         if calm == Span::ZERO || self.core.violation.is_some() {
@@ -510,8 +511,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(index) = self.core.fail_first_unmet_eventually() else { return };
         let Property { info: fact, explain: hindrance, .. } = &self.monitors.properties[index];
         let world = seen!(self, self.core.last_event);
-        // Monitors only observe idle nodes, so a node that was never idle is a better explanation
-        // than the property's own diagnostic.
+        // Monitors only observe idle nodes. If a node was never idle, that explains the failure
+        // better than the property's own message does.
         let held_up = self.core.blocked_nodes(self.core.storm_end());
         let (reason, witnesses) = match held_up {
             Some(BlockedNodes { nodes, events }) => (Some(nodes), events),

@@ -1,5 +1,5 @@
 //! The service check: while clients are waiting, some client must get a response within a time
-//! limit. It applies to the whole run, including the storm.
+//! limit. It applies to the whole run, including the fault phase.
 
 use super::progress::BlockedNodes;
 use crate::api::decider::Decider;

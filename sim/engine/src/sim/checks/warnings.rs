@@ -100,7 +100,7 @@ impl Core {
         self.warnings.record(kind, (event, self.now), ("timer-unhandled", message));
     }
 
-    /// Returns true if no client has recognised any message as a response yet.
+    /// Returns true until a client first recognises a message as a response.
     pub(in crate::sim) fn no_response_recognised(&self) -> bool {
         self.warnings.responses == 0
     }
@@ -110,8 +110,8 @@ impl Core {
         self.warnings.responses += 1;
     }
 
-    /// Warns that a client did not recognise a message. Called only while no response has been
-    /// recognised.
+    /// Warns that a client received a message that it did not recognise as a response. Called only
+    /// until the first response of the run is recognised.
     pub(in crate::sim) fn warn_unrecognised_response(
         &mut self,
         (from, to): (NodeId, NodeId),

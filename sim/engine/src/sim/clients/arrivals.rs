@@ -126,8 +126,9 @@ impl Core {
         }
     }
 
-    /// Returns the lane on which to invoke an arriving open-loop or listed operation. Returns
-    /// `None` if the operation is deferred or reserved for the calm.
+    /// Returns the client concurrency slot (lane) in which to invoke an arriving operation, which
+    /// is either open-loop or listed in the plan. Returns `None` if the operation is deferred, or
+    /// reserved for the fault-free final phase.
     pub(in crate::sim) fn admit_arrival(&mut self, client: u32) -> Option<u32> {
         if self.must_wait_for_calm(client) {
             self.schedule_arrival(client, self.storm_end());

@@ -1,6 +1,6 @@
-//! Client behaviour in the calm when `progress_within` is set. Each client reserves one operation
-//! for the calm and keeps issuing operations until it gets a response. Operations listed in a plan
-//! are invoked exactly as listed.
+//! Client behaviour in the fault-free final phase when `progress_within` is set. Each client
+//! reserves one operation for that phase and keeps issuing operations until it gets a response.
+//! Operations listed in a plan are invoked exactly as listed.
 
 use super::Clients;
 use crate::base::ids::Time;
@@ -8,8 +8,8 @@ use crate::sim::checks::progress::WaitingOperation;
 use crate::sim::core::Core;
 
 impl Clients {
-    /// Returns the operations that are waiting for a response. Waiting time counts from `calm`, the
-    /// start of the calm, at the earliest.
+    /// Returns the operations that are waiting for a response. `calm` is the start of the
+    /// fault-free final phase. Time spent waiting before then is not counted.
     pub(in crate::sim) fn awaiting_response(
         &self,
         calm: Time,
@@ -40,7 +40,8 @@ impl Clients {
 }
 
 impl Core {
-    /// Returns true if the client has only one operation left and must reserve it for the calm.
+    /// Returns true if the client has only one operation left and must reserve it for the
+    /// fault-free final phase.
     pub(super) fn must_wait_for_calm(&self, client: u32) -> bool {
         let state = &self.clients.clients[client as usize];
         self.progress.within.is_some()
@@ -59,8 +60,8 @@ impl Core {
             && state.abandoned.is_some()
     }
 
-    /// Records an abandoned operation. In the calm, the client then counts as waiting until it gets
-    /// a response.
+    /// Records an abandoned operation. In the fault-free final phase, the client then counts as
+    /// waiting until it gets a response.
     pub(super) fn record_abandoned(&mut self, waiting: WaitingOperation) {
         if self.is_calm() {
             let state = &mut self.clients.clients[waiting.client as usize];

@@ -78,8 +78,8 @@ impl Core {
             client.listed = None;
         }
         for (client, next) in clients.zip(next) {
-            // A client that had no list, or that has an arrival scheduled, continues without being
-            // restarted.
+            // Restart a client's arrivals only if it was following a list and has no arrival
+            // scheduled.
             match next {
                 NextListedStart::None | NextListedStart::At(_) => {}
                 NextListedStart::Following(_) | NextListedStart::End => self.begin_phase(client),

@@ -1,8 +1,8 @@
 //! Simulated clients: scheduling of operations, timeouts, retries and redirects.
 //!
-//! Invariant: a client's operations depend only on its own random stream and the responses it
-//! received, or only on its list in the plan. The choice of node and the retry backoff depend on
-//! the operation's sequence number and attempt.
+//! Invariant: if the plan lists a client's operations, they depend only on that list. Otherwise
+//! they depend only on the client's own random stream and the responses it received. The choice of
+//! node and the retry backoff depend on the operation's sequence number and attempt.
 
 mod arrivals;
 mod calm;
@@ -51,7 +51,7 @@ struct Client {
     lanes: Vec<Lane>,
     /// Whether an arrival is waiting for the in-flight operation to end (`workload.one_at_a_time`).
     deferred: bool,
-    /// The lane of the most recent operation.
+    /// The concurrency slot of the client's most recent operation.
     lane: u32,
     /// Number of messages that the client has sent.
     sent: u64,
@@ -62,18 +62,20 @@ struct Client {
     preferred_node: Option<NodeId>,
     /// The node to which the client sent its most recent request.
     last_contacted: Option<NodeId>,
-    /// Set if the client abandoned operations in the calm and has had no response since. Holds the
-    /// time at which the first began waiting and the history index of the last.
+    /// Set if the client abandoned operations in the fault-free final phase and has had no response
+    /// since. Holds the time at which the first abandoned operation began waiting, and the history
+    /// index of the last one.
     abandoned: Option<(Time, usize)>,
 }
 
-/// A sequential process within a client, with at most one operation in flight.
+/// A client concurrency slot: a sequential process within a client, with at most one operation in
+/// flight.
 #[derive(Default)]
 struct Lane {
     number: u64,
     pending: Option<PendingOperation>,
-    /// The time since which the lane has been waiting for a response, including earlier abandoned
-    /// operations, and the history index of the in-flight operation.
+    /// The time at which this slot began waiting for a response, and the history index of its
+    /// in-flight operation. The wait includes time spent on earlier operations that were abandoned.
     waiting: Option<(Time, usize)>,
     /// Sequence number of the queue entry that starts the next operation, or 0 if there is none.
     start_entry: u64,
@@ -81,8 +83,8 @@ struct Lane {
     /// number.
     wake_at: Time,
     wake_sequence: u64,
-    /// Sequence number of the queue entry that will wake the lane, or 0 if there is none. The entry
-    /// is due at `entry_at`.
+    /// Sequence number of the queue entry that will wake this slot, or 0 if there is none. The
+    /// entry is due at `entry_at`.
     entry: u64,
     entry_at: Time,
 }
@@ -99,7 +101,7 @@ struct PendingOperation {
     on_wake: WakeAction,
 }
 
-/// The action that a lane takes when it wakes.
+/// The action that a client concurrency slot takes when its wake-up time arrives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum WakeAction {
     /// Times out the current attempt.
@@ -143,10 +145,10 @@ pub(super) enum OperationOutcome {
     Abandoned,
 }
 
-/// The action that the protocol-specific code must take after a lane wakes.
+/// The action that the protocol-specific code must take after a client concurrency slot wakes.
 pub(super) enum WakeResult {
     Nothing,
-    /// Invoke the lane's next operation.
+    /// Invoke the slot's next operation.
     Invoke,
     /// Resend the request, with the given retry event as its cause.
     Resend(EventId),
@@ -265,8 +267,8 @@ impl Clients {
         (&mut client.stream, client.generated - 1)
     }
 
-    /// Returns the lane whose in-flight operation matches a reply, or `None` if the reply is stale
-    /// or is meant for another client.
+    /// Returns the client concurrency slot whose in-flight operation matches a reply. Returns
+    /// `None` if the reply is stale or is meant for another client.
     pub(super) fn lane_for_reply(&self, id: NodeId, process: Process, number: u64) -> Option<u32> {
         let lane = process.lane.wrapping_sub(1);
         let state = self.clients[id.index()].lanes.get(lane as usize)?;
@@ -284,8 +286,8 @@ impl Clients {
 }
 
 impl Core {
-    /// Chooses the source of a client's next operation. A client that needs an extra operation in
-    /// the calm may exceed its quota.
+    /// Chooses the source of a client's next operation. A client may exceed its quota if it needs
+    /// an extra operation in the fault-free final phase.
     pub(super) fn next_operation(&mut self, client: u32, kinds: &[Kind]) -> NextOperation {
         if self.extension.is_active() {
             return NextOperation::Exhausted;
@@ -326,7 +328,7 @@ impl Core {
         }
     }
 
-    /// Handles a queue entry of a lane that has become due.
+    /// Handles a due queue entry for a client concurrency slot.
     pub(super) fn wake_lane(
         &mut self,
         client: u32,
@@ -370,14 +372,15 @@ impl Core {
         WakeResult::Resend(self.emit_retry(client, lane))
     }
 
-    /// Schedules the start of a lane's next operation at time `at`.
+    /// Schedules the next operation of a client concurrency slot to start at time `at`.
     fn schedule_operation(&mut self, client: u32, lane: u32, at: Time) {
         let sequence = self.schedule(at, Scheduled::Lane { client, lane });
         self.clients.lane(client, lane).start_entry = sequence;
     }
 
-    /// Schedules a wake-up for the lane's in-flight operation. If a queue entry is already due no
-    /// later than `at`, that entry is reused and requeued with the sequence number allocated here.
+    /// Schedules a wake-up for the in-flight operation of a client concurrency slot. If the slot
+    /// already has a queue entry that is due by `at`, no entry is added. The existing entry is
+    /// later requeued with the sequence number allocated here.
     pub(super) fn schedule_wake(&mut self, client: u32, lane: u32, at: Time) {
         let sequence = self.next_sequence();
         let state = self.clients.lane(client, lane);
@@ -389,7 +392,7 @@ impl Core {
         self.schedule_with_sequence(at, sequence, Scheduled::Lane { client, lane });
     }
 
-    /// Records that `event` invoked a new operation on a client's lane.
+    /// Records that `event` invoked a new operation in a client concurrency slot.
     pub(super) fn begin_operation(&mut self, client: u32, lane: u32, event: EventId) {
         let now = self.now;
         let index = self.clients.calls.len();
@@ -433,7 +436,8 @@ impl Core {
         self.emit(Some(id), EventKind::Retry, EventId::BEGINNING, lane, None)
     }
 
-    /// Builds the parameters of the next request for the lane's in-flight operation.
+    /// Builds the parameters of the next request for the in-flight operation of a client
+    /// concurrency slot.
     pub(super) fn prepare_request(
         &mut self,
         client: u32,
@@ -513,7 +517,8 @@ impl Core {
         None
     }
 
-    /// Ends the lane's in-flight operation and returns its index in the history.
+    /// Ends the in-flight operation of a client concurrency slot and returns its index in the
+    /// history.
     pub(super) fn end_operation(
         &mut self,
         client: u32,
@@ -557,7 +562,8 @@ impl Core {
         pending.index
     }
 
-    /// Schedules the lane's next operation if it was waiting for the previous operation to end.
+    /// Schedules the next operation of a client concurrency slot, if that operation was waiting for
+    /// the previous one to end.
     fn schedule_next_operation(&mut self, client: u32, lane: u32, invoked_at: Time) {
         if std::mem::take(&mut self.clients.clients[client as usize].deferred) {
             return self.schedule_arrival(client, self.now);

@@ -42,7 +42,7 @@ impl<P: Protocol> Operations<P> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Handles a queue entry of a lane that has become due.
+    /// Handles a due queue entry for a client concurrency slot.
     pub(in crate::sim) fn wake_lane(&mut self, client: u32, lane: u32, entry: u64) {
         match self.core.wake_lane(client, lane, entry, &mut self.decider) {
             WakeResult::Nothing => {}
@@ -63,8 +63,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Invokes a client's next operation on the given lane. Returns false if the client has none
-    /// left.
+    /// Invokes a client's next operation in the given concurrency slot. Returns false if the client
+    /// has no operations left.
     fn invoke_next_operation(&mut self, client: u32, lane: u32) -> bool {
         let id = NodeId::client(client);
         self.core.running = Some(id);
@@ -124,8 +124,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Sends a request for the lane's in-flight operation, either to the redirect target or to the
-    /// node that the protocol chooses.
+    /// Sends a request for the in-flight operation of a client concurrency slot. The request goes
+    /// to the redirect target, or else to the node that the protocol chooses.
     fn send_request(
         &mut self,
         client: u32,

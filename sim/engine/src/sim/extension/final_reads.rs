@@ -22,7 +22,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if reads.is_empty() || !self.can_continue() {
             return;
         }
-        // A correct queue returns no more values than there were operations.
+        // Limit the repeated reads: a correct queue cannot return more values than the history has
+        // operations.
         let mut repeats_left = self.operations.history.operations.len();
         let batch = Batch::<P> {
             label: "final read",

@@ -28,8 +28,8 @@ pub(super) struct Extension {
     frozen: Option<Box<(Stats, StatsAggregator)>>,
     /// The result of the final reads, if there were any.
     final_reads: Option<Progress>,
-    /// A failure that is reported only if the history has no violation, since a violation is more
-    /// informative.
+    /// A failure found during the extension. It is reported only if the history check finds no
+    /// violation, because such a violation is more informative.
     failure: Option<Violation>,
 }
 
@@ -126,8 +126,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let final_reads = plan.checks.final_reads.and_then(|limit| limit.span(&plan.workload));
         let recovery = plan.checks.recovers_within.and_then(|limit| limit.span(&plan.workload));
 
-        // A node that never becomes ready explains a lack of progress, so the readiness failure is
-        // reported instead.
+        // If a node never becomes ready, that explains any lack of progress. The readiness failure
+        // is then reported instead of a progress failure.
         self.check_calm();
         if !self.core.can_continue() && self.starting_nodes().is_empty() {
             return;

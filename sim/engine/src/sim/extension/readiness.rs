@@ -9,7 +9,8 @@ use crate::base::ids::{NodeId, Time};
 use crate::sim::Sim;
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Updates each node's fault clock after faults have started or ended.
+    /// Starts or stops each node's fault clock, which measures the time spent with faults active.
+    /// Called after faults have started or ended.
     pub(in crate::sim) fn update_fault_clocks(&mut self) {
         if self.core.plan.checks.wait_for_ready != Some(true) {
             return;

@@ -1,8 +1,8 @@
 //! `checks.recovers_within`: after the faults end, each class of operation in the workload (reads,
 //! writes) must succeed again.
 //!
-//! The workload usually demonstrates recovery during the calm. If the calm was too short or the
-//! workload had already ended, probe operations are issued instead.
+//! The workload usually demonstrates recovery during the fault-free final phase. If that phase was
+//! too short or the workload had already ended, probe operations are issued instead.
 
 use super::StepObserver;
 use super::retries::Batch;
@@ -112,7 +112,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
     }
 
-    /// Returns the start of the calm or the end of the last fault, whichever is later.
+    /// Returns the start of the fault-free final phase or the end of the last fault, whichever is
+    /// later.
     fn fault_free_since(&self) -> Time {
         let has_calm = self.core.plan.scenario.calm > Span::ZERO;
         let calm = if has_calm { self.core.storm_end() } else { Time::ZERO };
@@ -153,8 +154,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         observe: StepObserver<'_, Self>,
     ) -> Option<Outage> {
         let template = self.operations.history.operations[template].operation.clone();
-        // Convergence is checked on the reads that follow the last write, so another write would
-        // hide those reads.
+        // The convergence check uses only the reads that follow the last write. A probe that writes
+        // would exclude the existing reads from that check.
         let converges = self.core.plan.checks.consistency == Some(Consistency::Convergent);
         if converges && !P::Model::final_reads(&template).is_empty() {
             let message = "no probe is sent after the reads that `convergent` checks".to_string();
@@ -202,8 +203,8 @@ impl Core {
         }
         self.watch.mark_failed(SERVES);
         let message = format!("{message}; `checks.recovers_within = false` turns this check off");
-        // Distinct reason codes prevent shrinking from turning one failure into the other by
-        // removing the faults.
+        // The two failures have distinct reason codes. Otherwise shrinking could remove the faults
+        // and turn `not-recovered` into `never-served`.
         let reason = if class.ever_succeeded { "not-recovered" } else { "never-served" };
         let failure = PropertyFailure::new(reason, message).with_witnesses(outage.witness);
         self.set_extension_failure(SERVES, failure);

@@ -28,7 +28,8 @@ pub(super) struct Batch<'a, P: Protocol> {
     pub(super) operation: &'a dyn Fn(usize, u32, usize) -> OperationOf<P>,
     /// Returns true if a task that succeeded with the given result must be issued again.
     pub(super) should_repeat: &'a mut dyn FnMut(&AnswerOf<P>) -> bool,
-    /// Timeout, measured from the last success so that it need not grow with the number of tasks.
+    /// The batch's timeout. It restarts after each success, so the same value suits any number of
+    /// tasks.
     pub(super) timeout: Span,
 }
 
@@ -64,8 +65,8 @@ impl ClientPool {
         ClientPool { pending: (0..tasks).collect(), workers: vec![idle; clients], next: 0 }
     }
 
-    /// Assigns the next pending task to an idle client and returns both, or `None` if either is
-    /// unavailable.
+    /// Assigns the next pending task to an idle client and returns both. Returns `None` if there is
+    /// no pending task or no idle client.
     fn assign(&mut self, now: Time, index: usize) -> Option<(u32, usize)> {
         let task = *self.pending.front()?;
         let count = self.workers.len();

@@ -57,7 +57,7 @@ impl Eq for Entry {}
 /// An entry is inserted into the sorted list only if fewer than this many entries are due before
 /// it, because insertion shifts them all.
 const MAX_INSERT_DEPTH: usize = 24;
-/// Queue length up to which the queue is faster without a wheel.
+/// Up to this queue length, the queue is faster without a timing wheel.
 const WHEEL_THRESHOLD: usize = 32;
 /// Number of pushes to the wheel or heap after which the wheel's size is re-evaluated.
 const TUNE_INTERVAL: u32 = 1024;
@@ -167,8 +167,8 @@ impl Queue {
     #[inline(never)]
     fn refill_near_list(&mut self) -> Option<Time> {
         let Queue { near, wheel, heap, .. } = self;
-        // Advancing the wheel too early would force every entry scheduled before its new start into
-        // the heap.
+        // Avoid advancing the wheel too early. Any entry that is then scheduled before the wheel's
+        // new start time would have to go into the heap.
         let early = heap.peek().is_some_and(|far| far.0.at < wheel.start());
         if near.0.is_empty() && wheel.len() > 0 && !early {
             wheel.drain_next_bucket(&mut near.0);

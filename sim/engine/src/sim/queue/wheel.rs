@@ -7,14 +7,15 @@ use crate::base::prefetch::prefetch;
 use crate::base::reused::PooledVec;
 use std::cmp::Reverse;
 
-/// Insertion sort is used if no time slice of a bucket has more than this many entries.
+/// A bucket is finished with insertion sort if each of its time slices has at most this many
+/// entries.
 const INSERTION_SORT_MAX: u32 = 16;
 
 /// A timing wheel of queue entries.
 #[derive(Debug)]
 pub(super) struct Wheel {
-    /// Empty buckets hold no allocation, so that only a few vectors are recycled and they stay in
-    /// cache.
+    /// An empty bucket is `None` and holds no allocation. The wheel therefore reuses a small number
+    /// of vectors, which stay in the CPU cache.
     buckets: Vec<Option<PooledVec<Entry>>>,
     /// Each bucket is 2^shift nanoseconds wide.
     shift: u32,

@@ -42,8 +42,8 @@ pub(super) struct Endpoint<M> {
     /// the first.
     pub(super) unacknowledged: VecDeque<Segment<M>>,
     pub(super) first_unacknowledged: u64,
-    /// Start of the session timeout: when the oldest segment began waiting, or when the peer last
-    /// reported a full inbox.
+    /// The time from which the session timeout is measured. This is when the oldest segment began
+    /// waiting, or when the peer last reported a full inbox.
     pub(super) waiting_since: Time,
     /// The current retransmission timeout. The next field is the time at which it expires.
     pub(super) retransmit_timeout: Span,

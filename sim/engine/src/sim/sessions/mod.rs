@@ -348,9 +348,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.notify_session_change(owner, peer, Session::Down, cause);
     }
 
-    /// Removes the session-up notification from a node's inbox if it is the last queued input from
-    /// `peer`, and returns true if it did. The node then never learns of the ended session. This
-    /// bounds a stalled node's inbox, however often peers reconnect.
+    /// Removes a session-up notification from a node's inbox if it is the last queued input from
+    /// `peer`. Returns true if it was removed, in which case the node never learns that the session
+    /// existed. This keeps a stalled node's inbox from growing each time a peer reconnects.
     fn cancel_session_up_notification(&mut self, owner: NodeId, peer: NodeId) -> bool {
         let inbox = &self.core.nodes[owner.index()].inbox;
         let last = inbox.iter().rposition(|waiting| match waiting {

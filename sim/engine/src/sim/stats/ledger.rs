@@ -75,7 +75,8 @@ impl StatsAggregator {
         self.next = next.into_iter().flatten().min().unwrap_or(Time::MAX);
     }
 
-    /// Schedules the opening of the bound windows that start after `fault` ends.
+    /// Schedules the start of the time windows for metric bounds that apply only after `fault`
+    /// ends.
     pub(in crate::sim) fn on_fault_ended(&mut self, fault: &str, now: Time) {
         self.windows.on_fault_ended(fault, now);
         self.update_next_snapshot_time();
@@ -85,7 +86,7 @@ impl StatsAggregator {
         self.windows.record_count(node, measure, by);
     }
 
-    /// Records a sample of the declared measure at `index`.
+    /// Records a sample of the declared metric at `index`.
     pub(in crate::sim) fn record_sample(&mut self, node: Option<NodeId>, index: usize, value: u64) {
         self.windows.record_sample(node, self.declared[index].name, value);
         self.time_series.sample(index, value);
@@ -103,18 +104,18 @@ impl StatsAggregator {
         }
     }
 
-    /// Returns the window over which a measure's bound is checked.
+    /// Returns the time window over which a metric's bound is checked.
     pub(crate) fn window(&self, measure: &str) -> Option<&BoundWindow> {
         self.windows.for_measure(measure)
     }
 
-    /// Returns the formula of a derived measure, or `None` if the measure is not derived.
+    /// Returns the formula of a derived metric, or `None` if the metric is not derived.
     pub(crate) fn formula(&self, measure: &str) -> Option<Formula> {
         self.derived.iter().find(|derived| derived.name == measure).map(|derived| derived.formula)
     }
 
-    /// Returns the totals since a measure's window opened and the opening time, or `None` if it has
-    /// not opened.
+    /// Returns the totals accumulated since a metric's time window opened, and the time at which it
+    /// opened. Returns `None` if the window has not opened yet.
     pub(crate) fn totals_since_window_opened(
         &self,
         measure: &str,
@@ -127,7 +128,7 @@ impl StatsAggregator {
         Some((totals, window.opens.unwrap_or(Time::ZERO)))
     }
 
-    /// Evaluates a derived measure's formula on the totals of a time interval.
+    /// Evaluates a derived metric's formula on the totals of a time interval.
     pub(crate) fn evaluate_formula(
         &self,
         formula: Formula,
@@ -146,8 +147,8 @@ impl StatsAggregator {
         formula.value(count, until.since(from), self.nodes)
     }
 
-    /// Returns the final statistics of a run that ended at `end`, including derived measures,
-    /// phases and time series.
+    /// Returns the final statistics of a run that ended at `end`, including derived metrics, phases
+    /// and time series.
     pub(in crate::sim) fn finish_stats(
         &mut self,
         (stats, plan, roster): (&Stats, &Plan, &Roster),

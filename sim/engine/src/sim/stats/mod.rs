@@ -53,9 +53,9 @@ pub struct Stats {
     pub retries: u64,
     /// Latency of successful operations, in nanoseconds of simulated time.
     pub latency: Distribution,
-    /// The counts and samples that nodes and monitors reported, one entry per declared measure.
+    /// The counts and samples that nodes and monitors reported, one entry per declared metric.
     pub measures: Vec<MeasureStats>,
-    /// The values of derived measures. Empty until the run ends.
+    /// The values of derived metrics. Empty until the run ends.
     #[serde(default)]
     pub derived: Vec<DerivedValue>,
     /// Statistics for each of the `[[workload.phases]]`. Empty until the run ends, or if there are
@@ -89,10 +89,10 @@ pub struct KindStats {
     pub read_only: u64,
 }
 
-/// The count and samples reported for one of the protocol's measures.
+/// The count and samples reported for one of the protocol's metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeasureStats {
-    /// The measure's name.
+    /// The metric's name.
     pub name: String,
     /// Whether the samples are durations in nanoseconds.
     pub time: bool,
@@ -100,22 +100,23 @@ pub struct MeasureStats {
     pub count: u64,
     /// The distribution of the samples.
     pub samples: Distribution,
-    /// Counts and samples per node or node kind within the bound's window. Empty unless the
-    /// scenario requests this breakdown.
+    /// Counts and samples per node or node kind, within the time window over which the metric's
+    /// bound is checked. Empty unless the scenario requests this breakdown.
     #[serde(default)]
     pub by: Vec<(String, Tally)>,
 }
 
-/// The value of a measure that is derived from counters.
+/// The value of a metric that is derived from counters.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DerivedValue {
-    /// The measure's name.
+    /// The metric's name.
     pub name: String,
     /// The value over the whole run, or `None` if the denominator was zero.
     pub whole: Option<Quantity>,
-    /// The value over the bound's window, if the scenario bounds the measure.
+    /// The value over the time window in which the metric's bound is checked, if the scenario sets
+    /// a bound.
     pub judged: Option<Quantity>,
-    /// Whether the scenario lists the measure.
+    /// Whether the scenario lists the metric.
     pub asked: bool,
 }
 
@@ -139,13 +140,13 @@ impl Stats {
         &mut self.kinds[index]
     }
 
-    /// Adds `by` to a measure's count.
+    /// Adds `by` to a metric's count.
     pub(super) fn count(&mut self, measure: &str, by: u64) {
         let index = self.measure_index(measure);
         self.measures[index].count += by;
     }
 
-    /// Records a sample and returns the index of its measure.
+    /// Records a sample and returns the index of its metric.
     pub(super) fn sample(&mut self, measure: &str, value: u64) -> usize {
         let index = self.measure_index(measure);
         self.measures[index].samples.add(value);

@@ -23,13 +23,13 @@ pub struct PhaseStats {
     pub sums: Totals,
     /// Latency of the operations that succeeded during the phase, in nanoseconds.
     pub latency: Distribution,
-    /// The samples recorded during the phase, one distribution per declared measure.
+    /// The samples recorded during the phase, one distribution per declared metric.
     pub samples: Vec<Distribution>,
-    /// The values of derived measures, in the order of [`Stats::derived`](super::Stats::derived).
+    /// The values of derived metrics, in the order of [`Stats::derived`](super::Stats::derived).
     pub derived: Vec<PhaseValue>,
 }
 
-/// The value of a derived measure in one phase, or `None` if the denominator was zero.
+/// The value of a derived metric in one phase, or `None` if the denominator was zero.
 pub type PhaseValue = Option<crate::config::derived::Quantity>;
 
 /// Collects per-phase statistics while a run is in progress.

@@ -33,7 +33,7 @@ pub struct TimeSeries {
     /// Latency of successful operations in each window: the count, then p50, p99 and maximum in
     /// nanoseconds.
     pub latency: Vec<[u64; 4]>,
-    /// One time series per declared measure.
+    /// One time series per declared metric.
     pub measures: Vec<MeasureSeries>,
 }
 
@@ -51,10 +51,10 @@ impl TimeSeries {
     }
 }
 
-/// The time series of one declared measure.
+/// The time series of one declared metric.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MeasureSeries {
-    /// The measure's name.
+    /// The metric's name.
     pub name: String,
     /// Whether the samples are durations in nanoseconds.
     pub time: bool,

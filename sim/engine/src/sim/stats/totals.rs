@@ -24,7 +24,7 @@ pub struct Totals {
     pub retries: u64,
     /// Number of messages that nodes sent.
     pub sent: u64,
-    /// The counts that nodes and monitors reported, one per declared measure.
+    /// The counts that nodes and monitors reported, one per declared metric.
     pub counts: Vec<u64>,
 }
 

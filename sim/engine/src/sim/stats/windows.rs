@@ -1,5 +1,5 @@
-//! The time windows over which measure bounds are checked. A window opens either at the start of
-//! the run or a given time after a phase or fault ends.
+//! The time windows over which metric bounds are checked. A window opens either at the start of the
+//! run, or after a given delay from the end of a phase or fault.
 //!
 //! Invariant: a window records nothing until it opens.
 
@@ -22,7 +22,7 @@ pub struct Tally {
     pub samples: Distribution,
 }
 
-/// The interval of a run over which one measure's bound is checked.
+/// The interval of a run over which one metric's bound is checked.
 #[derive(Clone, Debug)]
 pub(crate) struct BoundWindow {
     measure: String,
@@ -37,7 +37,7 @@ pub(crate) struct BoundWindow {
     nodes: BTreeMap<NodeId, Tally>,
 }
 
-/// One window for each measure listed in the plan, sorted by measure name.
+/// One window for each metric listed in the plan, sorted by metric name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct BoundWindows(Vec<BoundWindow>);
 
@@ -112,7 +112,7 @@ impl BoundWindows {
         self.0.iter_mut().filter(is_open)
     }
 
-    /// Returns the window over which a measure's bound is checked.
+    /// Returns the window over which a metric's bound is checked.
     pub(crate) fn for_measure(&self, measure: &str) -> Option<&BoundWindow> {
         self.0.iter().find(|window| window.measure == measure)
     }

@@ -85,8 +85,8 @@ impl Cycle {
 }
 
 /// Finds a cycle that repeats at least three times in a row and covers at least half of `sequence`.
-/// Prefers the shortest cycle that covers four fifths of the sequence, and otherwise the one that
-/// covers the most.
+/// If any such cycles cover four fifths of the sequence, returns the shortest of them. Otherwise
+/// returns the cycle that covers the most.
 fn find_cycle(sequence: &[u32]) -> Option<Cycle> {
     let mut positions: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (position, id) in sequence.iter().enumerate() {

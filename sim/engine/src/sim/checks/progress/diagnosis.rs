@@ -15,8 +15,8 @@ use crate::sim::nodes::NodeState;
 use crate::sim::queue::Entry;
 use crate::sim::{Scheduled, Sim};
 
-/// Number of times that a timer must fire without effect before it is assumed never to make
-/// progress.
+/// Number of times that a timer must fire without effect before the diagnosis assumes that it will
+/// never cause progress.
 const MIN_IDLE_FIRINGS: u32 = 10;
 
 /// Type-erased callbacks for the queries that depend on the protocol's types.
@@ -31,7 +31,8 @@ struct ProtocolQueries<'a> {
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
-    /// Checks at the end of a run that every operation in the calm completed in time.
+    /// Checks at the end of a run that every operation in the fault-free final phase completed in
+    /// time.
     pub(crate) fn check_progress(&mut self) {
         let operations = &self.operations.history.operations;
         let (timers, messages, sessions) = (&self.timers, &self.messages, &self.sessions);
@@ -197,8 +198,8 @@ impl Core {
         }
     }
 
-    /// Describes the stuck operation, or the series of operations that its client abandoned, and
-    /// the missed deadline.
+    /// Describes the missed deadline and what missed it: either the stuck operation, or a series of
+    /// operations that one client abandoned.
     fn describe_missed_deadline(
         &self,
         waiting: WaitingOperation,
@@ -224,7 +225,8 @@ impl Core {
         format!("the {operation} of {process}, called at {} ms,", call.called_at)
     }
 
-    /// Describes the operations that completed in the calm, for example `3 operations of c1, c2`.
+    /// Describes the operations that completed in the fault-free final phase, for example `3
+    /// operations of c1, c2`.
     fn describe_completed_operations(&self, client: u32) -> String {
         let (mut count, mut names) = (0, Vec::new());
         for (at, completed) in self.progress.completed.iter().enumerate() {

@@ -1,5 +1,6 @@
-//! The progress check: every operation in the calm must complete within a time limit. Node activity
-//! is recorded only while some operation has been waiting for at least half of that limit.
+//! The progress check: every operation in the fault-free final phase must complete within a time
+//! limit. Node activity is recorded only while some operation has been waiting for at least half of
+//! that limit.
 
 mod cycles;
 mod diagnosis;
@@ -23,7 +24,8 @@ use std::hash::{Hash, Hasher};
 /// State of the progress check.
 #[derive(Debug, Default)]
 pub(in crate::sim) struct ProgressCheck {
-    /// Maximum time that an operation may take in the calm, or `None` if the check is disabled.
+    /// Maximum time that an operation may take in the fault-free final phase, or `None` if the
+    /// check is disabled.
     pub(in crate::sim) within: Option<Span>,
     /// Node activity, recorded while an operation has been waiting for at least half of the limit.
     activity: Option<ActivityLog>,
@@ -33,10 +35,10 @@ pub(in crate::sim) struct ProgressCheck {
     slowest: Option<LateOperation>,
     /// The time at which an operation last completed.
     last_completed_at: Time,
-    /// Number of operations that each client completed in the calm.
+    /// Number of operations that each client completed in the fault-free final phase.
     completed: Vec<u64>,
     failed: bool,
-    /// Whether the calm has ended and its checks have run.
+    /// Whether the fault-free final phase has ended and its checks have run.
     pub(in crate::sim) is_checked: bool,
 }
 
@@ -50,7 +52,7 @@ struct LateOperation {
     at: Time,
 }
 
-/// Node activity since an operation passed half of its time limit.
+/// The node activity recorded after an operation has waited for half of its time limit.
 #[derive(Debug)]
 pub(in crate::sim) struct ActivityLog {
     started_at: Time,
@@ -61,10 +63,12 @@ pub(in crate::sim) struct ActivityLog {
     cycles: CycleDetector,
 }
 
-/// An outstanding operation, which may be the last of a series that its client abandoned.
+/// An operation that is waiting for a response. Its client may have abandoned a series of
+/// operations just before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::sim) struct WaitingOperation {
-    /// The time at which the client started waiting, or the start of the calm if that is later.
+    /// The time at which the client started waiting, or the start of the fault-free final phase if
+    /// that is later.
     pub(in crate::sim) since: Time,
     pub(in crate::sim) client: u32,
     /// The operation's index in the history.
@@ -162,7 +166,8 @@ impl Core {
         }
     }
 
-    /// Records an action of a participant, identified by its role or else its kind.
+    /// Records an action of a participant. The participant is identified by its role, or by its
+    /// kind if it has no role.
     fn record_action(&mut self, id: NodeId, role: &str, action: &str, by_client: bool) {
         let Some(activity) = &mut self.progress.activity else { return };
         let role = match (id.is_client(), role, self.membership.kind(id)) {
