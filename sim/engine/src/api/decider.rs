@@ -13,8 +13,9 @@ pub trait Decider {
     /// sender's stream id, and `count` is the zero-based index of the message among its sends.
     fn fate_words(&mut self, sender: u64, count: u64) -> [u32; 4];
 
-    /// Returns four random values that determine which node a client contacts in attempt `count`,
-    /// or how long it backs off afterwards. `client` is the client's stream id.
+    /// Returns four random values for a client's attempt number `count`. They determine which node
+    /// the client contacts, or how long it backs off afterwards. `client` is the client's stream
+    /// id.
     fn client_words(&mut self, client: u64, count: u64) -> [u32; 4];
 
     /// Uses `seed` for all later random choices. A decider that has no seed ignores this call.

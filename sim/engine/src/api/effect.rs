@@ -74,21 +74,21 @@ pub enum PlainEffect {
     Halt(&'static str),
     /// Records that the node reached the named mark.
     Mark(&'static str),
-    /// Increments a counter measure.
+    /// Increments a counter metric.
     Count {
-        /// The name of the measure.
+        /// The name of the metric.
         measure: &'static str,
         /// The amount to add.
         by: u64,
     },
-    /// Records a sample of a measure.
+    /// Records a sample of a metric.
     Sample {
-        /// The name of the measure.
+        /// The name of the metric.
         measure: &'static str,
         /// The value to record.
         value: u64,
     },
-    /// Reports that the node's named claim (an assertion) is false.
+    /// Reports that an assertion in the node failed. Holds the name of the assertion.
     Broken(&'static str),
     /// Adds a note to the trace. The text is empty if the run is not traced.
     Note(Box<str>),
@@ -105,7 +105,8 @@ impl PlainEffect {
         self.is_step() && !matches!(self, PlainEffect::Change)
     }
 
-    /// Returns true if the effect is a step, before which a crash can be injected.
+    /// Returns true if the effect is a step, which means that a crash can be injected just before
+    /// it.
     #[inline]
     pub(crate) fn is_step(&self) -> bool {
         match self {
@@ -152,8 +153,8 @@ impl PlainEffect {
 }
 
 impl<M, T> Effect<M, T> {
-    /// Returns true if the effect is a step (a disk effect or a send), before which a crash can be
-    /// injected.
+    /// Returns true if the effect is a step: a disk effect or a send. A crash can be injected just
+    /// before any step.
     #[inline]
     pub(crate) fn is_step(&self) -> bool {
         match self {
@@ -285,8 +286,9 @@ impl<M, T> StagedEffects<M, T> {
     }
 }
 
-/// Panics because an effect is not the variant that was just matched. The effect is leaked, because
-/// dropping it during the panic would make the compiler copy every effect to the stack.
+/// Panics when an effect unexpectedly has a different variant from the one just matched. The effect
+/// is deliberately never dropped: dropping it during the panic would make the compiler copy every
+/// effect to the stack.
 #[inline(always)]
 fn unreachable_variant<E>(effect: E) -> ! {
     std::mem::forget(effect);
@@ -302,8 +304,8 @@ impl<M, T> Drop for StagedEffects<M, T> {
 impl<M, T> PlainOutbox for StagedEffects<M, T> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
         let timed = |effect| TimedEffect { offset, effect: Effect::Plain(effect) };
-        // Reconstruct the frequent variants, because copying a value that was just written stalls
-        // on memory.
+        // Rebuild the common variants instead of copying them. Copying a value that was just
+        // written to memory stalls the CPU.
         match effect {
             PlainEffect::Change => self.push(timed(PlainEffect::Change)),
             PlainEffect::Synced(outcome) => self.push(timed(PlainEffect::Synced(outcome))),

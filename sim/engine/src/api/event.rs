@@ -104,7 +104,7 @@ pub enum EventKind {
     Pause,
     /// A paused node resumed.
     Resume,
-    /// The storm ended and the calm began.
+    /// The fault phase ended and the fault-free final phase began.
     Calm,
     /// The operator requested a membership change.
     Operate,

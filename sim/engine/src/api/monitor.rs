@@ -1,7 +1,8 @@
 //! Monitors, which check cluster-wide properties while a run is in progress.
 //!
-//! A monitor sees only nodes that are at rest, and only through shared references. It may keep its
-//! own state, but it cannot generate random numbers or affect the run.
+//! A monitor sees only nodes that are at rest, meaning that all effects of their last handler have
+//! been applied. Its access is read-only. It may keep its own state, but it cannot generate random
+//! numbers or affect the run.
 
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId, Time};
@@ -57,8 +58,8 @@ impl PropertyFailure {
         PropertyFailure { reason, sentence: message.to_string(), witnesses: Vec::new() }
     }
 
-    /// Attaches the earlier events that the message refers to. Stories and the replay link to these
-    /// events.
+    /// Attaches the earlier events that the message refers to. Failure excerpts and the replay link
+    /// to these events.
     #[must_use]
     pub fn with_witnesses(self, witnesses: impl IntoIterator<Item = EventId>) -> PropertyFailure {
         PropertyFailure { witnesses: witnesses.into_iter().collect(), ..self }
@@ -125,13 +126,13 @@ impl<P: Protocol> PropertyMonitor<P> {
     }
 }
 
-/// Collects the counts and samples that a monitor adds to the protocol's declared measures.
+/// Collects the counts and samples that a monitor adds to the protocol's declared metrics.
 #[derive(Debug, Default)]
 pub struct Gauge {
     pub(crate) updates: Vec<(&'static str, MeasureUpdate)>,
 }
 
-/// A counter increment or a sample to add to a measure.
+/// A counter increment or a sample to add to a metric.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum MeasureUpdate {
     Count(u64),
@@ -139,12 +140,12 @@ pub(crate) enum MeasureUpdate {
 }
 
 impl Gauge {
-    /// Increments a counter measure.
+    /// Increments a counter metric.
     pub fn count(&mut self, measure: &'static str, by: u64) {
         self.updates.push((measure, MeasureUpdate::Count(by)));
     }
 
-    /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number.
+    /// Adds a sample to a metric. Durations are in nanoseconds; other values have no unit.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
         self.updates.push((measure, MeasureUpdate::Sample(value)));
     }
@@ -187,11 +188,11 @@ type HistoryCheckFn<P> = dyn FnOnce(&RunHistory<'_, P>, &mut Gauge) -> HistoryVe
 pub(crate) type MeasureFn<P> = dyn FnMut(&dyn World<P>, Moment, &mut Gauge);
 pub(crate) type FinalMeasureFn<P> = dyn FnOnce(&dyn World<P>, &HistoryOf<P>, &mut Gauge);
 
-/// Returns true if a node's state has changed since it was last at rest. The state is `None` if the
-/// node has crashed.
+/// Returns true if a node's state has changed since its previous handler finished. The state is
+/// `None` if the node has crashed.
 pub(crate) type ChangeFilterFn<P> = dyn FnMut(NodeId, Option<&<P as Protocol>::Node>) -> bool;
 
-/// A protocol's cluster-wide properties and measuring monitors.
+/// A protocol's cluster-wide properties, and its monitors that record metrics.
 pub struct Properties<P: Protocol> {
     pub(crate) change_filter: Option<Box<ChangeFilterFn<P>>>,
     pub(crate) list: Vec<Property<P>>,
@@ -206,9 +207,9 @@ impl<P: Protocol> std::fmt::Debug for Properties<P> {
 }
 
 impl<P: Protocol> Properties<P> {
-    /// Creates an empty set of properties. In a protocol, write `Properties::<Self>::none()`:
-    /// inline monitor closures access node fields, so the compiler must know the protocol type
-    /// (otherwise it reports E0282).
+    /// Creates an empty set of properties. In a protocol, write `Properties::<Self>::none()` with
+    /// the explicit type. The compiler needs it to resolve node fields in monitor closures, and
+    /// otherwise reports E0282.
     #[must_use]
     pub fn none() -> Properties<P> {
         Properties {
@@ -220,11 +221,11 @@ impl<P: Protocol> Properties<P> {
     }
 
     /// Speeds up runs by skipping monitor calls for unchanged nodes. `key` must return all of the
-    /// node state that the `always` and `sometimes` monitors read. When a node comes to rest, these
-    /// monitors run only if its key has changed since it was last at rest.
+    /// node state that the `always` and `sometimes` monitors read. After a node finishes a handler,
+    /// these monitors run only if the handler changed the node's key.
     ///
-    /// Do not use this with monitors that read the time, a disk or other nodes when a node comes to
-    /// rest, because they would miss those changes.
+    /// Do not use this if a monitor also reads the time, a disk or other nodes on [`Moment::Rest`].
+    /// The key does not cover those, so the monitor would miss their changes.
     #[must_use]
     pub fn skip_unchanged<G: PartialEq + 'static>(
         mut self,
@@ -258,7 +259,7 @@ impl<P: Protocol> Properties<P> {
 
     /// Adds a property of the client history, checked after a run ends without a violation. Use
     /// this for guarantees that no built-in consistency model covers. Values that the check records
-    /// in its [`Gauge`] are added to the measures.
+    /// in its [`Gauge`] are added to the metrics.
     #[must_use]
     pub fn check_history(
         self,
@@ -292,7 +293,7 @@ impl<P: Protocol> Properties<P> {
         self.add_property(name, about, PropertyMonitor::Sometimes(Box::new(monitor)))
     }
 
-    /// Adds a property that must hold at some point during the calm.
+    /// Adds a property that must hold at some point during the fault-free final phase.
     #[must_use]
     pub fn eventually(
         self,
@@ -321,9 +322,9 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    /// Adds a monitor that only records measures that the protocol declares. The monitor is called
-    /// for every [`Moment`] and may keep its own state, but cannot affect the run. Recorded values
-    /// are attributed to the node that caused the call.
+    /// Adds a monitor that records metrics instead of checking a property. The protocol must
+    /// declare the metrics. The monitor is called for every [`Moment`] and may keep its own state,
+    /// but cannot affect the run. Recorded values are attributed to the node that caused the call.
     #[must_use]
     pub fn measure(
         mut self,
@@ -333,7 +334,7 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
-    /// Adds a monitor that records measures once, at the end of the run. The monitor sees the nodes
+    /// Adds a monitor that records metrics once, at the end of the run. The monitor sees the nodes
     /// that are at rest, every disk, and the client history.
     #[must_use]
     pub fn measure_at_end(

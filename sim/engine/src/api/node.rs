@@ -50,9 +50,9 @@ pub trait Node: Sized + 'static {
         let _ = (cx, ticket, result);
     }
 
-    /// With the stream transport, called when a session with a node or client goes up (on first
-    /// hearing from the peer) or down. Messages in flight are lost when a session goes down, and
-    /// later messages belong to a new session.
+    /// Called when a session with a node or client goes up or down (stream transport only). A
+    /// session goes up when the peer's first message arrives. When it goes down, messages in flight
+    /// are lost, and later messages belong to a new session.
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
         let _ = (cx, peer, session);
     }
@@ -68,16 +68,16 @@ pub trait Node: Sized + 'static {
         format!("{message:?}").len() as u64
     }
 
-    /// Returns the message to deliver in place of one that was corrupted in transit, using the
-    /// message's own `random` values. The default, `None`, drops the message as if it had failed a
-    /// checksum.
+    /// Returns the corrupted version of a message that was damaged in transit. `random` holds
+    /// random values reserved for this message. The default, `None`, drops the message as if it had
+    /// failed a checksum.
     fn corrupt(message: &Self::Message, random: [u32; 4]) -> Option<Self::Message> {
         let _ = (message, random);
         None
     }
 
-    /// With the stream transport, returns true if the message is sent as a datagram instead, so
-    /// that it may be lost, duplicated or reordered.
+    /// Returns true if the message bypasses the stream transport and is sent as a datagram. Such a
+    /// message may be lost, duplicated or reordered.
     fn is_datagram(message: &Self::Message) -> bool {
         let _ = message;
         false
@@ -151,8 +151,8 @@ impl<'a, N: Node> Context<'a, N> {
         self.env.clock.now(self.env.handler_time())
     }
 
-    /// Returns the total time during which any fault has been active, or zero unless
-    /// `checks.wait_for_ready` is set. Intended for readiness timeouts only, since a real node
+    /// Returns the total time during which any fault has been active. Always returns zero if
+    /// `checks.wait_for_ready` is off. Intended for readiness timeouts only, since a real node
     /// could not know this value.
     #[doc(hidden)]
     #[must_use]
@@ -254,13 +254,13 @@ impl<'a, N: Node> Context<'a, N> {
         self.push_untyped_effect(PlainEffect::Mark(name));
     }
 
-    /// Increments a counter measure. The protocol must declare the measure in `MEASURES`.
+    /// Increments a counter metric. The protocol must declare the metric in `MEASURES`.
     pub fn count(&mut self, measure: &'static str, by: u64) {
         self.push_untyped_effect(PlainEffect::Count { measure, by });
     }
 
-    /// Adds a sample to a measure, in nanoseconds for durations or else as a unitless number. The
-    /// protocol must declare the measure in `MEASURES`.
+    /// Adds a sample to a metric. Durations are in nanoseconds; other values have no unit. The
+    /// protocol must declare the metric in `MEASURES`.
     pub fn sample(&mut self, measure: &'static str, value: u64) {
         self.push_untyped_effect(PlainEffect::Sample { measure, value });
     }
@@ -274,7 +274,7 @@ impl<'a, N: Node> Context<'a, N> {
 
     /// Adds a note to the trace. The text is formatted only if the run is being observed.
     pub fn note(&mut self, text: impl Display) {
-        // Emit the effect even when unobserved, so that tracing does not change the run.
+        // Emit the effect even if no observer reads it, so that tracing does not change the run.
         let text = if self.env.text_enabled { text.to_string() } else { String::new() };
         self.push_untyped_effect(PlainEffect::Note(text.into_boxed_str()));
     }

@@ -32,8 +32,8 @@ impl<P: Protocol> Processes<P> {
     ///
     /// * `class` returns the class of an operation, such as `write`. One operation of each class
     ///   must succeed after the faults end.
-    /// * `probe` creates an operation similar to the given one for a client (numbered from 1), with
-    ///   a value that no other operation writes.
+    /// * `probe` creates an operation similar to the given one, for a client (numbered from 1). Its
+    ///   value is one that no other operation writes.
     /// * `last_error` returns the last error that a client received.
     #[must_use]
     pub const fn with_probes(

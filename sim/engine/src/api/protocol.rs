@@ -52,14 +52,15 @@ pub trait Protocol: Sized + 'static {
     const MARKS: &'static [&'static str] = &[];
     /// The fault points that nodes query with `cx.chance`.
     const CHANCES: &'static [&'static str] = &[];
-    /// The measures that nodes and monitors report.
+    /// The metrics that nodes and monitors report.
     const MEASURES: &'static [Measure] = &[];
-    /// The measures of [`Unit::Number`] that are sampled rather than counted. In a run without
-    /// samples, their bounds are reported as unchecked, whereas a missing count is treated as 0.
+    /// The metrics of [`Unit::Number`] that are samples rather than counters. This matters if a run
+    /// records nothing for a metric: a counter is treated as 0, but the bounds of a sampled metric
+    /// are reported as unchecked.
     const SAMPLED: &'static [&'static str] = &[];
-    /// The measures computed from the counters of nodes and monitors. A derived measure replaces a
-    /// built-in measure of the same name, so a protocol can, for example, define retries
-    /// differently.
+    /// The metrics computed from the counters of nodes and monitors. A derived metric replaces a
+    /// built-in metric of the same name. For example, a protocol can supply its own definition of
+    /// retries.
     const DERIVED: &'static [DerivedMeasure] = &[];
     /// Whether the operator can add and remove nodes during a run.
     const MEMBERSHIP: bool = false;
@@ -76,9 +77,9 @@ pub trait Protocol: Sized + 'static {
     #[doc(hidden)]
     const PROCESSES: Option<Processes<Self>> = None;
 
-    /// The `[config]` keys that the shrinker may reset to their default or, for numbers, decrease.
-    /// List a key only if all properties hold for every such value, as with the number of entries
-    /// between snapshots. The shrinker changes no other keys.
+    /// The `[config]` keys that the shrinker may change. It resets a key to its default, or
+    /// decreases it if it is a number. List a key only if all properties should hold for all of
+    /// those values. An example is the number of entries between snapshots.
     const SHRINKABLE: &'static [&'static str] = &[];
     /// Whether to reject scenarios and repros in which an integer of the configuration is outside
     /// its `#[schemars(range(min = .., max = ..))]`.
@@ -116,8 +117,8 @@ pub trait Protocol: Sized + 'static {
     /// reply.
     fn answer(message: <Self::Node as Node>::Message) -> Option<Reply<Self::Model>>;
 
-    /// Returns a custom network model, such as one with Byzantine behaviour, that makes the final
-    /// delivery decision for every message. The default is `None`.
+    /// Returns a custom network model, for example one with Byzantine behaviour. The model makes
+    /// the final delivery decision for every message. The default is `None`.
     fn network(config: &Self::Config) -> Option<Box<dyn NetworkModel<MessageOf<Self>>>> {
         let _ = config;
         None
@@ -321,12 +322,12 @@ impl<M> Service for M where
 {
 }
 
-/// The declaration of a measure that nodes report.
+/// The declaration of a metric that nodes report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Measure {
-    /// The measure's key in a scenario's `[measures]` table.
+    /// The metric's key in a scenario's `[measures]` table.
     pub name: &'static str,
-    /// A one-sentence description of the measure.
+    /// A one-sentence description of the metric.
     pub about: &'static str,
     /// The unit of the samples: [`Unit::Span`] for nanoseconds, [`Unit::Number`] for plain numbers.
     pub unit: Unit,
@@ -393,8 +394,8 @@ impl<O: Debug> Debug for RequestOf<O> {
 }
 
 impl<O> RequestOf<O> {
-    /// Creates a request, for a node that acts as a client of other nodes. Client lanes start at 1,
-    /// so a node's process should use lane 0.
+    /// Creates a request, for a node that acts as a client of other nodes. Its `process` should use
+    /// lane 0, because the lanes (concurrency slots) of real clients are numbered from 1.
     #[must_use]
     pub fn new(process: Process, number: u64, operation: O) -> RequestOf<O> {
         RequestOf { process, number, operation }
@@ -543,7 +544,7 @@ impl Cluster<'_> {
     }
 
     /// Returns the node that last replied to this client, or that the client was redirected to.
-    /// Returns a random node if there is none or if the last attempt got no reply.
+    /// Falls back to a random node if there is no such node or if the last attempt got no reply.
     #[must_use]
     pub fn last(&self) -> NodeId {
         self.last.unwrap_or_else(|| self.any())
@@ -562,8 +563,9 @@ impl Cluster<'_> {
         self.wall_clock
     }
 
-    /// Returns a strictly increasing timestamp, like those that database drivers attach to writes:
-    /// the client's wall-clock time, but at least one microsecond after its previous timestamp.
+    /// Returns a strictly increasing timestamp, like those that database drivers attach to writes.
+    /// It is the client's wall-clock time, raised if necessary to one microsecond after the
+    /// previous timestamp.
     #[must_use]
     pub fn timestamp(&self) -> WallTime {
         let timestamp = self.wall_clock.max(self.last_timestamp.get() + Span::micros(1));

@@ -10,11 +10,11 @@ pub use crate::compat::handler_tracker::*;
 pub enum Callback {
     /// `properties` and `network`, which are called at the start of a run.
     Beginning,
-    /// `node`, which constructs a booting node.
+    /// The `node` callback, which constructs a node at boot.
     Node,
     /// `ask` and `answer`, which convert between client operations and messages.
     Ask,
-    /// `view`, which reports a node's state.
+    /// The `view` callback, which reports a node's state.
     View,
     /// The `Debug` or `Display` implementation of a message, timer or operation, called to format
     /// events.

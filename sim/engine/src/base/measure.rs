@@ -1,4 +1,4 @@
-//! Histograms for the measures that a run reports.
+//! Histograms for the metrics that a run reports.
 //!
 //! Memory use does not grow with the number of samples. A reported quantile is at most 1/64 above
 //! the true value, and the maximum is exact.

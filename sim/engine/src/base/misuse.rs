@@ -1,5 +1,5 @@
-//! Attribution of panics that report misuse of squall's API, such as a mark that the protocol does
-//! not declare.
+//! Identifies panics that are caused by misuse of squall's API, such as recording a mark that the
+//! protocol does not declare.
 //!
 //! Such a panic is a violation. Any other panic in squall's source files is a bug in squall. The
 //! panic hook of `squall-explore` distinguishes the two with [`blame`].
@@ -23,8 +23,8 @@ thread_local! {
     static BLAME: Cell<Option<Blame>> = const { Cell::new(None) };
 }
 
-/// Returns the party responsible if this thread panics now. `None` means that the panicking code
-/// itself is at fault.
+/// Returns the party to blame for a panic on this thread at this point. `None` means that the
+/// panicking code itself is at fault.
 #[must_use]
 pub fn blame() -> Option<Blame> {
     BLAME.get()
@@ -44,8 +44,8 @@ pub(crate) fn blame_caller<T>(check: impl FnOnce() -> T) -> T {
     with_blame(Blame::Caller(Location::caller().file()), check)
 }
 
-/// Runs `plan`, which must not call protocol code. If it panics, panics again with the scenario and
-/// the seed added to the message.
+/// Runs `plan`, which must not call protocol code. A panic in `plan` is re-raised with the scenario
+/// and the seed added to its message.
 pub(crate) fn blame_planner<T>(scenario: &str, seed: u64, plan: impl FnOnce() -> T) -> T {
     catch_unwind(AssertUnwindSafe(plan)).unwrap_or_else(|payload| {
         let message = payload.downcast_ref::<String>().map(String::as_str);

@@ -16,7 +16,7 @@ pub use crate::compat::stream::*;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u32)]
 pub enum StreamKind {
-    /// Varies one key of the scenario, before the run.
+    /// Chooses the value of one `[vary]` key, before the run.
     Vary = 1,
     /// Generates the operations of one client.
     Workload = 2,
@@ -215,9 +215,9 @@ fn new_generator(seed: u64, kind: StreamKind, id: u64) -> ChaCha8Rng {
     ChaCha8Rng::from_seed(key)
 }
 
-/// Returns the four random values for the `count`-th message of a sender. Uses Philox2x64-10 with
-/// the seed as the key, and `count` and the sender's id as the counter (Salmon et al., SC 2011,
-/// section 5).
+/// Returns the four random values for the `count`-th message of a sender. Uses Philox2x64-10
+/// (Salmon et al., SC 2011, section 5). The key is the seed, and the counter consists of `count`
+/// and the sender's id.
 #[must_use]
 #[inline]
 pub fn keyed_random_values(seed: u64, kind: StreamKind, id: u64, count: u64) -> [u32; 4] {

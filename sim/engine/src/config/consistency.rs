@@ -131,8 +131,9 @@ impl Consistency {
     }
 }
 
-/// Runs a check whose cost is quadratic in the history length, or returns `Undecided` if that cost
-/// exceeds `budget`. One budget step covers a few machine words of the happens-before matrix.
+/// Runs a check whose cost is quadratic in the history length. Returns `Undecided` instead if that
+/// cost exceeds `budget`. One unit of budget corresponds to a few machine words of the
+/// happens-before matrix.
 fn check_within_budget<O, A>(
     history: &History<O, A>,
     budget: Budget,
@@ -151,8 +152,8 @@ const SETTLING: &str = "settling";
 /// The name of the final read-only phase, in which all reads must agree.
 const SETTLED: &str = "settled";
 
-/// Makes the workload read-only in the second half of the calm, if convergence is checked and the
-/// scenario does not define its own `settled` phase.
+/// Makes the workload read-only in the second half of the fault-free final phase. Applies only if
+/// convergence is checked and the scenario has no `settled` phase of its own.
 pub(crate) fn add_read_only_phases(scenario: &mut Scenario, info: &ProtocolInfo) {
     let wanted = scenario.checks.consistency.or(info.consistencies.first().copied());
     let phases = &mut scenario.workload.phases;
@@ -169,7 +170,8 @@ pub(crate) fn add_read_only_phases(scenario: &mut Scenario, info: &ProtocolInfo)
     }
 }
 
-/// Returns the duration of each of the two read-only phases: a quarter of the calm.
+/// Returns the duration of each of the two read-only phases, which is a quarter of the fault-free
+/// final phase.
 fn read_only_phase_duration(calm: Span) -> Span {
     Span::nanos(calm.as_nanos() / 4)
 }

@@ -8,18 +8,18 @@ use std::fmt;
 #[doc(hidden)]
 pub use crate::compat::derived::*;
 
-/// The definition of a measure that is computed from counters.
+/// The definition of a metric that is computed from counters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct DerivedMeasure {
     /// The name used in a scenario's `[measures]` table.
     pub name: &'static str,
-    /// A one-sentence description of the measure.
+    /// A one-sentence description of the metric.
     pub about: &'static str,
-    /// The formula that computes the measure.
+    /// The formula that computes the metric.
     pub formula: Formula,
 }
 
-/// A formula that computes a measure from named counters. Each counter is either declared in the
+/// A formula that computes a metric from named counters. Each counter is either declared in the
 /// protocol's `MEASURES` or is one of [`COUNTS`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Formula {
@@ -53,7 +53,7 @@ pub const COUNTS: [(&str, &str); 6] = [
     ("messages", "messages that nodes sent; a broadcast counts once for each receiver"),
 ];
 
-/// The built-in measures of runs with clients, in addition to `latency`.
+/// The built-in metrics of runs with clients, in addition to `latency`.
 pub const CLIENT_MEASURES: [DerivedMeasure; 3] = [
     DerivedMeasure {
         name: "throughput",
@@ -73,19 +73,19 @@ pub const CLIENT_MEASURES: [DerivedMeasure; 3] = [
     },
 ];
 
-/// The built-in measures of all runs.
+/// The built-in metrics of all runs.
 pub const NODE_MEASURES: [DerivedMeasure; 1] = [DerivedMeasure {
     name: "messages-per-node-per-second",
     about: "messages sent per second and node; a broadcast counts once for each receiver",
     formula: Formula::PerNodeSecond("messages"),
 }];
 
-/// Returns the built-in measures, including the client measures if `clients` is true.
+/// Returns the built-in metrics, including the client metrics if `clients` is true.
 pub(crate) fn built_in_measures(clients: bool) -> impl Iterator<Item = DerivedMeasure> {
     CLIENT_MEASURES.into_iter().filter(move |_| clients).chain(NODE_MEASURES)
 }
 
-/// The value of a derived measure.
+/// The value of a derived metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Quantity {
     /// The unit of the value: a ratio, a rate or a plain number.

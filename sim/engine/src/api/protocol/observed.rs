@@ -10,8 +10,9 @@ const WINDOW: usize = 1000;
 /// `operation`. Returns `None` if the key was empty at that time, if the client has not accessed it
 /// recently, or if the model does not implement [`Model::access`].
 ///
-/// A compare-and-set that expects this value has a chance of succeeding throughout the run. Call
-/// this function from [`Protocol::adapt_operation`](crate::protocol::Protocol::adapt_operation).
+/// Use this as the expected value of a compare-and-set, so that the operation can still succeed
+/// late in the run. Call this function from
+/// [`Protocol::adapt_operation`](crate::protocol::Protocol::adapt_operation).
 pub fn last_observed<'h, M: Model>(
     history: &'h History<M::Operation, M::Answer>,
     client: u32,

@@ -1,5 +1,5 @@
-//! Describes what a scenario is meant to exercise. Plans alone cannot show this, because they
-//! contain no record of faults that `[chaos]` requests but cannot generate.
+//! Describes what a scenario is meant to exercise. A plan does not show this: if `[chaos]` requests
+//! a fault that cannot be generated, the plan has no record of it.
 
 use super::Planner;
 use crate::config::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
@@ -21,8 +21,8 @@ pub struct Intent {
     /// The requested faults, keyed by [source](Intent::source_of). The value is the obstacle, if
     /// any, that prevents the fault from being generated.
     pub faults: BTreeMap<String, Option<Obstacle>>,
-    /// Node kinds that `chaos.crash` skips, while crashing other kinds, only because they have too
-    /// few nodes for the default budget.
+    /// Node kinds that `chaos.crash` never crashes, although it crashes other kinds. The only
+    /// reason is that they have too few nodes for the default budget to allow a crash.
     pub never_crashed: BTreeSet<String>,
     /// The model's operation kinds, in index order.
     pub operations: Vec<OperationKind>,
@@ -41,9 +41,9 @@ pub struct Intent {
 pub enum Obstacle {
     /// The budget is too small. Holds the limits that would allow the fault, such as `down = 1`.
     Budget(Vec<String>),
-    /// The `every` interval is too long for the duration of the storm.
+    /// The `every` interval is too long for the duration of the fault phase.
     Interval,
-    /// The storm has zero duration.
+    /// The fault phase has zero duration.
     NoStorm,
     /// The cluster has no node that the fault can target.
     Cluster,
@@ -86,8 +86,8 @@ impl Intent {
             }
             let roster = Roster::new(&scenario.cluster, &facts.kinds);
             for (kind, _) in scenario.chaos.rates() {
-                // Crashes and partitions are generated regardless of the budget, and are later
-                // skipped or have no effect.
+                // Crashes and partitions are generated even if the budget forbids them. In that
+                // case, they are later skipped or have no effect.
                 let claim = [("crash", BudgetCategory::Down), ("partition", BudgetCategory::Cut)];
                 let claim = claim.into_iter().find(|(name, _)| *name == kind).map(|(_, it)| it);
                 let (protected, eligible) = claim
@@ -126,8 +126,9 @@ fn chaos_source_key(kind: &str) -> String {
     format!("chaos.{kind}")
 }
 
-/// Splits the server kinds into those that the default budget protects from `claim` and those that
-/// it allows faults on. Both lists are empty if the scenario sets this limit explicitly.
+/// Splits the server kinds into two lists: those for which the default budget forbids faults in the
+/// category `claim`, and those for which it allows them. Both lists are empty if the scenario sets
+/// this limit explicitly.
 fn partition_kinds_by_budget(
     scenario: &Scenario,
     roster: &Roster,

@@ -210,8 +210,9 @@ impl Plan {
         }
     }
 
-    /// Returns a copy of the plan with its faults replaced by `faults`: the faults that were
-    /// injected in a run, with triggers, roles and random choices resolved.
+    /// Returns a copy of the plan with its faults replaced by `faults`. These are the faults as a
+    /// run actually injected them, so their triggers, roles and random choices are already
+    /// resolved.
     #[must_use]
     pub fn pinned(&self, faults: Vec<Fault>) -> Plan {
         Plan { faults, ..self.clone() }

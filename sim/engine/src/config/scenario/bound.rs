@@ -1,4 +1,4 @@
-//! Bounds on measures, in the unit that the scenario specifies.
+//! Bounds on metrics, in the unit that the scenario specifies.
 //!
 //! Invariant: a bound is stored as an integer in its unit, and its printed form can be parsed back.
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::borrow::Cow;
 use std::fmt;
 
-/// A lower or upper bound on a measure.
+/// A lower or upper bound on a metric.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Bound {
     /// A duration, such as `"800ms"`.
@@ -21,7 +21,7 @@ pub enum Bound {
     Number(Number),
 }
 
-/// The unit of a measure or bound.
+/// The unit of a metric or bound.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Unit {

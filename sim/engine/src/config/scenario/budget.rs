@@ -53,7 +53,8 @@ impl BudgetCategory {
     pub const ALL: [BudgetCategory; 3] =
         [BudgetCategory::Down, BudgetCategory::Wiped, BudgetCategory::Cut];
 
-    /// Returns the corresponding key of `[budget]`, which also describes the state of the nodes.
+    /// Returns the category's key in `[budget]`. The key also serves as an adjective for the
+    /// affected nodes, such as `down`.
     #[must_use]
     pub const fn key(self) -> &'static str {
         match self {
@@ -135,8 +136,8 @@ impl Budget {
         None
     }
 
-    /// Returns true if the kind consists of client programs and the limit does not list it
-    /// explicitly.
+    /// Returns true if a node kind is exempt from a budget limit. Client programs are exempt unless
+    /// the limit lists their kind explicitly.
     fn is_exempt(
         &self,
         claim: BudgetCategory,

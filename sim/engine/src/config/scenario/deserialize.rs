@@ -1,8 +1,8 @@
 //! A serde deserializer for the parsed TOML tree. Its errors record their source location and
 //! enclosing table.
 //!
-//! Invariant: an error's location is that of the innermost key or value that serde rejected, and
-//! its steps lead from the root value to the enclosing table.
+//! Invariant: an error points to the innermost key or value that serde rejected. Its `steps` are
+//! the path from the root value to the enclosing table.
 
 use super::error::{format_alternatives, suggest_fix};
 use super::schema::common_fault_key_docs;
@@ -47,7 +47,7 @@ impl DeserializeError {
     }
 
     /// Returns the message and suggestion for an error in the value at `base`. `extra_keys` lists
-    /// the top-level keys that are valid although the deserialized type has no such fields.
+    /// additional valid top-level keys that are not fields of the deserialized type.
     pub(crate) fn message_and_help(
         &self,
         base: &[PathSegment],
@@ -104,7 +104,7 @@ impl DeserializeError {
 
 const LIST_NOT_TABLE: &str = "expected a list, found a table";
 
-/// Returns the fault kind if `path` points to the kind's table within a fault.
+/// Returns the fault kind if `path` points to the kind-specific table of a fault.
 fn fault_kind_at(path: &[PathSegment]) -> Option<&str> {
     match path {
         [PathSegment::Key(faults), PathSegment::Index(_), PathSegment::Key(kind)]

@@ -62,7 +62,7 @@ pub struct GridCell {
 /// The maximum number of combinations in a grid.
 pub const CELLS_MAX: usize = 10_000;
 
-/// The origin of a value: the scenario file, or a command-line option, which has no `text`.
+/// The origin of a value: the scenario file or a command-line option. Only the file has a `text`.
 #[derive(Clone, Debug)]
 struct ValueSource {
     name: String,
@@ -109,7 +109,8 @@ impl Document {
         Ok(document)
     }
 
-    /// Creates an empty document for reporting errors in a plan, which have no line numbers.
+    /// Creates an empty document that is used only to report errors in a plan. Those errors have no
+    /// line numbers.
     pub(crate) fn without_text(name: &str) -> Document {
         let root =
             tree::parse("", 0).unwrap_or_else(|_| unreachable!("an empty string is valid TOML"));
@@ -210,8 +211,9 @@ impl Document {
         Ok(chosen)
     }
 
-    /// Returns one copy of the document for each value that `[vary]` can choose (both ends of a
-    /// range), with only that key changed. Used to validate all variations.
+    /// Returns one copy of the document for each value that `[vary]` can choose. Each copy differs
+    /// from the original in only one key. A range contributes its two ends. Used to validate all
+    /// variations.
     ///
     /// # Errors
     /// Returns an error in the same cases as [`Document::vary`].
@@ -371,8 +373,8 @@ impl Document {
         ))
     }
 
-    /// Prefixes the message with the key, as in `plan.faults[0].at: `, if the document is a plan
-    /// and therefore has no line numbers.
+    /// Prefixes the message with the key, as in `plan.faults[0].at: `. Applies only to plans, which
+    /// have no line numbers to locate the error.
     fn prefix_plan_key(&self, steps: &[PathSegment], message: String) -> String {
         if self.sources[0].text.is_some() {
             return message;

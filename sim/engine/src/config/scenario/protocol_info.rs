@@ -18,9 +18,9 @@ use squall_check::Kind;
 pub enum PropertyKind {
     /// The property must hold at all times.
     Always,
-    /// The property must hold in at least one run among the seeds of a command.
+    /// The property must hold in at least one of the runs that a command performs.
     Sometimes,
-    /// The property must hold at some point during the calm.
+    /// The property must hold at some point during the fault-free final phase.
     Eventually,
 }
 
@@ -53,7 +53,7 @@ pub struct ProtocolInfo {
     pub operations: Vec<Kind>,
     /// The names of the read-only operation kinds.
     pub reads: Vec<&'static str>,
-    /// The protocol's own measures, excluding the built-in ones.
+    /// The protocol's own metrics, excluding the built-in ones.
     pub measures: Vec<MeasureInfo>,
     /// The consistency models that the history can be checked against. The first is the default.
     pub consistencies: Vec<Consistency>,
@@ -91,16 +91,16 @@ impl PropertyKind {
     }
 }
 
-/// The name, description and unit of a measure.
+/// The name, description and unit of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MeasureInfo {
     /// The name used in scenarios and summaries.
     pub name: &'static str,
-    /// A one-sentence description of the measure.
+    /// A one-sentence description of the metric.
     pub about: &'static str,
     /// The unit that bounds must use, or `None` if any unit is accepted.
     pub unit: Option<Unit>,
-    /// Whether the measure is a single value computed from counters, rather than a set of samples.
+    /// Whether the metric is a single value computed from counters, rather than a set of samples.
     pub derived: bool,
 }
 
@@ -122,14 +122,15 @@ pub const ISOLATION: PropertyInfo = PropertyInfo {
 pub const PANIC: PropertyInfo =
     PropertyInfo { name: "panic", form: PropertyKind::Always, about: "no handler panics" };
 
-/// The property that operations complete during the calm. Enabled by `progress_within`.
+/// The property that operations complete during the fault-free final phase. Enabled by
+/// `progress_within`.
 pub const PROGRESS: PropertyInfo = PropertyInfo {
     name: "progress",
     form: PropertyKind::Always,
     about: "in the calm, every operation completes within `progress_within`",
 };
 
-/// The property that clients are served even during the storm. Enabled by `served_within`.
+/// The property that clients are served even during the fault phase. Enabled by `served_within`.
 pub const SERVICE: PropertyInfo = PropertyInfo {
     name: "service",
     form: PropertyKind::Always,
@@ -150,7 +151,7 @@ pub const ROLES: PropertyInfo = PropertyInfo {
     about: "each role has as many nodes as `[checks.roles]` allows",
 };
 
-/// The built-in latency measure of every protocol that has clients.
+/// The built-in latency metric of every protocol that has clients.
 pub const LATENCY: MeasureInfo = MeasureInfo {
     name: "latency",
     about: "how long successful operations took, from call to return",
@@ -179,8 +180,8 @@ impl ProtocolInfo {
             .collect()
     }
 
-    /// Returns all measures that a scenario can bound: the protocol's own measures, and the
-    /// built-in ones that they do not override.
+    /// Returns all metrics for which a scenario can set bounds. These are the protocol's own
+    /// metrics and the built-in ones. A protocol's metric replaces a built-in one of the same name.
     #[must_use]
     pub fn all_measures(&self) -> Vec<MeasureInfo> {
         let clients = !self.operations.is_empty();

@@ -14,7 +14,7 @@ use std::ops::Range;
 pub struct Roster {
     kinds: Vec<KindMembers>,
     named: bool,
-    /// The number in the name of the first node of each kind.
+    /// The number at which node names start within each kind, such as the 1 in `n1`.
     first: u32,
     /// The total number of nodes, including spares.
     nodes: u32,
@@ -74,8 +74,8 @@ impl Roster {
         roster
     }
 
-    /// Assigns each participant to a zone. Nodes that no zone lists go to the first zone. A cluster
-    /// that is too large to run is skipped, because validation rejects it before its zones are
+    /// Assigns each participant to a zone. Unlisted nodes go to the first zone. Does nothing if the
+    /// cluster is too large to run, because validation rejects such a cluster before its zones are
     /// needed.
     fn assign_zones(&mut self, zones: &Zones) {
         let participants = u64::from(self.nodes) + u64::from(self.clients);
@@ -237,8 +237,8 @@ impl Roster {
         if id.is_client() || id.index() >= self.nodes as usize {
             return None;
         }
-        // Find the first kind whose range ends after the node, which skips empty kinds. Spares
-        // belong to the last kind.
+        // Find the first kind whose index range ends after this node. This search skips kinds that
+        // have no nodes. Spares belong to the last kind.
         let kind = self.kinds.partition_point(|members| members.nodes.end as usize <= id.index());
         Some(kind.min(self.kinds.len() - 1))
     }
@@ -308,7 +308,8 @@ impl Roster {
     }
 }
 
-/// Parses a number that counts from `first` into a 0-based index. Rejects leading zeros.
+/// Parses a participant's number and subtracts `first` to get a 0-based index. Rejects leading
+/// zeros.
 fn parse_index(number: &str, first: u32) -> Option<u32> {
     let is_canonical = number.bytes().all(|byte| byte.is_ascii_digit());
     let is_canonical = is_canonical && (number == "0" || !number.starts_with('0'));

@@ -1,7 +1,8 @@
 //! Fault targets: the selectors accepted by `nodes`, `isolate` and partition groups.
 //!
 //! Invariant: a selector has exactly one meaning. It is looked up in a fixed order: keywords,
-//! names, kinds, zones, roles. A zone never shares its name with any of the others.
+//! names, kinds, zones, roles. A zone's name always differs from every keyword, name, kind and
+//! role.
 
 use super::roster::Roster;
 use crate::base::ids::NodeId;

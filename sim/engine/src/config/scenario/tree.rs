@@ -89,8 +89,8 @@ impl Table {
         self.entries.iter().find(|entry| entry.key == key)
     }
 
-    /// Returns the value of `key`, first inserting the entry that `default` creates if the key is
-    /// missing.
+    /// Returns the value of `key`. If the key is missing, first inserts the entry that `default`
+    /// creates.
     pub(crate) fn get_or_insert_with(
         &mut self,
         key: &str,
@@ -177,7 +177,8 @@ impl Value {
         }
     }
 
-    /// Recursively merges `overrides` into this value. Anything other than a table is replaced.
+    /// Recursively merges `overrides` into this value. Tables are merged key by key, and all other
+    /// values are replaced.
     pub(crate) fn overlay(&mut self, overrides: &Value) {
         let (ValueKind::Table(table), ValueKind::Table(overrides)) =
             (&mut self.node, &overrides.node)

@@ -21,8 +21,8 @@ pub enum TimeLimit {
 }
 
 impl TimeLimit {
-    /// Returns the time limit, or `None` if the check is disabled. The default allows ten attempts
-    /// to time out, because a client may repeatedly pick a node that is down.
+    /// Returns the time limit, or `None` if the check is disabled. The default limit is long enough
+    /// for ten client timeouts, because a client may repeatedly pick a node that is down.
     #[must_use]
     pub fn span(self, workload: &Workload) -> Option<Span> {
         match self {
