@@ -1,5 +1,5 @@
-//! Runs the alerting scenarios: alerts page once and on time, known failure modes cause duplicate
-//! or missed pages, and every planted bug is found.
+//! Runs the alerting scenarios. Normally each alert sends one page, on time. The tests also check
+//! that known failure modes cause duplicate or missed pages, and that every planted bug is found.
 
 use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::alerting::Alerting;

@@ -53,7 +53,8 @@ fn finds_anti_entropy_deregistering_live_instance() {
     assert_finds_bug::<Consul>("anti-entropy-replaces-warm-node", 0, "instance-stays/deregistered");
 }
 
-/// The lock delay is measured on the current leader's clock.
+/// The lock delay is measured on the current leader's clock, so it ends too soon if that clock runs
+/// fast.
 #[test]
 fn fast_clock_shortens_lock_delay() {
     let pause = scenario::<Consul>("lock-after-pause").set("config.sequencer=true");

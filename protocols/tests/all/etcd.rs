@@ -14,8 +14,8 @@ fn properties_hold_under_all_faults() {
     scenario::<Etcd>("everything").seeds(0..20).holds();
 }
 
-/// Reuses the scenario for the real etcd binary. The simulated etcd has a different `[config]`
-/// table and different marks, so the test overrides both.
+/// Runs the simulated etcd with the scenario that was written for the real etcd binary. The two
+/// differ in their `[config]` tables and marks, so the test overrides both.
 #[test]
 fn simulated_etcd_passes_real_etcd_scenario() {
     let real = squall::check::<Etcd>().scenario("../scenarios/programs/etcd.toml");

@@ -20,8 +20,8 @@ pub(crate) fn count_runs_reaching(scenario: &Check, mark: &str) -> usize {
     scenario.clone().outcomes().filter(|(_, outcome)| reached(outcome)).count()
 }
 
-/// Asserts that the scenario for a planted bug violates the given property at `seed`, and that 30
-/// seeds pass with the bug disabled.
+/// Asserts that the planted-bug scenario `name` violates the property `violated` at `seed`. Also
+/// asserts that 30 seeds pass with the bug disabled.
 #[track_caller]
 pub(crate) fn assert_finds_bug<P: Protocol>(name: &str, seed: u64, violated: &str) {
     let scenario = scenario::<P>(&format!("bugs/{name}"));

@@ -31,8 +31,8 @@ mod swim;
 mod tikv_raft;
 mod two_phase_commit;
 
-/// Each protocol's documentation must state what is not modelled and what it assumes about network
-/// links.
+/// Each protocol's documentation must list what the simulation omits, and must state its
+/// assumptions about network links.
 #[test]
 fn protocol_docs_state_omissions_and_link_assumptions() {
     for subject in squall_protocols::subjects() {

@@ -33,7 +33,8 @@ fn lease_expires_in_time_despite_slow_clock() {
     scenario::<Raft>("leader-cut-slow-clock").seeds(0..10).holds();
 }
 
-/// The other servers still have the entries that the follower missed in their logs.
+/// The follower needs no snapshot, because the entries that it missed are still in the other
+/// servers' logs.
 #[test]
 fn follower_catches_up_without_snapshot_after_short_outage() {
     let scenario = scenario::<Raft>("slow-follower").seeds(0..5);
@@ -195,7 +196,8 @@ fn finds_leader_counting_stale_acks() {
     assert_finds_bug::<Raft>("count-stale-acks", 4, "linearizable");
 }
 
-/// Covers the properties that are not the expected violation of any bug scenario.
+/// Some properties are never named as the expected violation of a planted-bug scenario. This test
+/// checks that each of them can also detect a bug.
 #[test]
 fn remaining_monitors_each_detect_a_planted_bug() {
     let cases = [

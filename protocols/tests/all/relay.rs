@@ -5,8 +5,8 @@ use squall_protocols::relay::Relay;
 
 const SLOW_BACKEND: &str = "../scenarios/relay/slow-backend.toml";
 
-/// A scenario with crashes, message loss and duplication, so that responses are lost, arrive twice
-/// or belong to an earlier boot.
+/// A scenario with crashes, message loss and duplication. Responses can be lost, arrive twice, or
+/// answer a request that was sent before a restart.
 const STORM: &str = r#"
     [cluster]
     nodes = { proxy = 2, backend = 3 }

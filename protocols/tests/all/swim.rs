@@ -28,8 +28,8 @@ fn slow_node_does_not_declare_peers_dead() {
     scenario::<Swim>("slow-node").seeds(0..10).holds();
 }
 
-/// A CPU-starved member still responds in time. With a slowdown 100 times greater, the member is
-/// declared dead although it is running.
+/// A member that is short of CPU time still responds in time. If the slowdown is 100 times greater,
+/// the member is declared dead although it is still running.
 #[test]
 fn only_extreme_cpu_starvation_causes_false_positives() {
     scenario::<Swim>("slow-member").seed(0).holds();

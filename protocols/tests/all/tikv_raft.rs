@@ -3,9 +3,9 @@
 use squall::Check;
 use squall_protocols::raft::TikvRaft;
 
-/// Returns the named Raft scenario with TiKV's Raft as the protocol. The scenario's required marks
-/// are specific to squall's Raft, so `required_marks` replaces them with marks that the TiKV
-/// adapter reports.
+/// Returns the named Raft scenario, set up to run TiKV's Raft. The scenario requires marks that
+/// only squall's own Raft reports. They are replaced by `required_marks`, which the TiKV adapter
+/// reports.
 fn scenario(name: &str, required_marks: &str) -> Check {
     let check = squall::check::<TikvRaft>()
         .scenario(&format!("../scenarios/raft/{name}.toml"))

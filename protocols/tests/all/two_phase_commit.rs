@@ -24,8 +24,8 @@ fn properties_hold_under_all_faults() {
     scenario::<TwoPhaseCommit>("everything").seeds(0..40).holds();
 }
 
-/// Two-phase locking also preserves real-time order, which is stronger than the declared isolation
-/// level.
+/// Two-phase locking also preserves real-time order, so the protocol provides a stronger isolation
+/// level than it declares.
 #[test]
 fn transactions_are_strictly_serializable() {
     scenario::<TwoPhaseCommit>("steady")
@@ -68,7 +68,8 @@ fn finds_unilateral_decision_in_three_phase_commit() {
     assert_finds_bug::<TwoPhaseCommit>("three-phase-decides-alone", 4, "atomicity/split-decision");
 }
 
-/// Covers `money-conserved`, which is not the expected violation of any bug scenario.
+/// Checks that the `money-conserved` property can detect a bug. No planted-bug scenario names it as
+/// the expected violation.
 #[test]
 fn partial_transfer_violates_money_conservation() {
     let split = scenario::<TwoPhaseCommit>("bugs/decision-not-logged").set("checks.always=[]");

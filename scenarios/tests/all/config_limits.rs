@@ -121,7 +121,7 @@ fn build_plan(scenario: &str, settings: &[&str]) -> Result<Plan, ScenarioError> 
     Planner::new(subject, document)?.plan(1)
 }
 
-/// Returns the name of the scenario that exercises most of the protocol.
+/// Returns the name of the scenario that covers the largest part of the protocol's behaviour.
 fn broadest_scenario(catalogue: &Catalogue, protocol: &str) -> &'static str {
     let prefix = format!("{protocol}/");
     let names = catalogue.scenarios().map(|(name, _)| name);
@@ -162,8 +162,8 @@ fn check_setting(
         Ok(_) if kind == BoundaryKind::TooLarge => return Some("accepted".to_string()),
         Ok(plan) => plan,
         Err(error) => {
-            // The error must concern the value. A missing or unknown key means that this test
-            // generated an invalid setting.
+            // The error must be about the extreme value itself. An error about a missing or unknown
+            // key means that this test generated a malformed setting.
             let is_malformed =
                 ["missing key", "unknown key"].iter().any(|it| error.message.contains(it));
             return is_malformed.then_some(error.message);

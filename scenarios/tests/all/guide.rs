@@ -216,7 +216,8 @@ fn lines_match(expected: &[String], lines: &[String]) -> bool {
     }
 }
 
-/// Returns the updated output of an example, retaining old lines that differ only in timings.
+/// Merges an example's new output into its old output. If a line differs only in its timings, the
+/// old line is retained.
 fn merge_keeping_timings(old: &str, new: &str) -> String {
     let line = |line: &str| {
         let same = old.lines().find(|old| strip_timings(old) == strip_timings(line));

@@ -13,8 +13,8 @@ fn squall_command(arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns the file names of the failure groups' repros in `dir`, and asserts that every JSON file
-/// there is valid.
+/// Returns the names of the repro files that the sweep wrote to `dir` for its failure groups. Also
+/// asserts that every JSON file in `dir` is valid.
 fn list_repro_files(dir: &Path) -> BTreeSet<String> {
     let entries = fs::read_dir(dir).into_iter().flatten().filter_map(Result::ok);
     let mut plans = BTreeSet::new();

@@ -1,11 +1,11 @@
-//! Checks that every built-in scenario has a requirement that an idle run would fail, so that no
-//! scenario can pass vacuously.
+//! Checks that no built-in scenario can pass vacuously. Each scenario must have a requirement that
+//! fails if nothing happens during the run.
 
 use squall::engine::scenario::{Document, Scenario};
 use squall_scenarios::with_programs;
 
-/// Returns true if an idle run would fail the scenario. Upper bounds do not count, because an idle
-/// run satisfies them.
+/// Returns true if the scenario would fail a run in which nothing happens. Requirements that only
+/// set an upper bound do not count, because such a run satisfies them.
 fn rejects_idle_run(scenario: &Scenario) -> bool {
     scenario.scenario.expect.is_some()
         || !scenario.checks.sometimes.is_empty()

@@ -3,8 +3,8 @@
 
 use squall_protocols::balancing::Balancing;
 
-/// Returns a scenario with `rate` Poisson arrivals per second and no network latency. Callers pass
-/// a `service` time distribution with a mean of 1 ms.
+/// Returns a scenario with `rate` Poisson arrivals per second and no network latency. `service` is
+/// the distribution of service times, and should have a mean of 1 ms.
 fn queueing_scenario(
     service: &str,
     backends: u32,
@@ -96,15 +96,16 @@ fn power_of_two_choices_matches_published_latency() {
 
 #[test]
 fn least_connections_matches_shortest_queue_model() {
-    // The reference is the join-the-shortest-queue model with two queues (Kingman 1961), whose
-    // Markov chain is solved by iteration.
+    // The expected value comes from the join-the-shortest-queue model with two queues (Kingman
+    // 1961). The test solves that model's Markov chain by iteration.
     let actual =
         mean_wait_ms(&queueing_scenario(EXPONENTIAL, 2, 1, "least-connections", 1400, 150));
     assert_near(actual + 1.0, shortest_queue_mean_latency(1.4), 0.02);
 }
 
-/// Returns the mean time in the system when arrivals at `rate` join the shorter of two queues, each
-/// with service rate 1. Applies Little's law to the stationary distribution.
+/// Returns the mean time in the system for two queues, each with service rate 1. Requests arrive at
+/// `rate` and join the shorter queue. The result is derived from the stationary distribution by
+/// Little's law.
 fn shortest_queue_mean_latency(rate: f64) -> f64 {
     const MAX_QUEUE_LEN: usize = 50;
     let mut current = vec![vec![0.0; MAX_QUEUE_LEN + 1]; MAX_QUEUE_LEN + 1];

@@ -6,12 +6,12 @@ use super::{Scenario, json_string};
 use serde_json::Value;
 use squall::engine::scenario::tables::Consistency;
 
-/// Protocols whose histories must be exportable. Without this list, an `export` that rejected every
-/// history would pass.
+/// Protocols whose histories must be exportable. Without this list, the test would pass even if
+/// `export` rejected every history.
 const EXPRESSIBLE: [&str; 4] = ["raft", "openraft", "percolator", "two-phase-commit"];
 
-/// Exports `input`, a trace or repro of `run`, and asserts that checking the exported history gives
-/// the same verdict.
+/// Exports the history from `input`, which is a trace or repro file of `run`. Asserts that checking
+/// the exported history gives the same verdict as `run`.
 pub(super) fn assert_export_preserves_verdict(
     shell: &Shell,
     scenario: &Scenario,

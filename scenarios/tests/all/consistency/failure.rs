@@ -7,8 +7,8 @@ use serde_json::Value;
 
 const SHRUNK: &str = "shrunk run.json";
 
-/// Shrinks, explains, reports and exports a failing run. `run` is the JSON object for `seed`, which
-/// must have the violation that the scenario expects.
+/// Shrinks, explains, reports and exports a failing run. `run` is the JSON output of running
+/// `seed`, and must contain the violation that the scenario expects.
 pub(super) fn assert_commands_report_violation(
     shell: &Shell,
     scenario: &Scenario,
@@ -17,8 +17,8 @@ pub(super) fn assert_commands_report_violation(
 ) {
     let signature = json_string(&run["violation"]["signature"]);
     let property = json_string(&run["violation"]["property"]);
-    // The time limit only affects how much progress these commands make. The assertions hold
-    // wherever they stop.
+    // The time limit only affects how far these commands get. The assertions hold even if a command
+    // stops early.
     let limit = if scenario.runs_real_programs() { "--for 20s" } else { "--for 3s" };
 
     let verdict =
@@ -64,8 +64,8 @@ pub(super) fn assert_commands_report_violation(
     }
 }
 
-/// Asserts that shrinking leaves the checks, limits and disk settings unchanged, and reports every
-/// `[config]` key that it changes.
+/// Asserts that shrinking leaves the checks, limits and disk settings unchanged. Also asserts that
+/// the output of `shrink` lists every `[config]` key that was changed.
 fn assert_shrink_preserves_settings(shrunk: &Value, original: &Value, shrink: &Output) {
     for table in ["checks", "limits", "disk"] {
         assert_eq!(shrunk[table], original[table], "[{table}] changed: {shrink}");

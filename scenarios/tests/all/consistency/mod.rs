@@ -20,11 +20,12 @@ use std::sync::Mutex;
 /// By default, one in every `SAMPLE_STRIDE` scenarios is tested.
 const SAMPLE_STRIDE: usize = 16;
 
-/// Real-program scenarios covered by this suite. The remaining ones require additional server
-/// binaries.
+/// The scenarios in this suite that run real programs. Other such scenarios are omitted because
+/// they require additional server binaries.
 const PROGRAMS: [&str; 3] = ["programs/etcd", "programs/redis", "programs/own-client"];
 
-/// Exclusive upper bounds of the seed batches that are searched for an expected violation.
+/// Seeds are searched for an expected violation in batches. Each entry is the exclusive upper bound
+/// of one batch.
 const SEED_BATCH_ENDS: [u64; 8] = [1, 2, 4, 8, 32, 128, 1_024, 8_192];
 
 struct Scenario {

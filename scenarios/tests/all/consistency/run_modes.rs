@@ -43,7 +43,7 @@ pub(super) fn assert_run_modes_agree(shell: &Shell, scenario: &Scenario, seed: &
     assert!(!pinned.stderr.contains("no longer"), "{pinned}");
     assert_same(pinned);
 
-    // With a seed range, the seed runs after another seed on the same thread.
+    // Also run the seed as part of a range, so that it follows another seed on the same thread.
     let number: u64 = seed.parse().expect("a seed is a number");
     let first = if scenario.runs_real_programs() { number } else { number.saturating_sub(1) };
     let range = shell.run_squall(&["run", name, "--seeds", &format!("{first}..={seed}"), "--json"]);

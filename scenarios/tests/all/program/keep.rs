@@ -8,8 +8,8 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-/// A scratch directory with a scenario, `it.toml`, whose only node writes to `data` and then runs a
-/// script.
+/// A scratch directory that contains the scenario `it.toml`. The scenario's only node writes to the
+/// file `data` and then runs a script.
 struct ScenarioDir(PathBuf);
 
 impl ScenarioDir {
@@ -77,8 +77,8 @@ fn only_requested_run_writes_to_keep_directory() {
 #[test]
 fn hung_run_keeps_files_and_prints_events() {
     let dir = ScenarioDir::new("hang", "while :; do :; done");
-    // The tracer interrupts a spinning program after 2 s of CPU time, so the timeout is less than
-    // half of that.
+    // The handler timeout must expire before the tracer interrupts the busy loop, which it does
+    // after 2 s of CPU time. The timeout is therefore set to less than half of that.
     let events = dir.run("run it.toml --seed 1 --events --handler-timeout 900ms", 4);
     assert!(events.contains("prints began"), "{events}");
     assert_eq!(dir.read("kept/n1/data"), "written\n");

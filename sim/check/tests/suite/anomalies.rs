@@ -174,7 +174,8 @@ fn missing_own_session_write_violates_session_order() {
     );
 }
 
-/// The process issues further transactions while one is pending, as a client does after a timeout.
+/// The process starts further transactions while an earlier one is still pending, as a client does
+/// after a timeout.
 #[test]
 fn pending_transaction_may_commit_out_of_session_order() {
     let write = |key, value| TransactStep::Write { key: Key(key), value };

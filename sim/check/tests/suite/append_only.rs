@@ -120,7 +120,8 @@ fn growing_strings_count_against_search_budget() {
     assert_eq!(format_verdict(&linearizable::<TextKv>(&history, Budget(100_000))), "ok");
 }
 
-/// Each model gets a long valid history, which is then extended by one invalid operation.
+/// Checks a long valid history for each model, then appends one invalid operation and checks it
+/// again.
 #[test]
 fn long_append_only_histories_are_decided() {
     const LONG: u64 = 100_000;
@@ -257,7 +258,8 @@ fn kafka_anomalies_match_jepsen_definitions() {
     assert_eq!(anomalies_with(&[(2, "pa@0,b@1,a@2")])[0], Kind::Duplicate);
 }
 
-/// Minimising this eight-operation window requires unusually long searches.
+/// The violation window (the operations that prove the violation) has eight operations here.
+/// Minimising it requires unusually long searches.
 #[test]
 fn violation_window_is_minimal_despite_expensive_search() {
     let mut history = History::default();

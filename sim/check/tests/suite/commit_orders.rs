@@ -110,8 +110,8 @@ impl<'t> AxiomChecker<'t> {
         })
     }
 
-    /// Returns true if every other visible write to the key commits before the write that the read
-    /// observed.
+    /// Returns true if the read observed the latest visible write: all other visible writes to the
+    /// key must commit before it.
     fn read_satisfies_axiom(
         &self,
         position: &[usize],
@@ -162,8 +162,9 @@ impl<'t> AxiomChecker<'t> {
     }
 }
 
-/// Returns the append order between transactions as an adjacency matrix. In a list that was read,
-/// each element precedes the later elements and all appends missing from the list.
+/// Returns the order of appends between transactions as an adjacency matrix. The order is inferred
+/// from list reads. Each element was appended before the elements that follow it, and before any
+/// element that the read did not return.
 fn infer_append_order(
     history: &Transactions,
     writer: &dyn Fn(u32, u32) -> Option<usize>,
@@ -295,7 +296,8 @@ pub(crate) const LEVELS: [Level; 12] = [
     Level::StrictSerializable,
 ];
 
-/// Returns true if the report has none of the basic read anomalies that the axioms do not cover.
+/// Returns true if the axioms are enough to check this history. They do not cover basic read
+/// anomalies, so the report must be free of those.
 fn is_covered_by_axioms(report: &Report) -> bool {
     report.anomalies.iter().all(|anomaly| {
         !matches!(
@@ -310,8 +312,9 @@ fn is_covered_by_axioms(report: &Report) -> bool {
     })
 }
 
-/// Returns true if every list read contains either none of another transaction's appends or all of
-/// them contiguously. The axioms cannot check this because they consider only the last element.
+/// Returns true if list reads observe other transactions atomically. A read must contain either all
+/// of a transaction's appends, next to each other, or none of them. The axioms cannot check this
+/// because they consider only the last element.
 fn appends_appear_atomically(history: &Transactions) -> bool {
     let appended = |txn: &Txn, target_key: u32| -> Vec<u32> {
         let appends = txn.ops.iter().filter_map(|op| match *op {
@@ -332,8 +335,8 @@ fn appends_appear_atomically(history: &Transactions) -> bool {
     })
 }
 
-/// Returns true if a history of committed transactions with distinct values satisfies the axioms of
-/// `level`, which must be read atomic or stronger.
+/// Returns true if the history satisfies the axioms of `level`. The history must have only
+/// committed transactions and distinct values, and `level` must be read atomic or stronger.
 pub(crate) fn satisfies_axioms(history: &Transactions, report: &Report, level: Level) -> bool {
     let is_written = !report.counts_by_kind().contains_key(&Kind::UnwrittenRead);
     is_written

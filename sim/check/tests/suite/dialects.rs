@@ -40,8 +40,8 @@ fn edn_history(operations: &[&str]) -> String {
     text
 }
 
-/// Builds a JSON history with a write of 1 that completes at `written` and a read of nil that
-/// starts at `read`.
+/// Builds a JSON history of two operations: a write of 1, and a read that returns nil. The write
+/// completes at time `written`, and the read starts at time `read`.
 fn write_then_read_history(begin: &str, written: &str, read: &str, end: &str) -> String {
     let entry = |at: &str, process: &str, kind: &str, function: &str, value: &str| {
         format!(
@@ -289,7 +289,8 @@ fn elle_consistency_model_names_are_accepted_as_levels() {
         "1 | txn | [[:r :x nil] [:r :y nil]] | [[:r :x []] [:r :y [1]]]",
         "2 | txn | [[:r :x nil]] | [[:r :x [1]]]",
     ]);
-    // Repeated elements hide dependencies, so the absence of a cycle proves nothing.
+    // Repeated list elements can hide dependencies. A history with no dependency cycle may
+    // therefore still be invalid.
     let repeated = stale.clone() + &edn_history(&["3 | txn | [[:append :x 1]] | [[:append :x 1]]"]);
     for (history, level, verdict) in [
         (&repeated[..], "strong-read-committed", CheckVerdict::Undecided),

@@ -31,8 +31,8 @@ fn small_history_generator(seed: u64) -> HistoryGenerator {
     }
 }
 
-/// Overwrites one operation's result with a different result of the same variant from another
-/// operation, if such a pair is found.
+/// Corrupts the history by copying one operation's result over another's. The two results must be
+/// different values of the same enum variant. Does nothing if no such pair is found.
 fn corrupt_result<O, A: Clone + PartialEq>(history: &mut History<O, A>, rng: &mut SplitMix64) {
     let length = history.operations.len() as u32;
     for _ in 0..64 {
@@ -117,8 +117,8 @@ fn compare_with_brute_force<M: Serve>(count: u64) -> u64 {
     violated
 }
 
-/// Asserts that the independent verifier accepts the proof of the verdict, and that a violation's
-/// window is minimal.
+/// Asserts that the independent verifier accepts the proof of the verdict. For a violation, also
+/// asserts that the reported set of operations (the window) is minimal.
 fn assert_verdict_verifies<M: Serve>(history: &History<M::Operation, M::Answer>) {
     match linearizable::<M>(history, Budget::default()) {
         Verdict::Ok(order) => {

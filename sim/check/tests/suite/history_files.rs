@@ -142,7 +142,7 @@ fn report_uses_line_numbers_and_indices_from_file() {
     );
 }
 
-/// This holds for every model, unless the `fail` option overrides it.
+/// In every model, a failed operation has no effect unless the `fail` option specifies otherwise.
 #[test]
 fn failed_operations_have_no_effect_by_default() {
     let balances = "[10_10_10_10_10_10_10_10]";
@@ -719,8 +719,9 @@ fn ambiguous_queue_history_requires_explicit_model() {
     assert_verdicts(
         &options,
         &[
-            // Neither model can return a value that was never enqueued, and strings have no
-            // priority order.
+            // These histories are clearly violations. Neither a FIFO queue nor a priority queue can
+            // return a value that was never enqueued, and a history of strings cannot be a priority
+            // queue because strings have no priority.
             (&keyed("4"), "1", "not linearizable as queue"),
             (
                 &edn_history(&[
@@ -797,8 +798,8 @@ fn bank_model_checks_balances_and_total() {
     assert_eq!(output, "exit --level does not work with the model bank");
 }
 
-/// With logs from machines whose clocks differ, operations that are within the clock error of each
-/// other count as concurrent.
+/// Logs may come from machines whose clocks differ. Two operations count as concurrent if the gap
+/// between them is within the clock error.
 #[test]
 fn clock_error_option_tolerates_skew() {
     let entry = |at: u32, process: u32, kind: &str, value: &str| {

@@ -7,8 +7,8 @@ use squall_check::txn::{
     pair_leniently, transactions, verify_level,
 };
 
-/// Checks that every satisfied level has a commit order that the verifier accepts, and that the
-/// verifier accepts no reported order for a violated level.
+/// Verifies the commit orders in `report`. A satisfied isolation level must have an order that the
+/// verifier accepts. For a violated level, the verifier must reject every reported order.
 pub(crate) fn verify_level_proofs(
     history: &Transactions,
     assume: Assumptions,
@@ -69,7 +69,8 @@ fn op_to_json(op: &str, lists: bool) -> String {
     }
 }
 
-/// Asserts the verifier's result for the order `commits`, which holds 1-based transaction numbers.
+/// Asserts that verifying the commit order `commits` returns `want`. Transactions are numbered
+/// from 1.
 fn assert_order_result(lines: &str, level: Level, commits: &[u32], want: Result<(), OrderFlaw>) {
     let commits = commits.iter().map(|id| id - 1).collect();
     let order = TxnOrder { level, commits, snapshots: Vec::new() };
@@ -80,8 +81,8 @@ fn assert_order_result(lines: &str, level: Level, commits: &[u32], want: Result<
     );
 }
 
-/// Like `assert_order_result`, but with snapshots, each given as the number of commits that precede
-/// it.
+/// Like `assert_order_result`, but also specifies each transaction's snapshot. A snapshot is given
+/// as the number of commits that precede it.
 fn assert_snapshot_order_result(
     lines: &str,
     level: Level,

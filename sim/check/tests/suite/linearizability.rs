@@ -46,7 +46,8 @@ fn empty_history_is_linearizable() {
     assert_verdict::<Kv>(&History::default(), expect![""]);
 }
 
-/// Partitions are reported in key order, regardless of how long each takes to check.
+/// The history is split into one partition per key. Partitions are reported in key order,
+/// regardless of how long each takes to check.
 #[test]
 fn partitions_are_reported_in_key_order() {
     let mut history = History::default();
@@ -214,8 +215,8 @@ fn reappearing_value_report_cites_intervening_write() {
             no-order: c1 read x = 5 (#6–#91) and so did c2 (#124–#149), but between them c1 wrote 7 (#92–#103).
             window [3], unexplained 3, against None"#]],
     );
-    // The message must be the same when the history is long enough to trigger the value-based
-    // pre-check.
+    // Long histories first go through a pre-check based on values. Extend the history to trigger
+    // that pre-check; the message must stay the same.
     for at in 0..600 {
         record_write(&mut history, 1, 1000 + at, 1000 + 2 * at, 1001 + 2 * at);
     }

@@ -245,12 +245,14 @@ fn generate_history_with_repeats(seed: u64, lists: bool) -> Transactions {
     history
 }
 
-/// Enumerates every way to attribute the reads of `history` to its writes, each as a history with
-/// distinct values. Returns `None` if there are too many attributions.
+/// Enumerates every way to match each read of `history` to a write that it may have read from. Each
+/// matching is returned as a history with distinct values. Returns `None` if there are too many
+/// matchings.
 fn enumerate_attributions(history: &Transactions) -> Option<Vec<Transactions>> {
     let mut distinct = history.clone();
-    // The key and original value of each write, indexed by its new distinct value. Values that were
-    // read but never written are numbered after all writes.
+    // Every write is given a new, distinct value, which is its index in this list. Each entry holds
+    // the write's key and original value. Values that were read but never written come after all
+    // writes.
     let mut writes: Vec<(u32, u32)> = Vec::new();
     for op in distinct.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
         if let TxnOp::Append { key, value } | TxnOp::Write { key, value } = op {
@@ -298,8 +300,8 @@ fn enumerate_attributions(history: &Transactions) -> Option<Vec<Transactions>> {
     Some(all)
 }
 
-/// Extends each list by each source that the list does not contain yet. A list that already
-/// contains every source gets a duplicate.
+/// Returns every list that can be formed by appending one unused element of `sources` to one of
+/// `lists`. If a list already contains all of `sources`, the first source is appended again.
 fn extend_lists(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
     let mut longer = Vec::new();
     for list in lists {
@@ -310,8 +312,8 @@ fn extend_lists(lists: &[Vec<u32>], sources: &[u32]) -> Vec<Vec<u32>> {
     longer
 }
 
-/// Checks that an isolation level holds if and only if it holds for some attribution of reads to
-/// writes.
+/// Compares the checker with a brute-force search over all ways to match reads to writes. The
+/// checker must accept an isolation level exactly when at least one matching satisfies it.
 fn compare_with_brute_force(lists: bool) {
     let (mut held, mut violated, mut undecided) = (0, 0, 0);
     for seed in 0..crate::history_count(600) {

@@ -12,8 +12,8 @@ use squall_check::{
 };
 
 /// Runs both checkers on `count` histories of `M` and returns the number of histories with an
-/// anomaly. If `is_lossless`, the transactions retain all information in the responses, so every
-/// non-linearizable history must also have an anomaly.
+/// anomaly. `is_lossless` means that converting operations to transactions loses no information
+/// from the responses. In that case, every non-linearizable history must also have an anomaly.
 fn compare_checkers<M: Serve>(count: u64, is_lossless: bool) -> u64 {
     let (mut violated, budget) = (0, Budget::default());
     for seed in 0..count {
@@ -69,8 +69,8 @@ fn checkers_agree_on_register_transaction_histories() {
     assert!(compare_checkers::<RegisterTxn>(300, true) > 20);
 }
 
-/// The conversion is lossy: a transaction records which transfer produced a balance, but not the
-/// amount.
+/// Converting bank operations to transactions loses information. A transaction records which
+/// transfer produced a balance, but not the amount.
 #[test]
 fn checkers_agree_on_audited_bank_histories() {
     assert!(compare_checkers::<AuditedBank<4, 100>>(300, false) > 50);

@@ -39,8 +39,8 @@ fn generate_history(seed: u64) -> KvHistory {
         {
             let key_values: Vec<u64> =
                 written.iter().filter(|w| w.0 == u64::from(key.0)).map(|w| w.1).collect();
-            // Compare-and-set operations were removed above, so reads of their values must be
-            // replaced.
+            // Compare-and-set operations were removed above. If a read returned a value that one of
+            // them wrote, its result must be replaced.
             let reads_removed_value =
                 matches!(answer, KvAnswer::Value(Some(value)) if !key_values.contains(value));
             if !reads_removed_value && rng.below(2) == 0 {
@@ -124,8 +124,9 @@ fn read_sources(history: &KvHistory) -> Vec<Option<Option<usize>>> {
     history.operations.iter().map(source).collect()
 }
 
-/// Returns true if some total order extends the relation `must_precede` and orders every write that
-/// is visible to a read no later than the write that the read returned.
+/// Returns true if some total order meets two conditions. It must respect `must_precede`. And for
+/// each read, the write that the read returned must come last among the writes visible to that
+/// read.
 fn brute_force_visibility(
     history: &KvHistory,
     must_precede: &dyn Fn(usize, usize) -> bool,
@@ -251,8 +252,8 @@ fn compare_with_brute_force(
     violated
 }
 
-/// Asserts that the window is not sequentially consistent, and that removing any operation
-/// invalidates it as evidence.
+/// Asserts that the operations in `window` prove a violation of sequential consistency, and that
+/// every one of them is needed for the proof.
 fn assert_minimal_window(history: &KvHistory, window: &[OperationIndex]) {
     let budget = Budget(1_000_000);
     let verify =
@@ -264,8 +265,8 @@ fn assert_minimal_window(history: &KvHistory, window: &[OperationIndex]) {
     }
 }
 
-/// Asserts that the verifier accepts the witness order, and rejects it once an operation is removed
-/// or duplicated.
+/// Asserts that the verifier accepts the witness order. Also asserts that it rejects the order if
+/// an operation is removed or duplicated.
 fn assert_valid_witness(
     history: &KvHistory,
     witness: &Order,

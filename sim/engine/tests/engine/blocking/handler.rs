@@ -330,7 +330,8 @@ fn notes_affect_digest_equally_with_and_without_observer() {
 
 #[test]
 fn cpu_slowdown_can_end_during_handler() {
-    // The fault lasts 5 ms into the handler, during which 0.5 ms of work gets done.
+    // The CPU slowdown ends 5 ms after the handler starts. By then, the handler has done 0.5 ms of
+    // work.
     assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: work 10ms; send n2 a; work 1ms; send n2 b

@@ -26,7 +26,8 @@ fn monitors_observe_memory_only_when_node_is_idle() {
 
 #[test]
 fn node_is_busy_until_last_effect_is_performed() {
-    // The node already counts as busy at the first mark, although no delayed effect is queued yet.
+    // The node already counts as busy when it records the first mark, even though the handler has
+    // not queued a delayed effect yet.
     assert_monitor_observations(
         "set cluster.nodes=1
          n1 start: let 1; mark m1; send n1 a; mark m2
@@ -60,8 +61,8 @@ fn state_of_crashed_handler_is_never_observed() {
 
 #[test]
 fn monitors_observe_current_disk_state() {
-    // Writes that the handler has staged for later are not visible yet, and synced writes are
-    // durable.
+    // Monitors do not observe a write until the simulated time at which it is performed. Once a
+    // write is synced, they observe it as durable.
     assert_monitor_observations(
         "set cluster.nodes=2
          n1 start: append f a; mark m1; sync; mark m2; append f b; work 1ms; append f c

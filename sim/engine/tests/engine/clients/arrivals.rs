@@ -52,8 +52,8 @@ fn open_loop_maintains_rate_without_responses() {
     let script = "set cluster.clients=2\nset workload.arrivals={ even = \"100/s\" }
                   set workload.timeout=33ms";
     assert_eq!(collect_invocations(script, 1).len(), 100);
-    // Client lanes that were opened for the burst must not issue further requests once they are
-    // idle.
+    // The burst makes the client open extra concurrency slots. Once those slots are idle, they must
+    // not issue further requests.
     let burst = "set cluster.clients=1\nset workload.arrivals={ even = \"10/s\" }
                  set workload.timeout=150ms
                  set workload.phases=[{ name = \"burst\", at = \"0s\", for = \"100ms\",
