@@ -66,8 +66,8 @@ fn overlapping_drifts_are_summed_and_clamped() {
 
 #[test]
 fn clock_stays_monotonic_when_slowed_during_handler() {
-    // When the fault starts at 10 ms, the handler has already read a time of 50 ms. The clock
-    // therefore reports 50 ms until the slowed time catches up.
+    // The handler's simulated work lets it read a time of 50 ms before the slowdown starts at 10
+    // ms. To stay monotonic, the clock reports 50 ms until the slowed time catches up.
     assert_transcript(
         r#"n1 start: set t 5ms; set u 20ms; work 50ms; note now; send n1 a
            n1 timer t: note now
@@ -99,7 +99,7 @@ fn timer_set_after_work_uses_current_clock_rate() {
             110 n1 timer "t" · now 60ms
         "#]],
     );
-    // A pause during the handler only delays the time at which the timer is set.
+    // Pausing the node during the handler has only one effect: the timer is set later.
     assert_transcript(
         r#"n1 start: work 50ms; set t 10ms
            n1 timer t: note now

@@ -6,7 +6,8 @@ const SCRIPT: &str = "* start: set t 10ms
     * timer t: times 4 chance early; chance late; note x; set t 10ms
     set scenario.calm=200ms";
 
-/// Returns the `(reached, taken)` counts of the fault points `early` and `late`.
+/// Returns how often each of the fault points `early` and `late` was reached and how often it
+/// fired.
 fn fault_point_counts(extra_script: &str, seed: u64) -> Vec<(u64, u64)> {
     let outcome = run_plan(plan(&format!("{SCRIPT}\n{extra_script}"), seed)).outcome;
     assert_eq!(outcome.chances.len(), 3);

@@ -1,4 +1,5 @@
-//! Tests of fault targets, start and end times, and the handling of faults in the calm phase.
+//! Tests of fault targets, start and end times, and the handling of faults in the fault-free final
+//! phase.
 
 use crate::script::{assert_transcript, run};
 use expect_test::{Expect, expect};
@@ -352,7 +353,8 @@ fn liveness_property_is_checked_when_calm_starts() {
     assert_eq!(holds.transcript, "500 calm\n");
     let never = run(&format!("{script}\nn1 start: let 10"));
     assert!(never.transcript.contains("violated all-ten/never"), "{}", never.transcript);
-    // A liveness property that holds only before the calm phase is still violated.
+    // A liveness property must hold during the fault-free final phase. It is violated if it held
+    // only before that phase.
     let held_earlier = run(&format!("{script}\n* start: let 10; set t 200ms\nn1 timer t: let 9"));
     assert!(
         held_earlier.transcript.contains("violated all-ten/never"),

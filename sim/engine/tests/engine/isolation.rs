@@ -21,7 +21,7 @@ enum Message<C: Cell> {
     Tell(Reply<Transact<C>>),
 }
 
-/// The client, the request and the precomputed response of a transaction whose writes are delayed.
+/// A transaction whose writes are delayed: its client, its request and its precomputed response.
 type PendingTxn<C> = (NodeId, Request<Transact<C>>, <Transact<C> as Model>::Answer);
 
 struct StoreNode<C: Cell, const DELAY_WRITES: bool> {
@@ -127,9 +127,9 @@ fn serial_transactions_satisfy_every_isolation_level() {
     }
 }
 
-/// The violation's signature names the anomaly. Its message gives the isolation level, the
-/// operations with their event numbers, and the reasons. Its event and witnesses refer to those
-/// operations.
+/// Checks three parts of the violation. The signature names the anomaly. The message gives the
+/// isolation level, the operations with their event numbers, and the reasons. The event and the
+/// witnesses refer to those same operations.
 #[test]
 fn anomaly_report_includes_operations_and_events() {
     let outcome = run_workload::<TxnStore<List, true>>("", 1);
@@ -162,7 +162,8 @@ fn weaker_isolation_level_permits_anomalies() {
     assert_eq!(count_violations("serializable"), 5);
 }
 
-/// With blind writes, the version order of a register can only be found by a search.
+/// A blind write does not read the previous value, so the checker has to search for the register's
+/// version order.
 #[test]
 fn exhausted_checker_budget_gives_undecided_verdict() {
     let checks = "mix = { write = 1, read = 1 }\n[limits]\ncheck = 1";

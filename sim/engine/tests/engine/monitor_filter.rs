@@ -8,8 +8,8 @@ use squall_engine::protocol::{Boot, Cluster, NoClients, Protocol, Reply, Request
 use squall_engine::run::{Ending, run_plan};
 use squall_engine::sim::Progress;
 
-/// A protocol whose monitors observe the node's counter divided by three, so the observed value
-/// changes every third second.
+/// A protocol whose monitors observe the node's counter divided by three. The observed value
+/// therefore changes once every three seconds.
 struct ThirdsProtocol;
 
 impl Protocol for ThirdsProtocol {
@@ -64,8 +64,8 @@ fn monitors_rerun_only_when_observed_state_changes() {
     let (plan, config) = plan::<ThirdsProtocol>(text, 1);
     let outcome = run_plan::<ThirdsProtocol>(&plan, config);
     assert_eq!(outcome.ending, Ending::Passed);
-    // The node becomes idle twice before the crash and 13 times after the restart. The crash also
-    // counts as a check.
+    // The expected 16 checks are one for the crash and one for each time the node becomes idle:
+    // twice before the crash and 13 times after the restart.
     assert_eq!(outcome.standings[0].progress, Progress::Held(16));
     assert!(matches!(outcome.standings[1].progress, Progress::Reached(_)));
 }

@@ -269,8 +269,8 @@ fn in_flight_messages_survive_partition_start() {
     );
 }
 
-/// Partitions n1 and c2 from n2 and n3, and returns the result of each client operation. `clients`
-/// is the policy for c1, which is in no group.
+/// Partitions the network into the groups {n1, c2} and {n2, n3}, and returns the result of each
+/// client operation. Client c1 is in neither group, so the `clients` policy decides its side.
 fn results_under_partition(clients: &str) -> String {
     let script = format!(
         r#"set cluster.clients=2

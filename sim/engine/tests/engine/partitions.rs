@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 type Connectivity = BTreeMap<String, BTreeSet<String>>;
 
-/// Has every node broadcast during a partition, and returns the senders that each node received
-/// from.
+/// Makes every node broadcast a message during a partition. Returns, for each node, the senders
+/// whose messages reached it.
 fn measure_connectivity(nodes: u32, partition: &str, seed: u64) -> Connectivity {
     let script = format!(
         r#"set cluster.nodes={nodes}
@@ -132,8 +132,8 @@ fn random_graph_blocks_given_fraction_and_stays_connected() {
         let half = graph("", seed);
         assert_eq!(connected_components(&half).len(), 1);
         let kept = links(&half);
-        // A spanning tree of 39 links survives, plus half of the other links. The tolerance of 70
-        // is five standard deviations.
+        // The expected count is the 39 links of a spanning tree plus half of the other links. The
+        // tolerance of 70 is five standard deviations.
         assert!(kept.abs_diff(39 + (total - 39) / 2) < 70, "{kept} of {total}");
         let most = graph(", share = \"95%\"", seed);
         assert_eq!(connected_components(&most).len(), 1);

@@ -131,8 +131,8 @@ fn invalid_overrides_and_operations_are_rejected() {
     );
 }
 
-/// Returns a copy of `plan` that lists the operations its run generated and, if `pin_deliveries` is
-/// set, the outcome of every message.
+/// Runs `plan` and returns a copy that explicitly lists the generated operations. If
+/// `pin_deliveries` is set, the copy also lists the outcome of every message.
 fn pin_decisions(plan: &Plan, pin_deliveries: bool) -> Plan {
     let (_, decisions) =
         ProtocolSubject::<Script>::new().record(plan, None).expect("the plan is valid");

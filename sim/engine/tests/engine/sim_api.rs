@@ -70,7 +70,7 @@ fn time_stays_monotonic_when_events_are_reordered() {
     sim.enable_event_text();
     sim.run_until(Time::ZERO);
     let pending = sim.pending();
-    // Execute the delayed effect first, although both messages were due earlier.
+    // Execute the delayed effect out of order, ahead of two messages that are due earlier.
     let mut transcript = String::new();
     for index in [2, 1, 0] {
         sim.execute_pending(pending[index].sequence)

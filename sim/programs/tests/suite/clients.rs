@@ -1,9 +1,10 @@
-//! Client programs: faults treat them as clients, and their responses are checked.
+//! Tests of client programs: how faults apply to them, and how their responses are validated.
 
 use super::{printed, run_ok};
 use serde_json::Value;
 
-/// Two servers that do not replicate. Each client program uses the server with its own number.
+/// Builds a scenario with two servers that do not replicate. Client program 1 connects to server 1,
+/// and client program 2 to server 2.
 fn scenario(rest: &str) -> String {
     format!(
         "format = 1
@@ -87,7 +88,8 @@ fn random_faults_spare_client_programs_unless_the_budget_names_them() {
     assert!(hit("down = { client = 1, server = 1 }\ncut = 1"));
 }
 
-/// One node, which runs `script` for each request. `$id` is the id of the request.
+/// Builds a scenario with one node that runs the shell code `script` for each request. The script
+/// can read the request id from `$id`.
 fn answering(script: &str, rest: &str) -> String {
     format!(
         r#"format = 1
@@ -111,7 +113,8 @@ fn the_hop_to_a_client_program_is_immediate_and_lossless() {
     let text = answering(r#"printf '{"id":%d,"ok":null}\n' $id"#, network);
     let report = run_ok("hop", 1, &text);
     assert_eq!(report["outcome"]["ending"], "passed");
-    // Only the pace, 1 ms to 10 ms, lets time pass.
+    // Requests have no network latency. Simulated time advances only through the pause of 1 ms to
+    // 10 ms between operations.
     assert!((100..1000).contains(&successes(&report, "c1")));
 }
 

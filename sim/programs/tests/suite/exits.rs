@@ -1,4 +1,5 @@
-//! Programs that exit: any thread can end the process, and the violation says how it ended.
+//! Tests of programs that exit. Any thread can terminate the process, and the violation reports how
+//! the process terminated.
 
 use super::{compiled, run_ok};
 use serde_json::{Value, json};

@@ -1,4 +1,4 @@
-//! The checks at the end of a run: final reads, readiness after a restart, and recovery.
+//! Tests of the checks at the end of a run: final reads, readiness after a restart, and recovery.
 
 use super::{compiled, run_ok};
 use serde_json::Value;
@@ -8,10 +8,10 @@ static STORE: LazyLock<String> = LazyLock::new(|| compiled("suite/flawed_store.c
 
 const CRASH: &str = "at = '5s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
 
-/// A run of 20 s in which one store crashes and then shows a flaw.
+/// A test case: a 20 s run in which a single store crashes and then exhibits a planted bug.
 #[derive(Clone, Copy)]
 struct Case {
-    /// The arguments of `flawed_store.c`, in TOML.
+    /// The command-line arguments that select the bug in `flawed_store.c`, formatted as TOML.
     flaw: &'static str,
     calm: &'static str,
     workload: &'static str,
@@ -52,7 +52,8 @@ fn outcome(name: &str, scenario: &str) -> Value {
     run_ok(name, 1, scenario)["outcome"].take()
 }
 
-/// `passed`, or the violated property; with the reason, unless the history checker chose it.
+/// Formats the verdict as `passed` or `property/reason`. For a linearizability violation, the
+/// reason is omitted because it depends on the history checker.
 fn verdict(outcome: &Value) -> String {
     let violated = &outcome["ending"]["violated"];
     match (violated["property"].as_str(), violated["reason"].as_str()) {
@@ -152,7 +153,7 @@ fn restarted_server_has_its_whole_readiness_limit() {
 
 #[test]
 fn time_under_faults_does_not_count_against_readiness() {
-    // The program is ready once its disk, which was full, has room again.
+    // The program becomes ready only after the disk-full fault ends.
     let scenario = |checks: &str| {
         format!(
             "format = 1

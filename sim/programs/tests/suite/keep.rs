@@ -1,4 +1,5 @@
-//! `config.keep`: the folder holds one run, however that run ends.
+//! Tests of `config.keep`. The directory must contain the files of the latest run only, regardless
+//! of how that run ended.
 
 use super::{TRIAL, printed, run_ok};
 use std::fs;

@@ -1,11 +1,12 @@
-//! Small programs for each workload of Maelstrom: the right ones pass, and their bugs are found.
+//! Tests of each Maelstrom workload with small example programs. The correct programs must pass,
+//! and the planted bugs must be found.
 
 use super::{TRIAL, ran};
 use serde_json::Value;
 use std::path::Path;
 use std::sync::LazyLock;
 
-/// A scenario with a program, its arguments and a workload; partitions strike.
+/// Builds a scenario that runs `command` with the given workload under random partitions.
 fn scenario(command: &[&str], workload: &str) -> String {
     let command: Vec<String> = command.iter().map(|word| Value::from(*word).to_string()).collect();
     format!(
@@ -32,20 +33,20 @@ fn scenario(command: &[&str], workload: &str) -> String {
     )
 }
 
-/// A file beside the tests.
+/// Returns the path of a file in `tests/maelstrom`.
 fn file(name: &str) -> String {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/maelstrom");
     folder.join(name).to_string_lossy().into_owned()
 }
 
-/// The program in C, built.
+/// Compiles the C test program on first use and returns the path of the executable.
 fn program_in_c() -> &'static str {
     static BUILT: LazyLock<String> = LazyLock::new(|| super::compiled("maelstrom/node.c"));
     &BUILT
 }
 
-/// That a program in each of three languages passes, the same way each time, and that its bug is
-/// found.
+/// Tests a workload with its Python, Rust and C implementations. Each correct version must pass and
+/// give the same digest when rerun. Each buggy version must fail with the reason `bug`.
 fn judged(workload: &str, in_python: &str, bug: &str) {
     for program in [&*file(in_python), env!("CARGO_BIN_EXE_squall-gossip"), program_in_c()] {
         let file = program.rsplit('/').next().unwrap_or_default();
@@ -96,7 +97,8 @@ fn transactions() {
     judged("txn-rw-register", "txn.py", "lost-update");
 }
 
-/// A program in Python that answers `init` and then does this with each `message`.
+/// Returns the source of a Python program that responds to `init` and runs the code `then` for
+/// every other message.
 fn answering(then: &str) -> String {
     format!(
         "import json, sys
@@ -167,14 +169,15 @@ fn a_set_is_judged_only_where_nodes_have_had_time_to_agree() {
 
 #[test]
 fn one_at_a_time_keeps_one_request_of_each_client_in_flight() {
-    // It answers `init` and nothing else.
+    // The program responds to `init` and ignores all other requests.
     let reply = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
     let text = scenario(&["sh", "-c", &format!("read init; echo '{reply}'; sleep 999")], "echo");
     let operations = |text: &str| {
         super::run_ok("in-flight", 1, text)["history"].as_array().expect("there are clients").len()
     };
     assert!(operations(&text) > 150);
-    // Three clients wait 5 s for each answer, for 27 s.
+    // Each operation times out after 5 s, so three clients can start at most 18 operations in the
+    // 27 s run.
     let limited = operations(&format!("{text}\none_at_a_time = true"));
     assert!((9..=18).contains(&limited), "{limited}");
 }

@@ -100,8 +100,8 @@ fn clock_faults_skew_individual_client_clocks() {
     let Ending::Violated(violation) = run_plan::<ClientClockProtocol>(&plan, config).ending else {
         panic!("expected a violation, because the property always fails");
     };
-    // Each entry has one operation's clock reading and two timestamps. A client's timestamps
-    // increase strictly, even when its clock goes back.
+    // Each entry holds the clock reading and the two timestamps of one operation. A client's
+    // timestamps increase strictly, even when its clock jumps backwards.
     assert_eq!(
         violation.sentence,
         "100ms 100ms 100001us, 50ms 100002us 100003us, 300ms 300ms 300001us, \

@@ -43,8 +43,8 @@ fn format_operation(operation: &squall_check::Operation<RegisterOp, RegisterAnsw
     format!("{} {} #{} {completion}", operation.process, operation.operation, operation.invoked)
 }
 
-/// Returns the positions of all invocations, and the sorted positions of all invocations and
-/// completions.
+/// Returns two lists of history positions. The first has all invocations. The second has all
+/// invocations and completions, and is sorted.
 fn history_positions<O, A>(history: &History<O, A>) -> (Vec<u64>, Vec<u64>) {
     let invoked: Vec<u64> = history.operations.iter().map(|operation| operation.invoked).collect();
     let completed = history.operations.iter().filter_map(|operation| match operation.completion {
@@ -128,8 +128,8 @@ fn timeout_marks_operation_unknown_and_starts_next() {
 
 #[test]
 fn client_follows_and_remembers_redirect() {
-    // The scripted protocol sends a write of the value 1000 to `Cluster::last`, which shows whether
-    // the client remembered the redirect.
+    // The scripted protocol routes a write of the value 1000 to the node in `Cluster::last`. The
+    // destination of that write therefore shows whether the client remembered the redirect.
     assert_client_transcript(
         "n1 ask: refer n2
          n2 ask: reply",

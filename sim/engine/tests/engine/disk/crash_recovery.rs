@@ -1,6 +1,6 @@
-//! Property test of crash recovery. After a crash at any step and with any policy for unsynced
-//! writes, logs, slots and files must contain a state that they had between the last completed sync
-//! and the crash.
+//! Property test of crash recovery. After a crash, each log, slot and file must be in a state that
+//! it had at some point between the last completed sync and the crash. This must hold for a crash
+//! at any step and for every policy for unsynced writes.
 
 use crate::laws::fixed_seed_config;
 use crate::script::{plan, run_plan};
@@ -65,7 +65,8 @@ fn apply_op(state: &mut DiskState, op: DiskOp, number: u64) -> String {
     }
 }
 
-/// The number of operations that a node started and synced between its boot and its crash.
+/// Counts how many operations a node started, and how many it synced, between its boot and its
+/// crash.
 #[derive(Debug, Default)]
 struct SyncProgress {
     started: usize,
@@ -110,7 +111,8 @@ fn parse_sync_progress(lines: &[&str], groups: &[Vec<DiskOp>]) -> SyncProgress {
     progress
 }
 
-/// Checks that `recovered` equals the selected component of at least one state in `range`.
+/// Checks that `recovered` matches at least one state in `range`. Only the selected component of
+/// each state (the log, the slot or the file) is compared.
 fn check_matches_some_state<T: PartialEq + Debug>(
     states: &[DiskState],
     range: std::ops::RangeInclusive<usize>,

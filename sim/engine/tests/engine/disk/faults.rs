@@ -320,8 +320,8 @@ fn slot_retains_durable_value_after_failed_sync() {
     assert!(transcript.contains("restarts slot Some(1)"), "{transcript}");
 }
 
-/// Fails an asynchronous sync, runs `commands` before the node is notified of the failure, and
-/// returns the log after the restart.
+/// Makes an asynchronous sync fail and runs `commands` before the node is notified of the failure.
+/// Returns the contents of the log after the node restarts.
 fn log_after_failed_sync(commands: &str) -> String {
     let script = format!(
         "n1 start: log 1; sync; set t 10ms; set u 11ms
@@ -351,8 +351,8 @@ fn writes_are_lost_until_sync_failure_is_reported() {
     assert_eq!(log_after_failed_sync(&format!("log 3; work 9ms\n{crash}")), first);
 }
 
-/// Injects `disk_fault` into a verified disk, crashes the node at `crash_at` and returns the
-/// transcript.
+/// Injects `disk_fault` into a disk with `disk.verified` set and crashes the node at `crash_at`.
+/// Returns the transcript.
 fn run_with_verified_disk(disk_fault: &str, crash_at: &str) -> String {
     let script = format!(
         "set disk.verified=true

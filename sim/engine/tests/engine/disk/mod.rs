@@ -8,7 +8,7 @@ mod replay;
 use crate::script::{assert_transcript, run};
 use expect_test::expect;
 
-/// Runs `effects` on n1, crashes the node at 5 ms with the given `unsynced` policy, and returns the
+/// Runs `effects` on n1 and crashes the node at 5 ms with the given `unsynced` policy. Returns the
 /// contents of `files` and the directory listing after the restart.
 fn files_after_crash(unsynced: &str, effects: &str, files: &[&str]) -> String {
     let notes: Vec<String> = files.iter().map(|file| format!("note read {file}")).collect();

@@ -72,8 +72,8 @@ fn full_inbox_drops_messages_without_ending_run() {
     assert_eq!((result.outcome.stats.delivered, result.outcome.stats.lost), (10, 90));
 }
 
-/// Returns the number of session notifications that the paused node n1 receives when n2 crashes
-/// `crashes` times and sends a message after each restart.
+/// Pauses n1 while n2 crashes `crashes` times and sends a message after each restart. Returns the
+/// number of session notifications that n1 receives.
 fn count_session_notifications(crashes: u64) -> usize {
     let crash = |number: u64| {
         let at = 20 + 20 * number;
@@ -114,8 +114,8 @@ fn resetting_timer_does_not_grow_event_queue() {
 
 #[test]
 fn no_events_occur_after_run_ends() {
-    // The stale queue entry of a reset timer is due just before the end of the run and must not
-    // produce an event.
+    // Resetting the timer leaves a stale queue entry that is due just before the run ends. That
+    // entry must not produce an event.
     let result = run("n1 start: set t 999ms; work 1ms; set t 999500us; set u 1001ms");
     assert_eq!(result.transcript, "1 n1 sets timer \"t\"\n1 n1 sets timer \"u\"\n");
     let (mut sim, _) = new_sim(crate::script::plan("n1 start: set t 5ms; set t 9ms", 1));

@@ -34,8 +34,8 @@ fn simultaneous_timers_fire_in_scheduling_order() {
 
 #[test]
 fn requeued_timer_retains_its_sequence_number() {
-    // Timer `t` gets its 10 ms deadline before `u` does, but its queue entry is reinserted after
-    // the entry of `u`.
+    // Timer `t` is reset to the 10 ms deadline before `u` is set to the same deadline. So `t` must
+    // fire first, even though its queue entry is reinserted after the entry of `u`.
     assert_transcript(
         "n1 start: set t 5ms; work 1ms; set t 9ms; work 1ms; set u 8ms",
         expect![[r#"

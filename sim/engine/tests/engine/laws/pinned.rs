@@ -116,8 +116,8 @@ proptest! {
         };
         prop_assert_eq!(injections_without("none").len(), 2);
         prop_assert_eq!(injections_without("c"), injections_without("none"));
-        // Crashing n1, which fires the triggers, would delay them. Crashing any other node does
-        // not.
+        // The triggers fire on events at n1, so a crash of n1 would delay them. Compare the runs
+        // only if fault `a` does not crash n1.
         let first = plan(script, seed);
         let crashes_n1 = run_and_pin(first).1.faults.iter().any(|fault| {
             fault.name == "a" && fault.selectors().any(|selector| selector == "n1")

@@ -73,7 +73,8 @@ proptest! {
     fn removing_fault_does_not_change_other_faults(seed in any::<u64>()) {
         let all = collect_injections(plan(FAULT_SCRIPT, seed));
         prop_assert!(all.len() > 19, "expected 19 injections plus partition changes");
-        // Fault `j` is excluded because it adds a node, which changes the random choice of targets.
+        // Fault `j` is never removed. It adds a node, so removing it would change the random
+        // targets of the other faults.
         let deletable = "a c d e f g h i k l m n o p q r s";
         for removed in deletable.split(' ') {
             let mut reduced = plan(FAULT_SCRIPT, seed);
@@ -97,8 +98,8 @@ proptest! {
                 ["n1 starts", "n2 starts", "n1 is told", "n2 is told", "c1 invokes"]
                     .iter().any(|pattern| line.contains(pattern)) || line.contains("gets a from")
             };
-            // Keep only the first invocation of c1, the only client that exists in all three
-            // clusters.
+            // Of the client invocations, keep only the first one by c1. It is the only client that
+            // exists in all three clusters.
             let mut invoked = 0;
             let lines = transcript.lines().filter(is_relevant).filter(|line| {
                 invoked += u32::from(line.contains("invokes"));

@@ -1,5 +1,5 @@
-//! Tests of protocol-defined measures: counters, derived ratios and rates, and breakdowns by node
-//! and by kind.
+//! Tests of protocol-defined metrics: counters, derived ratios and rates, and breakdowns by node
+//! and by node kind.
 
 use crate::support::plan;
 use squall_engine::derived::{DerivedMeasure, Formula};
@@ -184,7 +184,7 @@ fn monitor_measurements_do_not_create_events() {
     let outcome = run_plan::<TickProtocol>(&plan, config);
     let windows = &outcome.stats.over_time.measures[0];
     assert_eq!((windows.counts.len(), windows.counts.iter().sum::<u64>()), (100, 33));
-    // The events are two node starts, 33 ticks and the start of the calm phase.
+    // The events are two node starts, 33 ticks and the start of the fault-free final phase.
     assert_eq!(outcome.events, 2 + 33 + 1);
 }
 

@@ -1,5 +1,5 @@
-//! Tests of measures derived from counters, such as rates and ratios of client operations, and of
-//! bounds on them.
+//! Tests of metrics derived from counters, such as rates and ratios of client operations. Also
+//! tests bounds on these metrics.
 
 use crate::support::{SingleRegister, plan};
 use squall_engine::run::{Ending, Outcome, run_plan};

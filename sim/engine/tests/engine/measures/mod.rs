@@ -1,4 +1,4 @@
-//! Tests of measures and their bounds.
+//! Tests of metrics and their bounds.
 
 mod custom;
 mod derived;

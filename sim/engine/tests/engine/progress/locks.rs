@@ -25,12 +25,14 @@ pub struct Config {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum LockStrategy {
-    /// Both nodes acquire the first node's lock first, which is correct.
+    /// The correct strategy: both nodes acquire the locks in the same order, starting with the
+    /// first node's lock.
     #[default]
     InOrder,
     /// Each node acquires its own lock and then waits for its peer's, which deadlocks.
     ForEver,
-    /// Each node acquires its own lock and starts over if its peer's is held, which livelocks.
+    /// Each node acquires its own lock, and starts over if the peer's lock is already held. This
+    /// causes a livelock.
     Politely,
     /// The first client always has priority, which starves the other clients.
     ForTheFirst,

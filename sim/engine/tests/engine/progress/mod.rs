@@ -1,5 +1,5 @@
 //! Tests that the progress check detects and classifies deadlock, livelock, starvation and slow
-//! responses in the calm phase.
+//! responses in the fault-free final phase.
 
 mod locks;
 

@@ -5,7 +5,8 @@ use squall_engine::scenario::fault::{Fault, Shape};
 use squall_engine::scenario::tables::Chaos;
 use std::collections::BTreeMap;
 
-/// If a rule has extreme alternatives, they are used with a probability of 1 in `EXTREME_ODDS`.
+/// A grammar rule can have a variant `name!` that lists extreme values. That variant is used with a
+/// probability of 1 in `EXTREME_ODDS`.
 const EXTREME_ODDS: u32 = 16;
 
 /// Handlers that make the nodes change roles, write, sync, send messages, and respond to clients
@@ -53,7 +54,8 @@ impl Grammar {
             }
             rules.entry(name).or_default().extend(body.split('|').map(|it| it.trim().to_string()));
         }
-        // Partitions have the most variants, so they get extra weight.
+        // Partitions have more variants than any other fault kind, so they are generated more
+        // often.
         let extra_weight = ["partition"; 4];
         let faults =
             Fault::KINDS.iter().chain(&extra_weight).map(|kind| format!("<faults.{kind}>"));

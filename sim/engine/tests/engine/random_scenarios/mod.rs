@@ -1,6 +1,6 @@
 //! Fuzzes the engine with random scenarios that cover every fault kind. Each scenario must either
-//! be rejected as invalid or run without a panic, and its pinned plan must be valid and reproduce
-//! the run.
+//! be rejected as invalid or run without a panic. If it runs, its pinned plan must be valid and
+//! must reproduce the run.
 //!
 //! Set `SQUALL_SCENARIOS=100000` to generate more scenarios than the default.
 
@@ -84,8 +84,8 @@ fn validate_and_run(
     }
 }
 
-/// Formats the verdict without event numbers. Event numbers include skipped faults, which a pinned
-/// plan omits.
+/// Formats the verdict without event numbers. The numbers can differ between a run and its pinned
+/// plan, because skipped faults count as events and a pinned plan omits them.
 fn format_verdict(outcome: &Outcome) -> String {
     match &outcome.ending {
         Ending::Violated(violation) => violation.signature(),

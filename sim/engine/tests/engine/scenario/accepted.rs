@@ -5,8 +5,8 @@ use squall_engine::scenario::fault::{FaultKind, Target, Unsynced};
 use squall_engine::scenario::tables::{Arrivals, Consistency, Latency};
 use squall_engine::units::{Ratio, Span, SpanRange};
 
-/// Every table that [`MINIMAL`] omits. Must be appended directly to [`MINIMAL`], because the first
-/// keys continue its `[cluster]` table.
+/// TOML for all the tables that [`MINIMAL`] omits. Append it directly to [`MINIMAL`], because its
+/// first keys belong to the `[cluster]` table at the end of [`MINIMAL`].
 pub(super) const ALL_TABLES: &str = r#"clients = 3
 zones = ["a", "b", "c"]
 

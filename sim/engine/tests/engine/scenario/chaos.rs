@@ -97,8 +97,8 @@ fn target_selectors(fault: &Fault) -> Vec<&str> {
     selectors
 }
 
-/// Returns the planned start time, end time and target nodes of a fault. A fault that starts at a
-/// step counts as active for the whole run.
+/// Returns the planned start time, end time and target nodes of a fault. A fault that is scheduled
+/// by step number instead of by time is treated as active for the whole run.
 fn fault_extent(fault: &Fault, roster: &Roster) -> (Span, Span, Vec<NodeId>) {
     let down = fault.restart.as_ref().map(|restart| restart.down);
     let lasts = exact_duration(fault.length().or(down));
@@ -119,8 +119,8 @@ fn exact_duration(range: Option<SpanRange>) -> Span {
     range.low
 }
 
-/// Asserts that, whenever one of `faults` starts, the active faults affect only a minority of each
-/// node kind.
+/// Asserts that the active faults affect only a minority of the nodes of each kind. This is checked
+/// at the start of each fault in `faults`.
 fn assert_minority_affected(faults: &[&Fault], roster: &Roster) {
     let extents: Vec<_> = faults.iter().map(|fault| fault_extent(fault, roster)).collect();
     for (instant, _, _) in &extents {
@@ -148,8 +148,8 @@ fn is_over_budget_crash(scenario: &Scenario, roster: &Roster, fault: &Fault) -> 
 fn assert_valid_storm(nodes: &str, seed: u64) {
     let (scenario, roster, faults) = generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
     let end = scenario.scenario.duration - scenario.scenario.calm;
-    // A crash that exceeds the budget on its own is generated only so that the run can skip it and
-    // report the reason.
+    // A single crash can exceed the fault budget. Such a crash is still generated, so that the run
+    // can skip it and report the reason.
     let (over_budget, faults): (Vec<Fault>, Vec<Fault>) =
         faults.into_iter().partition(|fault| is_over_budget_crash(&scenario, &roster, fault));
     let too_few = |kind: &usize| (1..=2).contains(&roster.members(*kind).len());
@@ -257,8 +257,8 @@ fn swarm_disables_each_fault_kind_for_half_of_seeds() {
     }
 }
 
-/// Returns the distinct per-seed maxima of a fault parameter under swarm testing, as percentages of
-/// the configured maximum `max`.
+/// Finds the maximum of a fault parameter for each seed under swarm testing. Returns the distinct
+/// maxima as percentages of the configured limit `max`.
 fn swarm_percentages(chaos: &str, parameter: impl Fn(&Fault) -> u64, max: u64) -> Vec<u64> {
     let chaos = format!("swarm = true\n{chaos}");
     let greatest = |seed| generate_chaos_faults("5", &chaos, seed).2.iter().map(&parameter).max();

@@ -29,7 +29,7 @@ fn parse_document(more: &str) -> Document {
     Document::parse("s.toml", &format!("{MINIMAL}{BASE_TABLES}{more}")).expect("valid TOML")
 }
 
-/// Applies the `--set` options in order and asserts that the result is the error `want`, or success
+/// Applies the `--set` options in order. Asserts that this fails with the error `want`, or succeeds
 /// if `want` is "fine".
 fn assert_set_result(sets: &[&str], want: &str) {
     let mut document = parse_document("");

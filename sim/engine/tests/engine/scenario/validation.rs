@@ -225,8 +225,8 @@ fn fault_targets_are_validated() {
     nodes("[\"n1\", \"n6\"]", "s.toml:12:16: no node named `n6`; there are n1..n5");
     nodes("[]", "s.toml:12:9: name at least one node");
     nodes("\"c1\"", "s.toml:12:9: `c1` is a client, but this fault can only target nodes");
-    // Clock faults may target clients, but clients cannot fire triggers or be bound to a name for
-    // later faults.
+    // Clock faults may target clients. However, a client cannot fire a trigger, and `bind` cannot
+    // save a client as a target for later faults.
     let clock = |more: &str, want: &str| {
         assert_fault_validation(
             &format!("nodes = \"c1\"\nclock = {{ jump = \"1s\" }}\n{more}"),

@@ -1,4 +1,5 @@
-//! Tests that every syntax of each scenario value parses and survives a serialization round trip.
+//! Tests that each scenario value parses in all of its supported forms and survives a serialization
+//! round trip.
 
 use super::{MINIMAL, parse_valid_scenario};
 use proptest::prelude::*;

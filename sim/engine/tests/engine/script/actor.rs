@@ -54,7 +54,8 @@ pub struct ScriptProtocol<const STREAM: bool>;
 /// The scripted protocol over datagram links.
 pub type Script = ScriptProtocol<false>;
 
-/// A scripted text message, a client request or reply, or a membership change or its result.
+/// A message of the scripted protocol. It carries script text, a client request or reply, or a
+/// membership change or its result.
 #[derive(Clone, Hash)]
 pub enum Message {
     Word(String),
@@ -374,7 +375,7 @@ impl Node for ScriptedNode {
         self.run_handler(cx, &event);
     }
 
-    /// Corrupts only the text message `Frail`, replacing its text.
+    /// Corrupts the text message `Frail` by replacing its text. No other message can be corrupted.
     fn corrupt(message: &Message, random_bits: [u32; 4]) -> Option<Message> {
         match message {
             Message::Word(text) if text == "Frail" => {
@@ -448,8 +449,9 @@ impl<const STREAM: bool> Protocol for ScriptProtocol<STREAM> {
         config.liar.then(|| Box::new(TamperingNetwork) as Box<dyn NetworkModel<Message>>)
     }
 
-    /// Defines two properties. `seen` logs every observation, fails at the mark `bad` and panics at
-    /// the mark `burst`. `all-ten` requires that every node's `x` eventually equals 10.
+    /// Defines two properties. The property `seen` logs every observation. It fails when a node
+    /// emits the mark `bad`, and panics when a node emits the mark `burst`. The property `all-ten`
+    /// requires that every node's `x` eventually equals 10.
     fn properties(config: &Config) -> Properties<Self> {
         let seen = config.seen.clone();
         Properties::none()

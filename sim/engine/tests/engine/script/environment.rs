@@ -34,8 +34,8 @@ impl Generate for PanickingRegister {
     }
 }
 
-/// A network model that drops n1's `secret` messages, and delays and replaces n1's other messages
-/// to n3.
+/// A network model that drops n1's `secret` messages. It also delays every other message from n1 to
+/// n3 and replaces its contents.
 pub(super) struct TamperingNetwork;
 
 impl NetworkModel<Message> for TamperingNetwork {
@@ -59,8 +59,9 @@ impl NetworkModel<Message> for TamperingNetwork {
     }
 }
 
-/// Chooses the node for a client request: any node for writes of 2000 or more, `Cluster::last` for
-/// writes from 1000 to 1999, and n1 otherwise. Panics on a write of 666.
+/// Chooses the node for a client request from the value being written. Values of 2000 or more go to
+/// any node, and values from 1000 to 1999 go to `Cluster::last`. All other requests go to n1.
+/// Panics on a write of 666.
 pub(super) fn route_request(request: &Request<PanickingRegister>, cluster: &Cluster<'_>) -> NodeId {
     match *request.operation() {
         RegisterOp::Write(666) => panic!("scripted panic in ask"),
