@@ -27,8 +27,8 @@ const OPTIONS: [&str; 9] = [
     "--remote-debugging-pipe",
 ];
 
-/// JavaScript that returns the words on the page that are split across lines. Very long words are
-/// allowed to split.
+/// JavaScript that finds the words on the page that are split across lines. It ignores very long
+/// words, which are allowed to split.
 const FIND_SPLIT_WORDS: &str = "(() => { \
     const texts = document.createTreeWalker(document.querySelector('main'), NodeFilter.SHOW_TEXT); \
     const broken = []; \

@@ -1,5 +1,5 @@
-//! Test binary for `--check-determinism`. Its protocol leaks host state into a run; the `leak`
-//! setting selects the source of nondeterminism.
+//! Test binary for `--check-determinism`. Its protocol deliberately depends on host state. The
+//! `leak` setting selects a nondeterminism source, or makes the protocol hang or crash.
 
 #![allow(unconditional_recursion, reason = "it fills the stack on purpose")]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it leaks on purpose")]
@@ -16,7 +16,7 @@ struct LeakyProtocol;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 struct Config {
-    /// The kind of host state that leaks into messages.
+    /// The nondeterminism source, hang or crash to trigger.
     leak: Leak,
 }
 
@@ -31,25 +31,25 @@ enum Leak {
     Address,
     StaticCounter,
     Environment,
-    /// The host clock leaks into a node's view, but not into messages.
+    /// A node's view includes the host clock. Its messages stay deterministic.
     View,
-    /// No leak; the third message handler never returns.
+    /// Hangs in the third call to the message handler.
     Endless,
-    /// The third message handler never returns, but only if `SQUALL_ELSEWHERE` is set.
+    /// Hangs in the third call to the message handler, but only if `SQUALL_ELSEWHERE` is set.
     EndlessElsewhere,
-    /// No leak; dropping a node never returns.
+    /// Hangs when a node is dropped.
     EndlessDrop,
-    /// No leak; a node's `view` method never returns.
+    /// Hangs in a node's `view` method.
     EndlessView,
-    /// No leak; formatting the third reply with `Debug` never returns.
+    /// Hangs when the third reply is formatted with `Debug`.
     EndlessDebug,
-    /// No leak; a property check never returns.
+    /// Hangs while a property is being checked.
     EndlessProperty,
-    /// No leak; the protocol's `properties` function never returns.
+    /// Hangs in the protocol's `properties` function.
     EndlessProperties,
-    /// No leak; the third message handler aborts the process.
+    /// Aborts the process in the third call to the message handler.
     Abort,
-    /// No leak; the third message handler recurses until the stack overflows.
+    /// Overflows the stack in the third call to the message handler.
     StackOverflow,
 }
 
@@ -84,7 +84,7 @@ fn hang_forever() -> ! {
     }
 }
 
-/// Blocks forever if the configured leak is `trigger`.
+/// Blocks forever if `leak` equals `trigger`.
 fn hang_if_configured(leak: Leak, trigger: Leak) {
     if leak == trigger {
         hang_forever()
@@ -156,7 +156,7 @@ impl Protocol for LeakyProtocol {
         LeakyNode { leak: config.leak, received: 0 }
     }
 
-    /// Never returns. Only called if a test adds clients, since the scenario has none.
+    /// Never returns. The scenario has no clients, so this is called only if a test adds some.
     fn ask(_: Request<Register>, _: &Cluster<'_>) -> (NodeId, Word) {
         hang_forever()
     }

@@ -1,6 +1,6 @@
-//! The store under squall: `cargo test` needs the `squall` binary.
+//! Tests that run the store under squall's fault injection. They require the `squall` binary.
 
-/// The scenario, with the programs that cargo has just built.
+/// Returns the test scenario, configured to run the binaries that cargo has just built.
 fn storms() -> squall::Programs {
     let command = |kind, path| format!("config.programs.{kind}.command=[{path:?}]");
     squall::programs("storms.toml")

@@ -1,33 +1,34 @@
-//! A ticket office with several desks: no number is issued twice.
+//! A unique ID generator, modelled as a ticket office. Each server node is called a desk. No number
+//! may be issued twice.
 //!
-//! Desk `k` of `n` issues `k`, `n + k`, `2n + k`, …, and syncs its counter to disk before it
-//! replies.
+//! With `n` nodes, node `k` issues the numbers `k`, `n + k`, `2n + k` and so on. Each node syncs
+//! its counter to disk before it replies.
 
 use squall::check_histories::{Id, UniqueIds};
 use squall::prelude::*;
 
-/// The office.
+/// The unique ID protocol.
 pub struct Office;
 
-/// The office's configuration.
+/// The protocol's configuration.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(crate = "squall::serde", deny_unknown_fields, default)]
 #[schemars(crate = "squall::schemars")]
 pub struct Config {
-    /// Whether desks issue a number before it is durable: a planted bug.
+    /// Enables a planted bug: nodes issue a number before it is synced to disk.
     pub careless: bool,
 }
 
-/// Messages between clients and desks.
+/// Messages between clients and server nodes.
 #[derive(Clone, Debug, Hash)]
 pub enum Message {
     /// A client requests a number.
     Ask(Request<UniqueIds>),
-    /// A desk replies with a number.
+    /// A server node replies with a number.
     Tell(Reply<UniqueIds>),
 }
 
-/// A desk.
+/// A server node that issues unique numbers.
 pub struct Desk {
     careless: bool,
     offset: u64,

@@ -1,5 +1,5 @@
-//! Checks that the kernel does not allocate per delivery, and that a run reuses the buffers of the
-//! previous run.
+//! Checks that the simulation kernel delivers messages without allocating, and that each run reuses
+//! the buffers of the previous run.
 //!
 //! Only allocations on the test's own thread are counted.
 

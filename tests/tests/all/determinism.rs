@@ -37,8 +37,8 @@ fn every_leak_is_detected_at_first_differing_event() {
             .filter(|line| line.starts_with("  here ") || line.starts_with("  there "));
         let matching: Vec<&str> = matching.collect();
         let [here, there] = matching.as_slice() else { panic!("{leak}: {stdout}") };
-        // The first differing event must be the message with the leak, not an earlier `begin` or
-        // `fine` message.
+        // The first differing event must be the nondeterministic message. The earlier `begin` and
+        // `fine` messages are the same in both runs.
         assert_ne!(here, there, "{leak}");
         assert!(!here.contains("fine") && !here.contains("begin"), "{leak}: {here}");
     }

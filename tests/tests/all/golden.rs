@@ -1,8 +1,8 @@
 //! Golden tests that record the digest of every scenario for a few seeds.
 //!
 //! A digest in `golden.txt` must only change intentionally. Regenerate the file with
-//! `UPDATE_EXPECT=1 cargo test -p squall-tests golden`. This test executes many runs per thread,
-//! and `.ci/run` compares the digests with runs in separate processes.
+//! `UPDATE_EXPECT=1 cargo test -p squall-tests golden`. This test executes many runs on each
+//! thread. `.ci/run` checks that runs in separate processes give the same digests.
 
 use expect_test::expect_file;
 use squall::Catalogue;
@@ -47,8 +47,8 @@ fn recorded_digest(name: &str, seed: u64) -> Option<String> {
 
 /// Returns the digest of a run with an observer attached and all monitors disabled.
 ///
-/// If that digest differs from the recorded one, returns the digest with monitors enabled instead.
-/// The two may differ only if a monitor ends the run early with a violation.
+/// If that digest is not the one in `golden.txt`, reruns with monitors enabled and returns the new
+/// digest. Monitors may change the digest only by ending the run early with a violation.
 fn observed_digest(planner: &Planner<'_>, plan: &Plan, name: &str) -> Digest {
     let mut unmonitored = plan.clone();
     unmonitored.checks.always = Some(Vec::new());

@@ -36,15 +36,16 @@ fn every_regression_reproduces_expected_violation() {
     }
 }
 
-/// The `[config]` keys that plant a bug, each with the value that disables the bug. The first key
-/// found in a repro is used.
+/// Pairs of a `[config]` key that can plant a bug and the value that disables that bug. If a repro
+/// contains several of these keys, the first in this list is used.
 const BUG_FIXES: [(&str, &str); 3] =
     [("bug", "\"none\""), ("expiry", "\"monotonic\""), ("fencing", "true")];
 
 /// Returns the repro with its bug disabled. Also clears the original scenario, which still has the
 /// bug.
 fn disable_bug(text: &str, path: &Path) -> String {
-    // A lease needs fencing regardless of its clock, whereas Redlock needs the monotonic clock.
+    // The lease algorithm is fixed by enabling fencing, whichever clock it uses. Redlock is fixed
+    // by switching to the monotonic clock.
     let is_lease = text.contains("\"algorithm\": \"lease\"");
     let applies = |(key, _): &&(&str, &str)| {
         text.contains(&format!("\"{key}\": ")) && !(is_lease && *key == "expiry")
@@ -75,8 +76,8 @@ fn expected_violation_disappears_when_bug_is_disabled() {
 /// Maximum number of faults and operations in the shrunk run of a planted bug.
 const FAULTS_MAX: usize = 3;
 const OPERATIONS_MAX: usize = 5;
-/// Regressions with a higher operation limit, because circuit breakers and outlier ejection count
-/// requests.
+/// Regressions that are allowed more operations. Circuit breakers and outlier ejection act only
+/// after a certain number of requests.
 const OPERATION_LIMIT_OVERRIDES: [(&str, usize); 3] = [
     ("balancing-ejects-without-limit", 60),
     ("balancing-half-open-lets-all-through", 8),

@@ -14,9 +14,9 @@ use std::path::Path;
 const SQUALL_CRATES: [&str; 6] =
     ["squall", "squall-check", "squall-cli", "squall-engine", "squall-explore", "squall-replay"];
 
-/// Runs cargo in the directory of an external crate and returns its stdout and stderr. The squall
-/// crates are compiled once for all external crates, without optimisation, which is much faster
-/// because these tests run few seeds.
+/// Runs cargo in the directory of an external crate and returns its stdout and stderr. All external
+/// crates share one unoptimised build of squall. These tests run few seeds, so skipping
+/// optimisation makes them much faster.
 fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
     let profile = |name: &str| {
         let package = format!("profile.dev.package.{name}");

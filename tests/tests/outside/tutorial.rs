@@ -54,7 +54,8 @@ fn parse_code_blocks(page: &str) -> Vec<CodeBlock<'_>> {
 #[derive(Default)]
 struct TutorialRunner {
     cwd: PathBuf,
-    /// The file and old text of a pending replacement, whose new text is in the next block.
+    /// The file and the old text of a replacement in progress. The next code block holds the new
+    /// text.
     pending_replacement: Option<(PathBuf, String)>,
     commands: usize,
     edits: usize,
@@ -96,7 +97,7 @@ impl TutorialRunner {
         self.edits += 1;
     }
 
-    /// Runs each command in a block and checks that it prints the lines that follow it.
+    /// Runs each command in a code block. The lines after a command are its expected output.
     fn run_commands(&mut self, lines: &[&str]) {
         let mut rest = lines;
         while let Some((command, after)) = rest.split_first() {

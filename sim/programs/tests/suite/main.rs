@@ -1,6 +1,8 @@
-//! Programs of the project's own as nodes: their threads, clocks, sockets and files.
+//! Tests that run this project's own test programs as nodes. They cover threads, clocks, sockets
+//! and files.
 //!
-//! Where this machine forbids namespaces, tests that use `run_ok` fail; the others say so and pass.
+//! If the host does not allow Linux namespaces, tests that use `run_ok` fail. The other tests print
+//! a notice and pass.
 
 mod clients;
 mod exits;
@@ -15,7 +17,7 @@ use std::process::Command;
 
 const TRIAL: &str = env!("CARGO_BIN_EXE_squall-trial");
 
-/// What the command printed that runs a scenario; `None` if this machine cannot run programs.
+/// Runs a scenario and returns its stdout, or `None` if the host cannot run programs.
 fn printed(name: &str, seed: u64, scenario: &str) -> Option<String> {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.toml"));
     fs::write(&file, scenario.replace("TRIAL", TRIAL)).expect("the scratch folder is there");
@@ -33,12 +35,12 @@ fn ran(name: &str, seed: u64, scenario: &str) -> Option<Value> {
     Some(serde_json::from_str(&told).unwrap_or_else(|_| panic!("{name}: {told}")))
 }
 
-/// The report of a run that is no error.
+/// Runs a scenario and returns its JSON report. Panics if the scenario could not be run.
 fn run_ok(name: &str, seed: u64, scenario: &str) -> Value {
     ran(name, seed, scenario).expect("programs cannot run here: see `squall doctor`")
 }
 
-/// Compiles a C file below `tests`, and returns the path of the program.
+/// Compiles a C file in the `tests` directory and returns the path of the executable.
 fn compiled(source: &str) -> String {
     let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(source.replace(['/', '.'], "-"));
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
@@ -72,7 +74,7 @@ fn an_hour_of_sleep_in_four_threads_is_over_at_once() {
     assert_eq!(first["outcome"]["digest"], second["outcome"]["digest"]);
 }
 
-/// Their answers do not get mixed up.
+/// Each response must be matched to the right request.
 #[test]
 fn a_client_asks_for_several_things_at_once() {
     let rest = "[cluster]
@@ -87,7 +89,7 @@ fn a_client_asks_for_several_things_at_once() {
     assert!(answered.iter().filter(|one| one["ended"] == "ok").count() > 500);
 }
 
-/// A server that loses its power while three clients write.
+/// Returns a scenario in which the server loses power while three clients are writing.
 fn power_loss(synced: &str) -> String {
     let command = format!("'serve', '{synced}'");
     let rest = "ready = { port = 6379 }
@@ -227,7 +229,8 @@ fn what_is_random_on_this_machine_comes_from_the_seed() {
     assert_eq!(words.iter().filter(|word| is_identifier(word)).count(), 3, "{first}");
     assert_ne!(words[0], words[1]);
     assert_eq!(sentence("draw", &text).as_deref(), Some(&*first));
-    // What the processor itself draws is another number each time; what was said is kept.
+    // The CPU's hardware random numbers differ in every run. Use `keep` to save the program's
+    // output and compare it.
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("kept");
     let keeps = format!("client = 'redis'\nkeep = '{}'", folder.display());
     let text = text.replace("'draw'", "'draw', 'by-processor'").replace("client = 'redis'", &keeps);
@@ -247,7 +250,7 @@ fn what_is_random_on_this_machine_comes_from_the_seed() {
     assert!(one != other || !is_x86_feature_detected!("rdrand"), "{one}");
 }
 
-/// How many processes have this text in their command line.
+/// Counts the processes whose command line contains `text`.
 fn processes_with(text: &str) -> usize {
     let processes = fs::read_dir("/proc").expect("this is Linux").flatten();
     let command = |path: &Path| fs::read(path.join("cmdline")).unwrap_or_default();
@@ -287,7 +290,7 @@ fn a_server_that_refuses_everything_is_quoted() {
     let violated = &told["outcome"]["ending"]["violated"];
     assert_eq!(violated["property"], "serves", "{told}");
     assert_eq!(violated["sentence"], "no operation succeeded: n1 answers `-ERR what?`");
-    // One that it carries out is enough.
+    // The run passes if the server supports at least one of the operations.
     let told = ran("refusing", 1, &text.replace("add = 1", "add = 1, write = 1"));
     assert_eq!(told.expect("it ran before")["outcome"]["ending"], "passed");
 }

@@ -25,8 +25,8 @@ const SCRATCH: &str = env!("CARGO_TARGET_TMPDIR");
 
 fn copies_check(more: &str) -> Check {
     let mut test_name = std::thread::current().name().unwrap_or("main").replace("::", "-");
-    // Saved seeds run first, so a test whose seeds are overridden needs its own regressions
-    // directory.
+    // Seeds saved from earlier failures run first. A test that overrides its seeds therefore needs
+    // its own regressions directory.
     #[expect(clippy::disallowed_methods, reason = "it only names a directory")]
     if env::var_os("SQUALL_SEEDS").or(env::var_os("SQUALL_SEED")).is_some() {
         test_name += "-other-seeds";
@@ -35,7 +35,8 @@ fn copies_check(more: &str) -> Check {
     check.regressions(Path::new(SCRATCH).join("regressions").join(test_name))
 }
 
-/// Runs `fails` and returns its panic message, with host-specific paths replaced by placeholders.
+/// Runs the closure, which must panic, and returns the panic message. Host-specific paths are
+/// replaced by placeholders.
 fn failure_message(fails: impl FnOnce()) -> String {
     let panic = catch_unwind(AssertUnwindSafe(fails)).expect_err("expected a panic");
     let message = panic.downcast_ref::<String>().expect("the panic payload is a string");
@@ -140,7 +141,7 @@ fn finds_accepts_property_with_reason_code() {
     assert!(!seeds.is_empty());
 }
 
-/// A protocol whose nodes each violate one of three similarly named properties, chosen at random.
+/// A protocol with three similarly named properties. Each node violates one of them at random.
 struct ViolatingProtocol;
 
 struct ViolatingNode;
@@ -206,7 +207,7 @@ fn seeds_without_operations_are_vacuous() {
     idle().seed(0).holds();
 }
 
-/// A trigger that never fires makes the check vacuous if the trigger is marked as required.
+/// If a required fault trigger never fires, the check fails as vacuous.
 #[test]
 fn unfired_required_trigger_is_vacuous() {
     let with_trigger = |required: bool| {

@@ -1,5 +1,5 @@
-//! Tests that each consistency model weaker than linearizability is violated by a register with
-//! racing replicas, and satisfied by a single replica.
+//! Tests of the consistency models that are weaker than linearizability. A register with racing
+//! replicas must violate each model, and a single replica must satisfy each model.
 
 use squall::Check;
 use squall::example::Copies;

@@ -29,7 +29,7 @@ enum Mistake {
     Nobody,
     /// Sets a timer without implementing `on_timer`.
     Timer,
-    /// Responds to the client with a message that is not a reply.
+    /// Sends the client a message that the protocol does not recognise as a reply.
     Riddle,
     /// Sends messages in `HashSet` iteration order, which differs between runs.
     Order,

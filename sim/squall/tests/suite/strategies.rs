@@ -7,7 +7,7 @@ use squall::Check;
 use squall::example::Copies;
 use squall::prelude::*;
 
-/// A scenario with crashes and pauses, none of which is needed to trigger the register's bug.
+/// A scenario with crashes and pauses. The register's bug also occurs without these faults.
 const STORM: &str = scenario! {
     [scenario] duration = "8s" calm = "1s"
     [cluster] nodes = 3 clients = 2

@@ -1,5 +1,5 @@
-//! Tests of vacuity detection, which prevents a buggy protocol from passing a scenario that never
-//! exercises it.
+//! Tests of vacuity detection. A check is vacuous if its scenario never exercises the protocol, so
+//! that even a buggy protocol would pass.
 
 use squall::Check;
 use squall::check_histories::Serve;
@@ -88,7 +88,8 @@ impl Protocol for SingleStore {
 
 const CRASHES: &str = "[chaos]\ncrash = { every = '300ms', down = '50ms' }";
 
-/// Returns a three-second check of the store with three nodes, two clients and the given bug.
+/// Returns a check that runs the store with the given bug for three seconds, with three nodes and
+/// two clients.
 fn store_check(bug: &str, tables: &str) -> Check {
     let text = format!(
         "[scenario]\nduration = '3s'\ncalm = '1s'\n[cluster]\nnodes = 3\nclients = 2\n\
@@ -105,8 +106,8 @@ fn panic_message(test: impl FnOnce()) -> String {
     *panic.downcast::<String>().expect("the panic payload is a string")
 }
 
-/// Asserts that `check` fails as vacuous with `reason`, but passes if `rule` is allowed or only a
-/// single seed runs.
+/// Asserts that `check` fails as vacuous with the message `reason`. Also asserts that it passes if
+/// the vacuity rule `rule` is waived, or if only one seed runs.
 #[track_caller]
 fn assert_vacuous(check: &Check, reason: &str, rule: &str) {
     let message = panic_message(|| check.clone().seeds(0..6).holds());
@@ -181,8 +182,8 @@ fn reads_or_writes_that_never_succeed_are_vacuous() {
     store_check("ignores-reads", "[workload]\nmix = { write = 1 }").seeds(0..6).holds();
 }
 
-/// All of these checks pass. `warnings_are_printed_although_output_is_captured` verifies their
-/// warnings.
+/// These checks pass but print warnings. The test
+/// `warnings_are_printed_although_output_is_captured` verifies the warnings.
 #[test]
 fn partial_coverage_gaps_only_warn() {
     let unused = "[[faults]]\nname = 'idle'\nat = '1s'\nnodes = 'leader'\ncrash = {}";

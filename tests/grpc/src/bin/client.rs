@@ -1,5 +1,5 @@
-//! A client for squall's line protocol: reads operations as JSON lines, and prints their results.
-//! `REPLICAS` are the addresses of all replicas.
+//! A client for squall's line protocol. It reads operations as JSON lines and prints their results.
+//! `REPLICAS` lists the addresses of all replicas.
 
 use grpc_store::proto::store_client::StoreClient;
 use grpc_store::proto::{GetRequest, PutRequest};

@@ -1,7 +1,7 @@
-//! A replica. `PEERS` are the addresses of all others.
+//! A replica of the key-value store. `PEERS` lists the addresses of the other replicas.
 //!
-//! Any replica accepts any request. Reads and writes both query a majority for the newest entry,
-//! then store their result on a majority, so that every later operation sees it.
+//! Any replica accepts any request. Each read or write first queries a majority for the newest
+//! entry. It then stores its result on a majority, so that every later operation sees that result.
 
 use grpc_store::proto::peer_client::PeerClient;
 use grpc_store::proto::peer_server::{Peer, PeerServer};
@@ -25,7 +25,7 @@ struct Replica {
     stale_reads: bool,
 }
 
-/// Of two writes with the same version, the one with the higher value is newer.
+/// Returns true if `one` is newer than `other`. If the versions are equal, the higher value wins.
 fn is_newer(one: &Entry, other: &Entry) -> bool {
     (one.version, one.value) > (other.version, other.value)
 }
@@ -40,7 +40,7 @@ fn save(entries: &Entries) -> io::Result<()> {
 }
 
 impl Replica {
-    /// Stores the entry if it is newer than ours, and returns the newer of the two.
+    /// Stores the entry if it is newer than the local entry. Returns whichever entry is newer.
     fn store(&self, entry: Entry) -> io::Result<Entry> {
         let mut known = self.entries.lock().expect("no thread panics");
         if let Some(own) = known.entries.get(&entry.key)
@@ -55,7 +55,7 @@ impl Replica {
         Ok(entry)
     }
 
-    /// Stores the entry on a majority, and returns the newest entry that any of them has.
+    /// Stores the entry on a majority of replicas. Returns the newest entry held by those replicas.
     async fn exchange(&self, entry: Entry) -> Result<Entry, Status> {
         let mut responses = JoinSet::new();
         for mut peer in self.peers.clone() {

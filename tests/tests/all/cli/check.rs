@@ -27,8 +27,8 @@ const WRITE_SKEW_HISTORY: &str = r#"
 {"index":3,"type":"ok","process":1,"f":"txn","value":[["r","y",[]],["append","x",2]]}
 "#;
 
-/// Runs `squall check` with `input` on stdin and compares stdout, stderr (each line prefixed with
-/// `!`) and the exit code with a snapshot.
+/// Runs `squall check` with `input` on stdin. Compares its stdout, stderr and exit code with a
+/// snapshot, in which stderr lines start with `!`.
 fn assert_check_output(arguments: &str, input: &str, want: Expect) {
     let output = run_cli_with_input(&catalogue(), &format!("check {arguments}"), input);
     let stderr: String = output.err.lines().map(|line| format!("! {line}\n")).collect();

@@ -12,10 +12,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 
 const RELEASE_DIR: &str = "released/7ece5b9";
-/// Key sequences that together visit every panel, the story, the faults and both ends of a run.
+/// Key sequences for the replay viewer. Together they visit every panel, the failure excerpt, the
+/// faults, and the start and end of the run.
 const KEYS: [&str; 5] = ["2hs[v", "3<Home>l]", "4<End>V", "5kkd", "6<Home>jjjl"];
 
-/// Returns the stored sweep's violation files whose names end with `suffix`.
+/// Returns the files ending in `suffix` that the stored sweep wrote for its violations.
 fn violation_files(suffix: &str) -> Vec<String> {
     let mut paths = files_with_suffix(&format!("{RELEASE_DIR}/sweep"), suffix);
     paths.retain(|path| path.contains('+') && !path.contains("limit-"));
@@ -43,8 +44,8 @@ fn for_each_mutation(count: u64, case: impl Fn(&mut Mutator, &mut String) -> boo
     assert!((count / 10..count * 9 / 10).contains(&accepted), "{accepted} of {count} accepted");
 }
 
-/// Asserts that a command failed with a one-line error that starts with a file under `path` and a
-/// line number.
+/// Asserts that a command failed with a one-line error. The error must start with the name of a
+/// file under `path`, followed by a line number.
 fn assert_rejected(output: &CommandOutput, path: &str) {
     assert_eq!(
         (output.exit, output.out.as_str(), output.err.lines().count()),
@@ -156,7 +157,7 @@ fn mutated_repros_run_or_are_rejected() {
     });
 }
 
-/// Copies the summary and the repros of the first stored shard. Returns their paths.
+/// Copies the summary and repros of the stored sweep's first shard into `dir`. Returns their paths.
 fn copy_shard(dir: &TempDir) -> Vec<String> {
     let mut copies = Vec::new();
     for path in files_with_suffix(&format!("{RELEASE_DIR}/shard-1"), ".json") {

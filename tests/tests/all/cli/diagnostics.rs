@@ -69,7 +69,8 @@ fn planted_bug_with_different_symptom_is_still_expected() {
     );
 }
 
-/// Reason codes of violations that concern a single point in time, and so have no earlier witness.
+/// Reason codes of violations that involve only one point in time. These violations cite no earlier
+/// event as evidence.
 const REASONS_WITHOUT_WITNESS: [&str; 4] = ["never", "out-of-bounds", "exceeded", "evicted"];
 
 #[test]
@@ -126,8 +127,8 @@ fn chaos_crashes_can_keep_unsynced_writes() {
     assert!(kept > 0 && kept == crashes.count(), "{text}");
 }
 
-/// `clap_complete` does not emit scenario names for these shells. Elvish and PowerShell must also
-/// not treat a scenario name as a subcommand, or they stop completing the flags after it.
+/// `clap_complete` does not emit scenario names for these shells. In addition, Elvish and
+/// PowerShell stop completing flags if they mistake a scenario name for a subcommand.
 #[test]
 fn shell_completions_include_scenario_names() {
     let cases = [

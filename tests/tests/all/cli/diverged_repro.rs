@@ -1,12 +1,12 @@
-//! Tests of repros that pass only because their run has diverged from the recording. In that case,
-//! the original unshrunk run determines the verdict.
+//! Tests of shrunk repros that no longer follow their recorded run. Such a repro may pass although
+//! the bug is still present, so squall takes the verdict from the original, unshrunk run.
 
 use super::fixture_protocol::QUIET;
 use super::harness::{TempDir, run_squall};
 use serde_json::{Value, json};
 
-/// Writes a shrunk repro with its operations removed, to simulate a code change that made the run
-/// diverge. `change` edits the repro's `origin`, which describes the unshrunk run.
+/// Writes a shrunk repro and removes its operations. This simulates a code change that makes the
+/// run diverge. `change` edits the repro's `origin`, which describes the unshrunk run.
 fn write_diverged_repro(dir: &TempDir, change: impl Fn(&mut Value)) -> String {
     let scenario = dir.write_file("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
     let path = dir.path().join("small.json").display().to_string();
@@ -48,7 +48,7 @@ fn diverged_repro_fails_if_original_run_still_fails() {
     );
 }
 
-/// The commands suggested by `run` must refer to the run that it reported.
+/// `squall run` suggests follow-up commands. They must refer to the failing run that it reported.
 #[test]
 fn follow_up_commands_use_the_failing_run() {
     let dir = TempDir::new("strayed-next");

@@ -50,7 +50,7 @@ fn json_reports_required_operations_and_failure_rates() {
     let nearest = &value["nearest"];
     assert!(nearest["change"].as_str().is_some_and(|change| change.starts_with("without ")));
     assert_ne!(nearest["fails"][0], nearest["passes"][0]);
-    // Every step of the story must appear in the run's event log.
+    // Every step of the failure excerpt must appear in the run's event log.
     let log = run_squall(&format!("run {path} --events")).out;
     for step in value["story"].as_array().expect("a list") {
         let text = step["text"].as_str().expect("a string");

@@ -25,7 +25,7 @@ struct FragileNode {
 thread_local! {
     /// Number of runs started on this thread.
     static RUNS: Cell<u32> = const { Cell::new(0) };
-    /// Mock wall clock, advanced by the slow property.
+    /// Mock wall clock. The deliberately slow property check advances it.
     static CLOCK: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
@@ -39,7 +39,8 @@ impl Node for FragileNode {
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, (): ()) {
         self.ticks += 1;
-        // The scenario has three nodes, but the shrinker may try a single node, which panics here.
+        // This panics in a single-node cluster. The scenario has three nodes, but the shrinker may
+        // try reducing them to one.
         let peer = cx.peers().next().expect("a cluster has several nodes");
         match (self.case.as_str(), self.ticks) {
             _ if !self.is_first => {}

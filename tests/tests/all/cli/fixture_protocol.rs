@@ -1,5 +1,6 @@
-//! The `office` test protocol, its optional bugs and its scenarios. The first node (the chief)
-//! stores a register, and the other nodes (the clerks) forward client requests to the chief.
+//! The `office` test protocol, with its optional bugs and its scenarios. The first node is the
+//! leader ("chief") and stores a register. The other nodes are followers ("clerks") and forward
+//! client requests to the leader.
 
 use squall::Catalogue;
 use squall::prelude::*;
@@ -18,11 +19,11 @@ pub(crate) struct Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum Bug {
-    /// Clerks serve reads locally instead of forwarding them.
+    /// Followers serve reads locally instead of forwarding them to the leader.
     Stale,
-    /// The chief panics on the third write.
+    /// The leader panics on the third write.
     Panic,
-    /// The chief sends messages to itself forever.
+    /// The leader sends messages to itself forever.
     Endless,
 }
 

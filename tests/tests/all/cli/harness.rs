@@ -97,8 +97,8 @@ pub(crate) fn run_squall(arguments: &str) -> CommandOutput {
     run_cli(&catalogue(), arguments)
 }
 
-/// Runs a command and compares stdout, stderr (each line prefixed with `!`) and the exit code with
-/// a snapshot file.
+/// Runs a command and compares its stdout, stderr and exit code with a snapshot file. In the
+/// snapshot, stderr lines start with `!`.
 pub(crate) fn assert_snapshot(arguments: &str, want: ExpectFile) {
     let output = run_squall(arguments);
     let stderr: String = output.err.lines().map(|line| format!("! {line}\n")).collect();

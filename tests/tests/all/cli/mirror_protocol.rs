@@ -144,7 +144,8 @@ impl Protocol for MirrorProtocol {
     }
 }
 
-/// The test scenario. Replication takes 900 ms, which is most of the 1 s calm phase.
+/// The test scenario. Replication takes 900 ms, so it barely fits in the 1 s fault-free final
+/// phase.
 pub(super) const SCENARIO: &str = r#"
 format = 1
 [scenario]

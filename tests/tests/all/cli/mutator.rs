@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use squall_engine::stream::{Stream, StreamKind};
 
-/// Replacement strings that are almost valid for at least one key.
+/// Strings to substitute for JSON values. Each is nearly valid for some field.
 const EDGE_CASE_STRINGS: [&str; 16] = [
     "",
     "0",
@@ -45,7 +45,8 @@ impl Mutator {
         // An id or name copied from elsewhere in the document is a plausible corruption.
         let other =
             document.pointer(self.pick_random(&pointers).as_str()).expect("pointer exists").clone();
-        // Choose the key before the element, or long arrays would get nearly all mutations.
+        // Choose a key first, then an element with that key. Otherwise, nearly all mutations would
+        // land in long arrays.
         let without_indices = |pointer: &String| pointer.replace(char::is_numeric, "");
         let mut keys: Vec<String> = pointers.iter().map(without_indices).collect();
         keys.sort();

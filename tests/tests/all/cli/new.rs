@@ -1,5 +1,5 @@
-//! Tests of `squall new`, the built-in guide, and loading a catalogue from a directory, as a
-//! generated crate does.
+//! Tests of `squall new` and the built-in guide. Also tests loading a catalogue from a directory,
+//! which is how generated crates load theirs.
 
 use super::fixture_protocol::catalogue;
 use super::harness::{CliEnv, run_cli, run_cli_with_env};
@@ -16,7 +16,7 @@ fn create_scratch_dir(name: &str) -> PathBuf {
     dir
 }
 
-/// The tutorial test checks that the generated crate builds and passes its tests.
+/// This test does not build the generated crate. The tutorial test builds it and runs its tests.
 #[test]
 fn new_crate_contains_all_template_files() {
     let path = create_scratch_dir("new").join("one-keeper");

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 const RELEASES: [&str; 2] = ["d686107", "7ece5b9"];
-/// The `export` formats that support every run.
+/// The formats in which any run can be exported.
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
 
 /// Runs a command with the built-in catalogue.
@@ -38,7 +38,7 @@ fn run_expecting_exit(arguments: &str, exit: u8) -> CommandOutput {
     output
 }
 
-/// Returns the paths of a release's repros: shrunk, pinned and found by its sweep.
+/// Returns the paths of a release's shrunk repros, pinned repros and the repros from its sweep.
 fn repro_paths(release: &str) -> Vec<String> {
     let mut repros = files_with_suffix(&format!("released/{release}/sweep"), ".json");
     repros.retain(|path| path.contains('+'));
@@ -156,7 +156,7 @@ fn released_sweeps_can_be_merged() {
     }
 }
 
-/// Sweeps with a release's baseline and the same seeds as that release. Returns the summary.
+/// Runs a sweep using the baseline and seeds of an earlier release. Returns the summary.
 fn sweep_with_baseline(out: &TempDir, release: &str, arguments: &str) -> Value {
     let directory = out.path().display();
     let options = format!("--seeds 6 --baseline released/{release}/baseline.json");
@@ -183,8 +183,8 @@ fn released_baselines_still_match_known_failures() {
         }
         let baseline = read_json(format!("released/{release}/baseline.json"));
         assert_eq!(symptoms(&summary["groups"]), symptoms(&baseline["known"]));
-        // An unshrunk group would match the baseline by signature only, which would weaken this
-        // test.
+        // Every failure group must have been shrunk. Unshrunk groups are matched to the baseline by
+        // signature alone, which would weaken this test.
         assert!(summary["unshrunk"].is_null(), "{summary}");
     }
 }
@@ -205,8 +205,8 @@ fn baseline_does_not_hide_new_bug_with_same_signature() {
     }
 }
 
-/// The last event before a missed deadline depends on the shrinker, which has changed since the
-/// release.
+/// The shrinker has changed since the release, so a different event may now precede the missed
+/// deadline. The failure must still match the baseline.
 #[test]
 fn missed_deadline_still_matches_released_baseline() {
     let dir = TempDir::new("released-deadline");

@@ -23,8 +23,8 @@ fn record_run(run: &str) -> Recording {
     read_trace(file).expect("a valid trace")
 }
 
-/// Opens a recording without the protocol's code, sends the keys in `text` and waits for the
-/// session to settle.
+/// Opens a recording without access to the protocol's code. Sends the keys in `text` and waits
+/// until the session is idle.
 fn replay_keys(recording: Recording, text: &str) -> Session<'static> {
     let view = View::new(&recording, "squall replay office");
     let mut session = Session::new(recording, view, None);
@@ -171,8 +171,8 @@ fn count_prefix_repeats_motion_without_switching_panel() {
         (state_after("]").0, state_after("5").1),
         "`]` takes no count, so 5 selects the panel"
     );
-    // After a pause, the digit selects a panel, but a following motion key still uses it as a
-    // count.
+    // A digit followed by a pause selects a panel. If a motion key comes next, the digit still acts
+    // as its repeat count.
     let mut session = replay_keys(record_run(run), "5");
     session.handle_key(Key::Char('j'), 10);
     assert_eq!((session.view().cursor, session.view().panel), state_after("5j"));

@@ -122,7 +122,8 @@ fn shrink_rejects_invalid_input_with_one_line_error() {
     );
 }
 
-/// Exceeding a bound by one write is a different failure from exceeding it by many writes.
+/// The shrinker must not turn a run that exceeds a bound by many writes into one that exceeds it by
+/// a single write. That would be a different failure.
 #[test]
 fn shrinking_preserves_magnitude_of_bound_violation() {
     let dir = TempDir::new("shrink-count");
@@ -147,7 +148,8 @@ fn shrink_builtin(dir: &TempDir, run: &str) -> Value {
     serde_json::from_str(&run_cli(&squall_scenarios::catalogue(), &command).out).expect("JSON")
 }
 
-/// This bug is rare. It needs a read just before the first fault, two seconds before the violation.
+/// This bug is rare because it requires a read just before the first fault. The violation occurs
+/// two seconds later.
 #[test]
 fn rare_bug_shrinks_from_thousands_of_operations_to_five() {
     let result =

@@ -34,7 +34,7 @@ fn shrink_run(dir: &TempDir, run: &str) -> ShrinkOutput {
 #[track_caller]
 fn assert_passes_without_bug(dir: &TempDir, mut repro: Value) {
     repro["plan"]["config"]["bug"] = "".into();
-    // Without a signature, only the shrunk plan is run, not the original run.
+    // Remove the signature, so that squall runs only the shrunk plan and skips the original run.
     repro.as_object_mut().expect("an object").remove("signature");
     let output = run_squall(&format!("run {}", dir.write_file("fixed.json", repro.to_string())));
     assert_eq!(output.exit, 0, "{}{}", output.out, output.err);

@@ -7,8 +7,8 @@ use expect_test::{ExpectFile, expect_file};
 use serde_json::Value;
 use std::fs;
 
-/// Sweeps into a new directory and compares the output with a snapshot, in which `OUT` replaces the
-/// directory's path.
+/// Runs a sweep into a new directory and compares the output with a snapshot. In the snapshot,
+/// `OUT` stands for the directory's path.
 fn assert_sweep_snapshot(name: &str, arguments: &str, want: ExpectFile) -> TempDir {
     let dir = TempDir::new(name);
     let path = dir.path().display().to_string();
@@ -28,7 +28,7 @@ fn read_json(dir: &TempDir, name: &str) -> Value {
     serde_json::from_str(&text).expect("valid JSON")
 }
 
-/// Returns the file stem shared by the files of the panic group.
+/// Returns the common file stem of the files written for the failure group that panicked.
 fn panic_group_stem(dir: &TempDir) -> String {
     let group = &read_json(dir, "summary.json")["groups"][0];
     assert_eq!(group["signature"], "panic/panicked", "{group}");

@@ -6,14 +6,15 @@ use super::check_files;
 const ENGINE_LAYERS: [&str; 10] =
     ["base", "config", "env", "api", "faults", "sim", "run", "trace", "subject", "planner"];
 
-/// The engine's files that may import from a higher layer, each with that layer.
+/// Exceptions to the layering rule. Each entry names an engine file and the higher layer that it
+/// may import from.
 const UPWARD_IMPORTS: [(&str, &str); 10] = [
-    // Each kind of fault owns its table in the scenario format.
+    // Each fault type defines its own table of the scenario file format.
     ("config/scenario/mod.rs", "faults"),
     ("config/scenario/tables/mod.rs", "faults"),
     ("config/scenario/validate/faults.rs", "faults"),
     ("config/scenario/validate/mod.rs", "faults"),
-    // A handler's disk operations are effects.
+    // Disk operations are recorded as handler effects, which `api` defines.
     ("env/disk/access.rs", "api"),
     // `Stream` samples exponential delays.
     ("base/stream.rs", "env"),
@@ -25,7 +26,7 @@ const UPWARD_IMPORTS: [(&str, &str); 10] = [
     ("subject/mod.rs", "planner"),
 ];
 
-/// Returns what follows each `crate::` in the code before a file's unit tests.
+/// Returns the text after each `crate::` in a file, ignoring the file's unit tests.
 fn crate_paths(text: &str) -> impl Iterator<Item = &str> {
     let code = text.split("#[cfg(test)]\nmod tests").next().unwrap_or(text);
     let lines = code.lines().filter(|line| !line.trim_start().starts_with("//"));

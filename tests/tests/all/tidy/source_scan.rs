@@ -51,9 +51,9 @@ fn function_length(lines: &[&str]) -> Option<usize> {
     Some(head + body + 2)
 }
 
-/// Returns the lines of code with their line numbers. Skips the contents of multi-line raw strings
-/// and lines that hold only a string literal, since test data and recorded output cannot be
-/// wrapped.
+/// Returns the lines of code with their line numbers. Skips the contents of multi-line raw strings,
+/// and lines that contain only a string literal. Those hold test data or recorded output, which
+/// cannot be wrapped.
 pub(super) fn code_lines(text: &str) -> Vec<(usize, &str)> {
     let mut in_raw_string = false;
     let mut lines = Vec::new();

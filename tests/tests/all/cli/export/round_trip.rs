@@ -1,5 +1,5 @@
-//! Checks that `export --format jepsen-edn | check -` reproduces the verdict of the run, unless
-//! `export` rejects the run.
+//! Checks that `export --format jepsen-edn | check -` gives the same verdict as the original run,
+//! for every run that can be exported.
 
 use crate::cli::fixture_protocol;
 use crate::cli::harness::{CommandOutput, TempDir, run_cli, run_cli_with_input};
@@ -9,7 +9,8 @@ fn export_edn(catalogue: &Catalogue, run: &str) -> CommandOutput {
     run_cli(catalogue, &format!("export {run} --format jepsen-edn"))
 }
 
-/// Asserts that the export succeeds silently and that `check` prints `verdict`; returns the EDN.
+/// Asserts that the export succeeds without warnings and that `check` prints `verdict`. Returns the
+/// exported EDN.
 #[track_caller]
 fn assert_round_trip(catalogue: &Catalogue, run: &str, exit: u8, verdict: &str) -> String {
     let exported = export_edn(catalogue, run);
