@@ -13,8 +13,8 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-/// A benchmark function. Takes the number of rounds and a clock, and returns the deliveries per
-/// second of the simulator and of a minimal event loop.
+/// A benchmark function. It takes the number of rounds and a clock. It returns two rates in
+/// messages delivered per second: the simulator's, then that of a minimal event loop.
 pub type BenchmarkFn = dyn Fn(usize, &dyn Fn() -> Duration) -> [f64; 2] + Send + Sync;
 
 /// A registry of protocols and scenarios, indexed by name.
@@ -68,8 +68,8 @@ impl Catalogue {
         self.register_protocols(protocols.into_iter().map(|subject| (subject.about(), subject)))
     }
 
-    /// Registers protocols. Each comes with a label that identifies the protocol to the watchdog
-    /// until its real name is known.
+    /// Registers protocols. Each has a label, which the watchdog reports if the protocol hangs
+    /// before its name has been read.
     fn register_protocols(
         mut self,
         protocols: impl IntoIterator<Item = (&'static str, &'static dyn Subject)>,
@@ -107,7 +107,7 @@ impl Catalogue {
     pub fn scenario_dir(mut self, path: impl AsRef<Path>) -> Catalogue {
         match read_scenario_dir(path.as_ref(), "") {
             Ok(found) => found.into_iter().fold(self, |all, (name, text)| {
-                // Leaking is fine because a catalogue lives until the program exits.
+                // Leaking the strings is fine, because a catalogue lives until the program exits.
                 all.scenario(String::leak(name), String::leak(text))
             }),
             Err(message) => {

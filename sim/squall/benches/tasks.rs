@@ -1,5 +1,5 @@
-//! Compares the cost per event of a service written as async tasks and as a state machine. The two
-//! versions run alternately, and the benchmark measures this thread's CPU time.
+//! Compares the cost per event of two versions of a service: one written as async tasks, the other
+//! as a state machine. They run alternately, and the benchmark measures this thread's CPU time.
 
 #[path = "../guide/service.rs"]
 mod service;

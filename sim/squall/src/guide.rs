@@ -9,7 +9,7 @@ macro_rules! links {
     };
 }
 
-/// Includes the source of the example service for the guide page on tasks.
+/// Includes the source of the example service in the guide page about async tasks.
 macro_rules! service {
     () => {
         concat!("```ignore\n", include_str!("../guide/service.rs"), "```\n")

@@ -65,8 +65,8 @@ pub(crate) fn print_completions(
     Ok(Exit::Fine)
 }
 
-/// Adds the argument values that `clap_complete` omits: those of positional arguments in fish, and
-/// those of all arguments in Elvish and PowerShell.
+/// Adds the completion values that `clap_complete` omits. It omits them for positional arguments in
+/// fish, and for all arguments in Elvish and PowerShell.
 fn add_argument_values(
     script: &mut String,
     shell: Shell,

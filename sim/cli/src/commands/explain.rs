@@ -1,6 +1,7 @@
-//! `squall explain`: shows the events that led to a violation, the faults and operations it depends
-//! on, when it became inevitable, and the closest passing run. `--json` prints the [`Explanation`]
-//! with three extra keys: `kind`, `changed` (the settings that shrinking modified) and `complete`.
+//! `squall explain`: shows the events that led to a violation and the faults and operations that
+//! the violation depends on. It also shows when the violation became inevitable, and the most
+//! similar passing run. `--json` prints the [`Explanation`] with three extra keys: `kind`,
+//! `changed` (the settings that shrinking modified) and `complete`.
 
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
@@ -124,8 +125,8 @@ fn push_section_title(lines: &mut Vec<String>, title: &str, paint: OutputStyle) 
     lines.extend([String::new(), paint.bold(title)]);
 }
 
-/// Formats the story as numbered, timestamped steps. A `-` marks steps that the violation does not
-/// depend on.
+/// Formats the failure excerpt as numbered, timestamped steps. A `-` marks steps that the violation
+/// does not depend on.
 fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     let mut lines = Vec::new();
     if explanation.cut > 0 {
@@ -157,14 +158,16 @@ fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     lines
 }
 
-/// If more operations than this are unneeded, they are summarised in one line.
+/// The maximum number of operations listed as not needed for the failure. A longer list is
+/// summarised in one line.
 const MAX_UNNEEDED_LISTED: usize = 5;
 
-/// The maximum number of needed operations that are listed individually.
+/// The maximum number of operations listed individually as needed for the failure.
 const MAX_NEEDED_LISTED: usize = 10;
 
-/// Formats the effect of removing each ingredient. Long lists of operations are collapsed into a
-/// summary line. Needed operations that appear in the story are listed in preference to others.
+/// Formats the effect of removing each contributing factor. Long lists of operations are collapsed
+/// into a summary line. Among the operations that the failure needs, those in the failure excerpt
+/// have priority for listing.
 fn format_ingredients(
     ingredients: &[&Ingredient],
     story: &[Step],
@@ -211,7 +214,8 @@ fn format_ingredients(
     lines
 }
 
-/// Formats the fraction of reseeded runs that still fail at each sampled event.
+/// Formats, for each sampled event, the fraction of runs that still fail when reseeded from that
+/// event.
 fn format_inevitability(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     let moments = &explanation.moments;
     let runs = moments.first().map_or(0, |moment| moment.runs);

@@ -4,7 +4,8 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::{WIDTH, wrap_words};
 
-/// Expands to the example service that is appended to the page on tasks.
+/// Expands to the source of the example service, which is appended to the guide page about async
+/// tasks.
 macro_rules! service {
     () => {
         concat!("```rust\n", include_str!("../../guide/service.rs"), "```\n")

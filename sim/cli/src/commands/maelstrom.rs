@@ -187,8 +187,8 @@ fn format_chaos_table(faults: &[Nemesis], seconds: u32, nodes: u32) -> String {
     text
 }
 
-/// Formats `[[faults]]` entries that inject one fault of each kind early in the run, because
-/// `[chaos]` generates no faults for some seeds.
+/// Formats `[[faults]]` entries that inject one fault of each kind early in the run. Without them,
+/// some seeds would have no faults, because `[chaos]` is random.
 fn format_initial_faults(faults: &[Nemesis], interval: u32, time_limit: u32) -> String {
     let window = u64::from(interval.min(time_limit)) * 1000;
     let at = format!("at = \"{}ms..{}ms\"", window / 10, window / 2);
@@ -336,7 +336,7 @@ latency = {}
         Ok(text)
     }
 
-    /// Returns the number of nodes and the index in the first node's name.
+    /// Returns the node count and the number at which node names start, such as 1 for `n1`.
     fn node_range(&self) -> Result<(u32, u8), CliError> {
         if let Some(count) = self.node_count {
             return Ok((count, 0));

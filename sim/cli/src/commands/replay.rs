@@ -98,8 +98,9 @@ pub(crate) fn replay(
     Ok(Exit::Fine)
 }
 
-/// Returns arguments that reproduce a trace's run from the protocol's code, if there are any. The
-/// scenario and seed alone give a different run if the trace was shrunk or recorded with `--set`.
+/// Returns command-line arguments that rerun the run stored in a trace, or `None` if none are
+/// found. The scenario and seed are not always enough: the run may have been shrunk or recorded
+/// with `--set`.
 fn rerun_args_for_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Option<String> {
     catalogue.subject(&plan.scenario.protocol)?;
     if let Some((path, _)) = find_sibling_repro(trace, plan) {

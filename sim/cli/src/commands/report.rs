@@ -82,7 +82,7 @@ pub(crate) fn write_report(
         Some((_, origin)) => Some(origin),
         None => find_sibling_repro(name, plan).map(|(_, origin)| origin),
     };
-    // Only a shrunk plan has an explicit list of operations.
+    // A plan with an explicit list of operations has been shrunk.
     let shrunk_from = if plan.operations.is_some() { origin.as_ref() } else { None };
     let page = squall_replay::render_html(&recording, shrunk_from, &commands, findings.as_ref());
     files::write(Path::new(&path), page).map_err(CliError::Usage)?;

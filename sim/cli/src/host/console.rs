@@ -33,8 +33,8 @@ pub struct Console<'a> {
     pub program: String,
     /// Returns the time elapsed since an arbitrary start, for timing runs.
     pub clock: &'a (dyn Fn() -> Duration + Sync),
-    /// Returns true if the user has interrupted the command. After the first call, an interrupt no
-    /// longer terminates the process automatically.
+    /// Returns true if the user has interrupted the command. Once this has been called, an
+    /// interrupt no longer terminates the process, so the command must keep polling.
     pub interrupted: &'a (dyn Fn() -> bool + Sync),
     /// Returns a random seed, for use when the user specifies none.
     pub entropy: &'a dyn Fn() -> u64,

@@ -16,8 +16,8 @@ pub(crate) fn program_invocation() -> String {
 }
 
 /// Returns the `cargo run` command that starts the binary `argv0` (such as `target/debug/NAME`)
-/// from `cwd`, or `None` if the binary does not belong to `package`. Unlike the binary's path,
-/// `cargo run` rebuilds after a change.
+/// from `cwd`. Returns `None` if the binary does not belong to `package`. `cargo run` is preferred
+/// to the binary's path because it rebuilds changed code.
 fn cargo_run_command(argv0: &Path, package: &Path, cwd: &Path) -> Option<String> {
     let name = argv0.file_stem()?.to_str()?;
     let profile = argv0.parent()?.file_name()?.to_str()?;

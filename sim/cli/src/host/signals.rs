@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Once, OnceLock};
 
 static HANDLE: OnceLock<Handle> = OnceLock::new();
-/// Completed the first time that the command calls [`was_interrupted`].
+/// Records whether the command has called [`was_interrupted`].
 static POLLED: Once = Once::new();
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
@@ -32,15 +32,15 @@ fn handle_signal(signal: i32) {
     }
     cleanup::run();
     if !polled {
-        // Re-raise the signal, because a shell aborts a script only if the command was killed by
-        // it.
+        // Re-raise the signal. A shell aborts a running script only if the command was killed by
+        // the signal.
         let _ = emulate_default_handler(signal);
     }
     std::process::exit(i32::from(Exit::Interrupted.code()));
 }
 
-/// Returns true if a signal has arrived since the first call. After the first call, it takes a
-/// second signal to terminate the process.
+/// Returns true if the process has been interrupted. The first call enables graceful shutdown: from
+/// then on, one signal only sets this flag, and a second terminates the process.
 pub(crate) fn was_interrupted() -> bool {
     POLLED.call_once(|| {
         if let Some(handle) = HANDLE.get() {

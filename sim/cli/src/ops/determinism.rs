@@ -2,9 +2,9 @@
 //! second process deliberately uses a different thread, heap layout, environment, working
 //! directory, time zone and locale.
 //!
-//! Rust nodes can also leak state from one run into the next, so they are rerun in this process
-//! too, and the second process runs other seeds first. Real programs are restarted for every run,
-//! so two runs are enough for them.
+//! Rust nodes can also carry state from one run into the next. To detect this, the plan is also
+//! rerun in this process, and the second process runs other seeds first. Real programs are
+//! restarted for every run, so two runs are enough for them.
 
 mod transcript;
 
@@ -22,7 +22,8 @@ use squall_explore::{Executor, FinishedRun};
 use std::time::Duration;
 use transcript::TranscriptDir;
 
-/// The number of other seeds that the second process runs first, to expose leaked state.
+/// The number of other seeds that the second process runs first, to expose state that survives
+/// between runs.
 const WARM_UP_RUNS: u64 = 3;
 
 /// The request sent to the second process.
@@ -88,7 +89,8 @@ impl DeterminismResult {
     }
 }
 
-/// Reruns the plan of `first` and compares the reruns with `here`, the observation of `first`.
+/// Reruns the plan of the run `first`. Compares each rerun with `here`, which holds what was
+/// observed in `first`.
 pub(crate) fn check_determinism(
     executor: &mut Executor<'_>,
     first: &FinishedRun,

@@ -9,8 +9,8 @@ use squall_explore::explain::{Explanation, Options, Scope, explain_with};
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 
-/// Explains a failure while showing a progress line. After the deadline, only the original plan is
-/// run.
+/// Explains a failure while showing a progress line. Once the deadline has passed, modified plans
+/// are skipped and only the original plan is run.
 pub(crate) fn explain_with_progress(
     (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
     scope: Scope,

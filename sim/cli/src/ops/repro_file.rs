@@ -79,8 +79,8 @@ pub(crate) fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<
     planner_from_origin(subject, origin)?.plan(origin.seed.parse().ok()?).ok()
 }
 
-/// Returns true if the repro passes but its run differs from the recorded failing run. A code
-/// change has then altered the run, so the pass does not show that the bug is fixed.
+/// Returns true if the repro passes but its run differs from the recorded failing run. This means
+/// that a code change altered the run, so the pass does not show that the bug is fixed.
 pub(crate) fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
     let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
     repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
@@ -89,7 +89,8 @@ pub(crate) fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
 /// Returns the plan of the run that the repro was created from, if it can be regenerated.
 pub(crate) fn original_plan(subject: &dyn Subject, repro: &Repro) -> Option<Plan> {
     let plan = regenerate_plan(subject, &repro.origin)?;
-    // A sweep may have added faults that the scenario alone does not generate.
+    // A sweep may have added faults that the scenario does not generate. In that case the original
+    // plan cannot be regenerated.
     let mut faults = repro.plan.faults.iter();
     let is_generated = |name: &str| plan.faults.iter().any(|fault| fault.name == name);
     faults.all(|fault| is_generated(&fault.name)).then_some(plan)

@@ -68,9 +68,10 @@ pub(crate) fn shrink_with_progress(
     shrunk
 }
 
-/// Returns the plan that `--pin` derived `plan` from, unless `plan` was edited or the code has
-/// changed. The unpinned plan produces the same run but shrinks much better: a fault that targets
-/// the leader still hits the leader when a different node wins the election.
+/// Returns the plan as it was before `--pin` fixed its faults' times and targets. Returns `None` if
+/// `plan` was edited or the code has changed. The unpinned plan produces the same run but shrinks
+/// much better. For example, a fault that targets the leader still hits it when a different node
+/// wins the election.
 fn recover_unpinned_plan(
     subject: &dyn Subject,
     plan: &Plan,

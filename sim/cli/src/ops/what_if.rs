@@ -29,9 +29,9 @@ use squall_replay::{
 use std::path::Path;
 use std::time::Duration;
 
-/// How long a node stays down after a what-if crash.
+/// How long a node stays down when the user crashes it in a what-if experiment.
 const DOWNTIME: Span = Span::secs(1);
-/// Approximate limit on the total number of events in the reseeded runs of one what-if.
+/// Approximate limit on the total number of events in all reseeded runs of one what-if experiment.
 const MAX_RESEED_EVENTS: u64 = 2_000_000;
 const MAX_RESEEDS: u64 = 16;
 /// Runs with more events than this are too slow to explain interactively.
@@ -75,8 +75,8 @@ impl<'a> ReplayRunner<'a> {
         Ok(WhatIfRun { recording, what: description, share: None })
     }
 
-    /// Reruns the plan several times, reseeded from `event` onwards. Returns the first run that
-    /// does not fail in the same way, or the first run if all of them do.
+    /// Reruns the plan several times, reseeded from `event` onwards. Returns the first rerun that
+    /// avoids the original failure. If every rerun has that failure, returns the first rerun.
     fn try_reseeding(&self, recording: &Recording, event: &Event) -> Result<WhatIfRun, String> {
         let outcome = &recording.outcome;
         let original = (&recording.header.plan, outcome);

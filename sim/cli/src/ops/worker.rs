@@ -35,6 +35,7 @@ pub(crate) fn isolate_subject(
     subject: &'static dyn Subject,
     timeout: Duration,
 ) -> &'static dyn Subject {
-    // Leaking is fine, because the subject lives as long as the process, like the catalogue.
+    // Leaking the allocation is fine, because the wrapped protocol is needed until the process
+    // exits.
     Box::leak(Box::new(Isolated::new(subject, timeout, worker_command)))
 }

@@ -1,4 +1,5 @@
-//! Labels for the ingredients of a failure: the faults, operations and messages it may depend on.
+//! Labels for the contributing factors of a failure: the faults, operations and messages it may
+//! depend on.
 
 use squall_explore::explain::{IngredientKind, RemovalResult};
 
@@ -11,7 +12,7 @@ pub(crate) fn ingredient_kind_name(kind: IngredientKind) -> &'static str {
     }
 }
 
-/// Describes the outcome of rerunning without an ingredient.
+/// Describes the outcome of rerunning with one contributing factor removed.
 pub(crate) fn describe_removal_outcome(without: &RemovalResult) -> String {
     match without {
         RemovalResult::Same => "not needed".to_string(),

@@ -1,4 +1,4 @@
-//! Renders the story of a violation as a space-time diagram, with one column per participant and
+//! Renders a failure excerpt as a space-time diagram, with one column (lane) per participant and
 //! one row per step.
 
 use crate::host::console::OutputStyle;
@@ -8,12 +8,14 @@ use squall_explore::explain::Explanation;
 use squall_replay::abbreviate_name;
 use std::collections::BTreeSet;
 
-/// The lane spacing in characters: wide by default, narrow if there are many participants.
+/// The distance between diagram columns, in characters. The narrow spacing is for diagrams with
+/// many participants.
 const WIDE_PITCH: usize = 5;
 const NARROW_PITCH: usize = 3;
-/// The narrow lane spacing is used if there are more lanes than this.
+/// The maximum number of diagram columns that use the wide spacing.
 const MAX_WIDE_LANES: usize = 10;
-/// The widths reserved to the left of the lanes (event id and time) and to the right (label).
+/// The widths reserved on each side of the diagram: the event id and time on the left, and the
+/// label on the right.
 const PREFIX_WIDTH: usize = 24;
 const LABEL_WIDTH: usize = 24;
 
@@ -118,7 +120,7 @@ impl LaneLayout<'_> {
         cells.into_iter().collect()
     }
 
-    /// Draws a horizontal arrow between two lanes.
+    /// Draws a horizontal arrow between two participants' columns.
     fn draw_arrow(&self, cells: &mut [char], from: usize, to: usize, end: char) {
         let (from, to) = (from * self.pitch, to * self.pitch);
         for (at, cell) in cells.iter_mut().enumerate().take(from.max(to)).skip(from.min(to) + 1) {

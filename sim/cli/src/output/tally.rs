@@ -50,8 +50,8 @@ pub(crate) fn format_summary(tally: &Tally, paint: OutputStyle) -> Vec<String> {
     lines
 }
 
-/// Formats a row for each coverage gap. Failing runs end early and therefore cover less, so if
-/// `reports_failure` is true only the runs' own warnings are shown.
+/// Formats a row for each coverage gap. If `reports_failure` is true, shows only the warnings that
+/// the runs raised. Failing runs end early, so gaps in their coverage are expected.
 pub(crate) fn format_gaps(tally: &Tally, reports_failure: bool, paint: OutputStyle) -> Vec<String> {
     let gaps = if reports_failure { tally.warnings().collect() } else { tally.gaps() };
     let lines = |gap: &Gap| {

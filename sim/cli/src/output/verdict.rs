@@ -133,8 +133,8 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
     }
 }
 
-/// Returns the reason why the client history is too empty to check, or `None` if there are no
-/// clients or an operation succeeded.
+/// If no client operation succeeded, returns a message that explains why there is nothing to check.
+/// Returns `None` if the run has no clients.
 fn empty_history_reason(run: &FinishedRun) -> Option<&'static str> {
     let stats = &run.report.outcome.stats;
     match (stats.operations(), stats.ok, stats.failed) {
@@ -234,7 +234,7 @@ fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<S
     lines.iter().enumerate().map(line).collect()
 }
 
-/// Lists each fault point that fired, with the number of times it fired and was reached.
+/// Lists each fault point that fired, with how often it fired and how often it was reached.
 fn fault_point_items(run: &FinishedRun) -> Vec<String> {
     let taken = run.report.outcome.chances.iter().filter(|chance| chance.taken > 0);
     let format_point = |chance: &FaultPointStats| {
@@ -294,8 +294,8 @@ fn property_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     let mut reached = Vec::new();
     let mut missed = Vec::new();
     let mut not_due = Vec::new();
-    // List only the marks that the scenario requires. The other marks are only meaningful across
-    // many seeds.
+    // List only the coverage marks that the scenario requires. The others are meaningful only
+    // across many seeds.
     let required_marks = &input.run.plan.checks.sometimes;
     for status in &input.run.report.outcome.standings {
         let name = status.name.clone();
@@ -458,7 +458,7 @@ fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
 /// The columns that every phase table has, after the phase name.
 const FIXED_COLUMNS: [&str; 6] = ["from", "p50", "p90", "p99", "p99.9", "max"];
 
-/// A built-in measure that is hidden unless the scenario requests it.
+/// A built-in metric that is hidden unless the scenario requests it.
 const PER_NODE_MESSAGE_RATE: &str = "messages-per-node-per-second";
 
 /// The columns to drop, in this order, if the terminal is too narrow.
@@ -533,8 +533,8 @@ fn align_columns(rows: &[Vec<String>]) -> Vec<String> {
     rows.iter().map(line).collect()
 }
 
-/// Formats each derived measure as a list item, such as `goodput 758.2/s`. If a bound applies to
-/// only part of the run, the value for that part is shown.
+/// Formats each derived metric as a list item, such as `goodput 758.2/s`. If the scenario bounds a
+/// metric for only part of the run, shows the value for that part.
 fn derived_measure_items(stats: &Stats) -> Vec<String> {
     let is_protocol_measure = |name: &str| {
         !is_client_measure(name) && !["retry-ratio", PER_NODE_MESSAGE_RATE].contains(&name)
@@ -548,7 +548,7 @@ fn derived_measure_items(stats: &Stats) -> Vec<String> {
     shown.filter_map(item).collect()
 }
 
-/// Formats the minimum and maximum of each measure that the scenario breaks down by node or by node
+/// Formats the minimum and maximum of each metric that the scenario breaks down by node or by node
 /// kind.
 fn per_node_items(stats: &Stats) -> Vec<String> {
     let per_node = stats.measures.iter().filter(|measure| measure.by.len() > 1);

@@ -1,5 +1,5 @@
-//! Collects diagnostics for a failing test. Shrinks the run, formats its story, and writes a repro
-//! and a trace to the target directory.
+//! Collects diagnostics for a failing test. Shrinks the run, formats the failure excerpt, and
+//! writes a repro and a trace to the target directory.
 
 use super::failure::{LabelledRow, NOT_DETERMINISTIC};
 use super::{environment, regressions, runs};
@@ -37,7 +37,8 @@ pub(super) fn format_first_events(subject: &dyn Subject, run: &FinishedRun) -> V
     }
 }
 
-/// Shrinks a run if it violated a property, formats its story, and writes its repro and trace.
+/// Shrinks a run if it violated a property, formats the failure excerpt, and writes the repro and
+/// the trace.
 pub(super) fn collect_diagnostics(
     subject: &dyn Subject,
     run: &FinishedRun,
@@ -104,7 +105,8 @@ impl DiagnosticsCollector<'_> {
         Some((shrunk.plan, report))
     }
 
-    /// Writes the repro and the trace to the same directory and adds the story to the diagnostics.
+    /// Writes the repro and the trace to the same directory and adds the failure excerpt to the
+    /// diagnostics.
     fn write_files(&mut self, plan: &Plan, first: &Report, origin: Origin, stem: &Path) {
         let mut explain_command = None;
         if find_violation(first).is_some() {
@@ -132,7 +134,7 @@ impl DiagnosticsCollector<'_> {
         files::write(path, repro.map_err(|error| error.to_string())?.to_json())
     }
 
-    /// Reruns the plan to build the story and, if a path is given, to write the trace.
+    /// Reruns the plan to build the failure excerpt. Also writes the trace if a path is given.
     fn rerun_with_story(&mut self, plan: &Plan, first: &Report, trace: Option<&Path>) {
         let mut story_builder = find_violation(first).map(StoryBuilder::new);
         let reader = story_builder.as_mut().map(|story_builder| story_builder as &mut dyn Reader);

@@ -80,8 +80,8 @@ pub(super) fn rerun_command(assignment: &str) -> String {
     format!("{assignment} cargo {runner}{package}{test}")
 }
 
-/// Returns the command that starts a CLI for this crate's protocols: the crate's own binary if it
-/// has the `cli` feature that `squall new` generates, and `squall` otherwise.
+/// Returns the command that starts a CLI for this crate's protocols. This is the crate's own binary
+/// if the crate has the `cli` feature, which `squall new` generates. Otherwise it is `squall`.
 pub(super) fn cli_command() -> String {
     let cargo_toml = std::fs::read_to_string(manifest_dir().join("Cargo.toml")).unwrap_or_default();
     let has_feature = cargo_toml.lines().any(|line| line.starts_with("cli ="));

@@ -36,7 +36,7 @@ impl LabelledRow {
     }
 }
 
-/// Statistics that are reported when no run violated the property that the test expects to fail.
+/// Statistics to report when a test expects a violation but no run produces it.
 #[derive(Debug, Default)]
 pub(super) struct SearchStats {
     pub(super) seeds: usize,
@@ -158,7 +158,8 @@ impl Failure {
         Failure { headline, lines, story: Vec::new(), rows: vec![rerun_row(run.plan.seed)] }
     }
 
-    /// Adds the shrunk run, its story and the paths of its files to the failure message.
+    /// Adds the shrunk run, the failure excerpt and the paths of the saved files to the failure
+    /// message.
     pub(super) fn with_diagnostics(mut self, diagnostics: Diagnostics) -> Failure {
         self.story.extend(diagnostics.story);
         self.rows.extend(diagnostics.rows);

@@ -71,8 +71,8 @@ impl Check {
     /// Sets the scenario, either as TOML text (see [`scenario!`](crate::scenario!)) or as the path
     /// of a `.toml` file in this crate.
     ///
-    /// The `format` and `protocol` keys are optional. Without `duration`, a run lasts 30s, of which
-    /// the last 10s are calm.
+    /// The `format` and `protocol` keys are optional. Without `duration`, a run lasts 30s, and the
+    /// last 10s are fault-free.
     ///
     /// ```
     /// use squall::example::Copies;
@@ -126,8 +126,9 @@ impl Check {
         self
     }
 
-    /// Runs one in every `seeds` seeds twice, starting with the first, and fails if the two runs
-    /// differ. The default is 32. Use 1 to check every seed and 0 to disable the check.
+    /// Sets how often determinism is checked. One in every `seeds` seeds runs twice, starting with
+    /// the first, and the test fails if the two runs differ. The default is 32. Use 1 to check
+    /// every seed and 0 to disable the check.
     pub fn check_determinism_every(self, seeds: u32) -> Check {
         Check { rerun_every: seeds, ..self }
     }
@@ -223,8 +224,8 @@ impl Check {
         let mut coverage = vacuity::empty_coverage(&prepared.planner, &prepared.allowed);
         let mut runs = 0;
         runs::run_seeds(&prepared.planner, &seeds, prepared.jobs, |run| {
-            // If the test has a single seed, exclude the regression seeds so that the vacuity rules
-            // still see one seed.
+            // The vacuity rules depend on the number of seeds. If the test specifies only one, do
+            // not count the saved regression seeds.
             if prepared.seeds.len() > 1 || prepared.seeds == [run.plan.seed] {
                 coverage.add_run(&run);
             }
@@ -485,7 +486,7 @@ impl PreparedCheck {
         Ok(saved.iter().copied().chain(others).collect())
     }
 
-    /// Adds the shrunk run, its story and the paths of its files to a failure.
+    /// Adds the shrunk run, the failure excerpt and the paths of the saved files to a failure.
     fn attach_diagnostics(&self, run: &FinishedRun, failure: Failure) -> Failure {
         let origin = Origin {
             scenario: self.scenario_name().to_string(),

@@ -58,8 +58,8 @@ impl RegressionFile {
         Ok(seeds)
     }
 
-    /// Saves a seed and the reason for its failure. Returns a message with the file's path or the
-    /// write error, which is not fatal.
+    /// Saves a seed and the reason for its failure. Returns a message that gives the file's path or
+    /// the write error. A write error is not fatal.
     pub(super) fn save_seed(&self, seed: u64, reason: &str) -> String {
         let known = self.load_seeds().is_ok_and(|seeds| seeds.contains(&seed));
         let saved = if known { Ok(()) } else { self.append_entry(seed, reason) };
@@ -80,7 +80,7 @@ impl RegressionFile {
     }
 }
 
-/// Converts a name into a safe file name by replacing runs of special characters with `-`.
+/// Converts a name into a safe file name by replacing each sequence of special characters with `-`.
 pub(super) fn sanitize_file_name(name: &str) -> String {
     let is_safe = |ch: char| ch.is_alphanumeric() || "-_.".contains(ch);
     let parts = name.split(|ch| !is_safe(ch)).filter(|part| !part.is_empty());

@@ -7,7 +7,8 @@ use squall_engine::subject::Planner;
 use squall_explore::{Coverage, Gap};
 use std::io::Write;
 
-/// Returns empty coverage for a scenario, with the vacuity rules named in `allowed` waived.
+/// Returns an empty coverage record for a scenario. The vacuity rules named in `allowed` are
+/// disabled.
 pub(super) fn empty_coverage(planner: &Planner<'_>, allowed: &[String]) -> Coverage {
     let mut intent = Intent::from_planner(planner);
     intent.waivers.extend(allowed.iter().filter_map(|name| Waiver::from_name(name)));

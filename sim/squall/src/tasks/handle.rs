@@ -44,14 +44,15 @@ pub(crate) struct SharedState<M: Message> {
     pub(super) last_id: u64,
     pub(super) sleepers: BTreeMap<u64, Option<Waker>>,
     pub(super) syncs: Vec<(Ticket, channel::OneshotSender<Result<(), DiskError>>)>,
-    /// A newly exposed value, which monitors can read after the current handler returns.
+    /// A value that a task has just passed to `Handle::expose`. Monitors can read it after the
+    /// current handler returns.
     pub(super) exposed: Option<Rc<dyn Any>>,
 }
 
 impl<M: Message> SharedState<M> {
     pub(super) fn new(cx: &mut Context<'_, TaskNode<M>>) -> SharedState<M> {
-        // Tasks get a separate random stream, so that they can sample without the handler's
-        // context.
+        // Tasks get their own random stream, so that they can generate random values without access
+        // to the handler's context.
         let seed = cx.random().next_u64();
         SharedState {
             id: cx.id(),
@@ -222,8 +223,8 @@ impl<M: Message> Handle<M> {
         self.with_context(move |cx| cx.broadcast(message));
     }
 
-    /// Queues a closure to run with the handler's [`Context`], for example to record marks,
-    /// measures, notes or claims.
+    /// Queues a closure to run with the handler's [`Context`], for example to record coverage
+    /// marks, metrics, notes or claims.
     pub fn with_context(&self, action: impl FnOnce(&mut Context<'_, TaskNode<M>>) + 'static) {
         self.with_state(|state| state.commands.push_back(Box::new(action)));
     }

@@ -25,8 +25,8 @@ use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
 
-/// The bounds on messages between task-based nodes. Implemented automatically for every type that
-/// meets them.
+/// The trait bounds for messages between task-based nodes. Every type that meets the bounds
+/// implements this trait automatically.
 pub trait Message: Clone + Debug + Hash + 'static {}
 
 impl<M: Clone + Debug + Hash + 'static> Message for M {}

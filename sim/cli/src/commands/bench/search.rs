@@ -52,7 +52,7 @@ until the first hit; a campaign without a hit is censored.
 The first 256 runs of guided and portfolio are planned without feedback, so hits within those runs
 do not show how well the feedback works.";
 
-/// The host interface for a benchmark sweep. Failures are not written to disk.
+/// Provides the clock and watchdogs for a benchmark sweep. Does not write failures to disk.
 struct BenchHost<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
     interrupted: &'a (dyn Fn() -> bool + Sync),

@@ -162,7 +162,8 @@ impl DependencySource {
         if arg.contains("://") {
             return Ok(DependencySource::Git(arg.to_string(), None));
         }
-        // Cargo needs scp-style addresses such as `git@example.org:team/squall.git` as URLs.
+        // Convert an scp-style address such as `git@example.org:team/squall.git` to a URL, which
+        // Cargo requires.
         if let Some((host, path)) = arg.split_once(':')
             && host.contains('@')
         {
@@ -187,9 +188,9 @@ impl DependencySource {
             .unwrap_or(DependencySource::Registry)
     }
 
-    /// Returns the repository that `cargo install --git` installed the binary from. Cargo builds in
-    /// `CARGO_HOME/git/checkouts/NAME/COMMIT` and records the URL in `.crates2.json` in the install
-    /// root.
+    /// Returns the git repository of this binary, if it was installed with `cargo install --git`.
+    /// Cargo builds such a binary in `CARGO_HOME/git/checkouts/NAME/COMMIT`. It records the URL in
+    /// `.crates2.json` in the install root.
     fn from_install_metadata(build_dir: &Path, program: &Path) -> Option<DependencySource> {
         let checkouts = build_dir.ancestors().find(|dir| dir.ends_with("git/checkouts"))?;
         let commit = build_dir.strip_prefix(checkouts).ok()?.iter().nth(1)?.to_str()?;

@@ -63,7 +63,7 @@ pub(crate) fn run(
         };
     }
     let seeds = parse_seed_selection(options)?;
-    // Quote the value, or a directory name such as `7` would be parsed as a number.
+    // Quote the value. Otherwise a directory name such as `7` would be parsed as a number.
     let keep_override =
         options.keep.iter().map(|dir| format!("config.keep={}", Value::from(&**dir)));
     let sets: Vec<String> = options.sets.iter().cloned().chain(keep_override).collect();
@@ -107,8 +107,8 @@ pub(crate) fn run(
     Ok(exit)
 }
 
-/// Warns if the scenario has `[chaos]` faults that no seed can inject. This is only a warning,
-/// because a single run never counts as vacuous.
+/// Warns if the scenario has `[chaos]` faults that no seed can inject. It is not an error, because
+/// the vacuity rules do not apply to a single run.
 fn warn_if_chaos_is_blocked(selected: &SelectedScenario<'_>, console: &mut Console<'_>) {
     for gap in Tally::for_planner(&selected.planner).coverage.gaps(true) {
         console.eprint_line(&format!("squall: warning: {}: {}", selected.name, gap.message()));
@@ -144,8 +144,8 @@ fn reject_keep_option(selected: &[SelectedScenario<'_>], seed: u64) -> Result<()
     Ok(())
 }
 
-/// Returns the plan to run for a repro. Removes any stored `config.keep`, which points to the
-/// original run's directory, and applies `--keep` instead.
+/// Returns the plan to run for a repro. A stored `config.keep` points to the original run's
+/// directory, so it is removed. `--keep` is applied instead.
 fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, CliError> {
     let mut plan = repro.plan.clone();
     if !subject.starts_programs() {
@@ -246,7 +246,7 @@ fn run_repro(
     run_plan(&case, repro_plan(subject, &repro, options)?, options, console, watchdog)
 }
 
-/// The subject of a single run, with the follow-up commands to suggest after the verdict.
+/// What a single run executes, and the follow-up commands to suggest after the verdict.
 struct RunCase<'a> {
     name: &'a str,
     subject: &'a dyn Subject,
@@ -324,8 +324,9 @@ fn run_plan(
     Ok(exit)
 }
 
-/// A finished run whose events can be replayed. Runs of real programs are captured, so the programs
-/// need not be started again. For Rust nodes, rerunning is cheaper than capturing.
+/// A finished run whose events can be replayed. For real programs the events are captured, so the
+/// programs need not be started again. Rust nodes are rerun instead, which is cheaper than
+/// capturing.
 #[derive(Clone, Copy)]
 struct ReplayableRun<'a> {
     run: &'a FinishedRun,
@@ -347,7 +348,8 @@ impl ReplayableRun<'_> {
         Ok(self.run.report.clone())
     }
 
-    /// Creates a repro of the run, with faults pinned to the times and targets that were injected.
+    /// Creates a repro of the run. Each fault is pinned to the time and targets that it had in this
+    /// run.
     fn to_pinned_repro(
         self,
         executor: &mut Executor<'_>,
@@ -357,11 +359,12 @@ impl ReplayableRun<'_> {
         if self.capture.is_none() {
             return executor.record_repro(plan, origin);
         }
-        // Pinning does not change the run, so the capture is also valid for the pinned plan.
+        // Pinning the faults does not change the run, so the captured events are also valid for the
+        // pinned plan.
         Repro::record(plan, origin, &mut |_, reader| self.replay_events(executor, reader))
     }
 
-    /// Returns the story of the violation, or `None` if no property was violated.
+    /// Returns the failure excerpt, or `None` if no property was violated.
     fn build_story(self, executor: &mut Executor<'_>) -> Result<Option<Story>, PlanError> {
         let report = &self.run.report;
         let Ending::Violated(violation) = &report.outcome.ending else { return Ok(None) };
@@ -380,7 +383,8 @@ fn print_heading(line: &str, options: &RunArgs, console: &mut Console<'_>) -> Re
     Ok(())
 }
 
-/// Checks whether a repro is stale, and if so runs the original plan.
+/// If a repro passes but no longer matches its recorded run, runs the plan that the repro was
+/// created from.
 fn check_stale_repro<'a>(
     case: &RunCase<'a>,
     run: &FinishedRun,
@@ -420,7 +424,7 @@ fn print_verdict(
     let original = stale.and_then(StaleRepro::original_run);
     let decisive = original.map_or(finished, |run| ReplayableRun { run, capture: None });
     let run = decisive.run;
-    // Print the verdict even if building the story fails.
+    // Print the verdict even if the failure excerpt cannot be built.
     let (story, story_error) = match decisive.build_story(executor) {
         Ok(story) => (story, None),
         Err(error) => (None, Some(error.to_string())),

@@ -249,7 +249,8 @@ impl SweepEnvironment for SequentialHost<'_> {
         watchdog: &mut Watchdog,
     ) -> Result<FinishedRun, PlanError> {
         let mut executor = Executor::new(subject, self.clock, watchdog);
-        // Safe because `squall run` rejects `config.keep` when there is more than one seed.
+        // Runs cannot overwrite each other's saved files, because `squall run` rejects
+        // `config.keep` when there is more than one seed.
         executor.keep_next_run();
         executor.run_without_history(plan, reader)
     }

@@ -1,4 +1,4 @@
-//! Detects a property whose checks dominate the time of a slow run.
+//! Detects when a slow run spends most of its time checking one property.
 //!
 //! Each property is timed on a short prefix of the run, so that the diagnosis takes less time than
 //! the run itself.
@@ -15,8 +15,8 @@ const SLOW_RUN_MIN_NS: u64 = 2_000_000_000;
 const SLOW_RUN_MAX_RATE: u64 = 50_000;
 /// The shortest duration that can be measured reliably.
 const MIN_MEASURABLE_NS: u64 = 1_000_000;
-/// Each property is timed on `1 / SAMPLE_DIVISOR` of the run's events, but on at least
-/// `MIN_SAMPLE_EVENTS`.
+/// Each property is timed on the first `1 / SAMPLE_DIVISOR` of the run's events. The sample has at
+/// least `MIN_SAMPLE_EVENTS` events.
 const SAMPLE_DIVISOR: u64 = 50;
 const MIN_SAMPLE_EVENTS: u64 = 200;
 

@@ -1,5 +1,5 @@
 //! Handles stale repros. A repro is stale if it passes but no longer matches the recorded failing
-//! run, so the pass does not show that the bug is fixed. The verdict then comes from the original
+//! run. Such a pass does not show that the bug is fixed. The verdict then comes from the original
 //! run that the repro was created from.
 
 use super::multi_run::verdict_label;
@@ -20,8 +20,8 @@ pub(super) struct StaleRepro<'a> {
 }
 
 impl<'a> StaleRepro<'a> {
-    /// Returns `None` unless `run` shows that the repro is stale. For a stale repro, calls
-    /// `on_start` with the original plan and then runs that plan.
+    /// If `run` shows that the repro is stale, calls `on_start` with the original plan and then
+    /// runs that plan. Otherwise returns `None`.
     pub(super) fn detect(
         executor: &mut Executor<'_>,
         repro: &'a Repro,

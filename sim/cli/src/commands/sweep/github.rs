@@ -113,9 +113,9 @@ fn format_annotation(location: &str, title: &str, message: &str) -> String {
     format!("::error {location}title={}::{}", escape_property(title), escape_data(message))
 }
 
-/// Returns `file` relative to the repository root, as GitHub requires. The compiler's paths are
-/// relative to the workspace root, and both the workspace and the current directory may be
-/// subdirectories of the repository.
+/// Returns `file` relative to the repository root, as GitHub requires. Paths from the compiler are
+/// relative to the Cargo workspace instead. The workspace and the current directory may each be a
+/// subdirectory of the repository.
 fn repo_relative_path(file: &str, root: Option<&Path>) -> String {
     let from_root = || {
         let root = root?.canonicalize().ok()?;

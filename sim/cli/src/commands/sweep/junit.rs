@@ -121,7 +121,7 @@ fn failure_test_case(
     };
     let mut groups = summary.groups.iter().filter(matches_failure).peekable();
     let message = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
-    // If several groups match, report the failure unless all of them are in the baseline.
+    // The failure may belong to several groups. Omit it only if all of them are in the baseline.
     if groups.peek().is_some() && groups.all(|group| group.known) {
         return None;
     }
@@ -150,7 +150,7 @@ mod tests {
 
     #[test]
     fn escaped_text_contains_only_valid_xml_characters() {
-        // The `Char` production of XML 1.0, excluding markup characters.
+        // The characters that XML 1.0 allows (its `Char` grammar rule), except markup characters.
         let is_allowed = |ch: char| match ch {
             '<' | '>' | '"' => false,
             '\t' | '\n' | '\r' | ' '..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' => true,

@@ -103,8 +103,8 @@ fn group_findings(RecheckResults { samples, .. }: &RecheckResults<'_>) -> Findin
     let mut findings = Findings::default();
     for (sample, repro) in samples {
         let mut sample = sample.clone();
-        // Groups that an earlier merge has shrunk stay separate, so each needs a distinct file
-        // name.
+        // Shrunk groups from an earlier merge can share a file name but have different
+        // fingerprints. They remain separate groups, so give each its own file name.
         let collides = |(other, _): &(Finding, _)| {
             other.stem == sample.stem && other.fingerprint() != sample.fingerprint()
         };
@@ -118,8 +118,8 @@ fn group_findings(RecheckResults { samples, .. }: &RecheckResults<'_>) -> Findin
     findings
 }
 
-/// Copies the original trace of each group whose run has changed since the sweep, because a new
-/// trace would not match the summary. Returns the remaining groups.
+/// Copies the shard's recorded trace for each group whose run has changed since the sweep. A newly
+/// recorded trace would not match the summary. Returns the unchanged groups.
 fn copy_recorded_traces(
     groups: &[Finding],
     rechecked: &RecheckResults<'_>,

@@ -287,7 +287,8 @@ fn print_heading(
     Ok(())
 }
 
-/// Recovers the findings of a killed sweep in the same output directory by rerunning its repros.
+/// If an earlier sweep in this output directory was killed, recovers its findings by rerunning its
+/// repros.
 fn resume_killed_sweep(
     catalogue: &Catalogue,
     leftovers: &RecoveredSweep,

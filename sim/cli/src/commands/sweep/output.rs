@@ -64,8 +64,8 @@ pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
     failure_exits.fold(base_exit, Exit::max_severity)
 }
 
-/// Returns true if a scenario variant was run but was vacuous or never produced its expected
-/// violation.
+/// Returns true if a scenario variant has runs, and they were vacuous or did not produce the
+/// expected violation.
 pub(super) fn has_unmet_expectations(variant: &VariantSummary) -> bool {
     variant.tally.runs > 0
         && (variant.tally.lacks_expected_violation() || variant.tally.is_vacuous())

@@ -63,7 +63,8 @@ impl ShardResult<'_> {
 }
 
 impl<'a> RecheckResults<'a> {
-    /// Reruns and adds the failures of a shard. The shard's repros must already be validated.
+    /// Reruns a shard's saved failures and adds them to the results. The shard's repros must
+    /// already be validated.
     pub(super) fn recheck_shard(
         &mut self,
         catalogue: &Catalogue,
@@ -133,8 +134,9 @@ impl<'a> RecheckResults<'a> {
     }
 }
 
-/// Returns the finding for one of a group's longer runs, if the run still fails in the same way.
-/// Its run count is 0, because the finding of the shortest run holds the group's total.
+/// Returns the finding for a saved run other than the group's shortest, if it still fails in the
+/// same way. The finding's run count is 0, because the group's total is stored with the shortest
+/// run.
 fn recheck_extra_sample(group: &Finding, repro: &Repro, run: &FinishedRun) -> Option<Finding> {
     if !group.is_reproduced_by(run) {
         return None;

@@ -109,7 +109,7 @@ fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
 /// Formats a failure group: its signature, scenario, run count, message and shortest run.
 fn format_group(index: usize, group: &Finding, paint: OutputStyle) -> Vec<String> {
     let note = match group.judgement {
-        // Without a cause or fingerprint, a different bug could have the same signature.
+        // This group matches the baseline only by its signature, which a different bug could share.
         _ if group.known && group.cause.is_none() && group.fingerprint().is_none() => {
             ", known by its signature"
         }
@@ -193,7 +193,7 @@ fn format_variant_gaps(
     )
 }
 
-/// Returns a warning if shrinking stopped before all runs were fully shrunk.
+/// Returns a warning if shrinking stopped early.
 fn unshrunk_warning(summary: &Summary) -> Option<String> {
     let remaining = format_count(summary.unshrunk, "run");
     let hint = match summary.state {

@@ -85,8 +85,8 @@ impl SchedulerEnv<'_> {
     }
 
     /// Returns the shard of a Slurm array task. Task ids can be arbitrary, so the shard is derived
-    /// from the id modulo the shard count. A task that is resubmitted on its own then runs the same
-    /// shard.
+    /// from the id modulo the shard count. This also keeps a task on the same shard if it is
+    /// resubmitted without the rest of the array.
     fn slurm_shard(&self, count: Option<u64>) -> Result<Shard, String> {
         let index = self.parse_number(SLURM)?.unwrap_or_default();
         let tasks = self.parse_number(SLURM_COUNT)?;

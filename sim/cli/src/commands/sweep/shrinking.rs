@@ -103,8 +103,8 @@ impl Finalizer<'_> {
     }
 }
 
-/// Returns the file stem of an additional run in a group. `index` is the run's zero-based rank by
-/// length.
+/// Returns the file stem for one of a group's additional saved runs. `index` is the run's
+/// zero-based position when the runs are sorted by length.
 pub(super) fn sample_stem(stem: &str, index: usize) -> String {
     format!("{stem}+{}", index + 1)
 }

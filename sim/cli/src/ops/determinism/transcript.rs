@@ -86,8 +86,8 @@ fn diff_transcripts(here: &str, there: &str) -> Option<[String; 3]> {
     };
     let runs = [chunks(here), chunks(there)];
     let same = runs[0].iter().zip(&runs[1]).take_while(|(here, there)| here == there).count();
-    // The two runs may continue with different programs. Skip a program whose chunk is unchanged
-    // and was only reordered.
+    // The first mismatched chunks may come from two different programs. Report the program whose
+    // output changed, and skip one whose output was only reordered.
     let next = runs.iter().filter_map(|run| Some(&run.get(same)?.from));
     let next_chunks = |name: &String| {
         runs.each_ref().map(|run| run[same..].iter().find(|chunk| chunk.from == *name))

@@ -24,8 +24,8 @@ struct CaseStats {
     /// Whether the test calls `holds`. A test that only inspects outcomes is not checked for
     /// vacuity.
     is_asserted: bool,
-    /// Whether a case failed. proptest then generates more cases for shrinking, and the failure
-    /// takes precedence over vacuity.
+    /// Whether a test case failed. If so, the vacuity check is skipped: the failure matters more,
+    /// and proptest generates extra cases while shrinking.
     has_failed: bool,
 }
 
@@ -39,8 +39,8 @@ pub(super) fn record_assertion(site: CallSite, holds: bool) {
     });
 }
 
-/// Adds the coverage of a generated case. After the last of `cases`, returns an error if the cases
-/// were vacuous.
+/// Adds the coverage of a generated test case. Once all `cases` have been generated, returns an
+/// error if together they are vacuous.
 pub(super) fn record_case(
     site: CallSite,
     scenario: &str,

@@ -49,9 +49,9 @@ pub use crate::compat::strategies::*;
 
 impl Check {
     /// Returns a strategy that generates complete plans from random seeds, including the scenario's
-    /// chaos and client operations. Shrinking removes faults and operations and shortens faults.
-    /// The check's own seeds are ignored. If all cases pass, the same vacuity rules apply as for
-    /// that number of seeds.
+    /// `[chaos]` faults and client operations. Shrinking removes faults and operations and shortens
+    /// faults. The check's own seeds are ignored. If all cases pass, the vacuity rules are applied,
+    /// with each case counting as one seed.
     ///
     /// # Panics
     /// Panics if the scenario is invalid.
@@ -61,8 +61,8 @@ impl Check {
         self.build_strategy(ShrinkTargets { faults: true, operations: true })
     }
 
-    /// Returns a strategy that generates the scenario's faults, both listed and from chaos, for use
-    /// with [`Case::with_faults`].
+    /// Returns a strategy that generates the scenario's faults, from both `[[faults]]` and
+    /// `[chaos]`. Use it with [`Case::with_faults`].
     ///
     /// # Panics
     /// Panics if the scenario is invalid.
@@ -262,7 +262,7 @@ pub struct PlanTree {
     original: Case,
     parts: Vec<PlanItem>,
     removed: BTreeSet<PlanItem>,
-    /// Number of items to remove in each step, starting at `cursor` among the remaining items.
+    /// How many of the remaining items each shrinking step removes, starting at `cursor`.
     chunk_size: usize,
     cursor: usize,
     /// Whether a removal has been accepted since the current pass started.
