@@ -26,7 +26,8 @@ pub struct Clock {
     reading: LocalTime,
     /// The sum of all active drifts, in parts per billion relative to true time.
     drift: i64,
-    /// The highest reading that a handler may have observed while running ahead of true time.
+    /// The highest monotonic reading that a handler may have observed. A handler can run ahead of
+    /// true time, so this can be a future reading.
     max_observed: LocalTime,
     /// The offset of the wall clock from the monotonic clock, in nanoseconds.
     wall_offset: i64,
@@ -132,8 +133,9 @@ impl Clock {
 
     /// Increases the drift by `drift` parts per billion, starting at `at`.
     ///
-    /// A handler that runs ahead of true time may already have read the clock at the later time
-    /// `seen`. The clock stays at that reading until it catches up, so it never goes backwards.
+    /// A handler can run ahead of true time, so it may already have read the clock at the later
+    /// time `seen`. To avoid going backwards, the clock holds that reading until the new rate
+    /// catches up with it.
     pub fn drift_by(&mut self, at: Time, drift: i64, seen: Option<Time>) {
         self.max_observed = self.max_observed.max(self.now(seen.unwrap_or(at)));
         self.reading = self.reading + self.local_elapsed(at);

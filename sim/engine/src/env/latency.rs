@@ -131,8 +131,9 @@ struct LogNormal {
 /// down to 2^-32.
 const TAIL_POINTS: usize = 23;
 
-/// Quantiles of the standard normal distribution, at the same boundaries as [`LogNormal`]. All runs
-/// share them, because computing them takes longer than a short run.
+/// Quantiles of the standard normal distribution, at the same boundaries as [`LogNormal`]. They are
+/// computed once and shared by all runs, because computing them takes more time than executing a
+/// short run.
 struct NormalQuantiles {
     body: [f64; SLICES],
     tail: [f64; TAIL_POINTS],
@@ -167,8 +168,9 @@ thread_local! {
 }
 
 impl LogNormal {
-    /// Returns the table from the thread's cache, building it on a miss. Building a table takes
-    /// half as long as a short run, and most runs of a sweep use the same tables.
+    /// Returns the table from the thread's cache, building it on a miss. Caching pays off because
+    /// building a table costs about half the time of a short run, and most runs of a sweep use the
+    /// same tables.
     fn get_or_build(median: Span, p99: Span) -> Arc<LogNormal> {
         TABLE_CACHE.with_borrow_mut(|cache| {
             if cache.len() == CACHE_CAPACITY {

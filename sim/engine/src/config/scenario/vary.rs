@@ -201,9 +201,9 @@ fn parse_range(text: &str) -> Option<Result<Choices<'static>, String>> {
     })
 }
 
-/// Samples a duration from `range`. For readability, the result is a multiple of the largest unit
-/// that divides both endpoints and still leaves at least 1,000 values. Consumes two random values
-/// from `stream`.
+/// Samples a duration from `range`, consuming two random values from `stream`. For readability, the
+/// result is a multiple of a time unit. That unit is the largest one that divides both endpoints
+/// and still leaves at least 1,000 possible results.
 fn sample_round_duration(range: SpanRange, stream: &mut Stream) -> Span {
     let (low, high) = (range.low.as_nanos(), range.high.as_nanos());
     let is_suitable = |unit: &u64| {

@@ -1,4 +1,5 @@
-//! `checks.allow`: the vacuity rules that a scenario may waive.
+//! `checks.allow`: the rules that a scenario may waive. Each rule detects vacuous runs, which pass
+//! without testing what the scenario describes.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -188,9 +188,9 @@ impl<'a> DiskAccess<'a> {
     /// [`Node::on_disk`](crate::node::Node::on_disk) is called when the sync succeeds or fails.
     /// Syncs complete in the order in which they started.
     ///
-    /// If a sync fails, everything written or synced between its start and the failure notification
-    /// is also lost, as on a file system that becomes read-only after an error. Later changes can
-    /// become durable again.
+    /// If a sync fails, later data is lost too: everything written or synced from the start of the
+    /// sync until the node is notified. This models a file system that becomes read-only after an
+    /// error. Changes made after the notification can become durable again.
     pub fn begin_sync(&mut self) -> Ticket {
         self.env.count_effect();
         let after = self.schedule_sync();
@@ -288,7 +288,8 @@ impl<'a> DiskAccess<'a> {
     }
 }
 
-/// Converts a sync outcome to the result that the node receives. A lying sync reports success.
+/// Converts a sync outcome to the result that the node receives. `SyncOutcome::Lie` is reported as
+/// success.
 fn to_sync_result(outcome: SyncOutcome) -> Result<(), DiskError> {
     match outcome {
         SyncOutcome::Durable | SyncOutcome::Lie => Ok(()),

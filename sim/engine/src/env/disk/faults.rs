@@ -1,6 +1,6 @@
 //! Applies active disk faults: I/O errors, lost or misdirected writes, a full disk and slow syncs.
 //!
-//! Invariant: this module consumes no randomness unless the disk has an active fault.
+//! Invariant: this module consumes randomness only while the disk has an active fault.
 
 use super::{Change, Disk, DiskError, DiskImage, FileName, SECTOR};
 use crate::base::ids::Time;
@@ -48,8 +48,8 @@ impl Disk {
         self.faults.push(fault);
     }
 
-    /// Sets the end time of a fault. The disk needs it in advance, because a handler runs before
-    /// the simulation reaches the times of its effects.
+    /// Sets the end time of a fault. The disk needs this time in advance, because a handler runs
+    /// ahead of simulated time and may access the disk after the fault has ended.
     pub(crate) fn set_fault_end(&mut self, fault: u32, until: Time) {
         let matching = self.faults.iter_mut().filter(|active| active.fault == fault);
         matching.for_each(|active| active.until = until);

@@ -1,8 +1,9 @@
 //! The on-disk record format: payload length, record number, header checksum, record checksum and
 //! payload.
 //!
-//! Invariant: only a completely written record decodes successfully, and a corrupt record is not
-//! mistaken for a torn one, except with probability 2^-32.
+//! Invariant: only a completely written record decodes successfully, and a corrupt record can be
+//! distinguished from a torn one. The probability of a checksum collision that breaks this is
+//! 2^-32.
 
 use super::{Bytes, SECTOR};
 use crate::base::misuse::blame_protocol;
@@ -101,8 +102,8 @@ pub(super) fn decode_record(bytes: &[u8]) -> Option<(u64, &[u8])> {
     (checksum.finalize() == record_checksum).then_some((u64::from(number), payload))
 }
 
-/// Returns true if `bytes` is empty or a prefix of record `number`, as a crash can leave it. Any
-/// other undecodable bytes indicate corruption.
+/// Returns true if `bytes` could be the result of a crash while record `number` was being written:
+/// it is empty or a prefix of that record. Any other undecodable bytes indicate corruption.
 pub(super) fn is_torn(bytes: &[u8], number: usize) -> bool {
     let Some((header, rest)) = bytes.split_at_checked(HEADER_LEN) else { return true };
     Header::parse(header).is_some_and(|header| {

@@ -78,8 +78,8 @@ impl<T: DeserializeOwned> Log<'_, T> {
         if !frame::is_torn(&contents[end as usize..], values.len()) {
             return Err(DiskError::Corrupt);
         }
-        // Build the index now, so that an append cannot mistake later corruption for the end of the
-        // log.
+        // Build the index now, while the log is known to be intact. If a record is corrupted later,
+        // an append could otherwise mistake it for the end of the log.
         self.index()?;
         Ok(values)
     }

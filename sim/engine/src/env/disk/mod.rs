@@ -1,9 +1,10 @@
 //! A node's simulated disk: its files, its queue of unsynced changes, and the effect of a crash on
 //! them.
 //!
-//! Invariant: only the durable image survives a crash. Changes reach it in per-file order, either
-//! through a sync or because they happen to survive a crash. Changes that a handler has staged but
-//! not yet performed are visible only to that node, and are always lost in a crash.
+//! Invariant: only the durable image survives a crash. The changes to each file reach that image in
+//! order, either through a sync or because they happen to survive a crash. A handler first stages a
+//! change, and the simulator later performs it. Until then, the change is visible only to that node
+//! and is always lost in a crash.
 
 mod access;
 mod backup;
@@ -51,7 +52,8 @@ pub enum DiskError {
 }
 
 impl DiskError {
-    /// Returns a description of the error that can follow a node name or the word "because".
+    /// Returns a description of the error, phrased so that it can follow a node name or the word
+    /// "because".
     #[must_use]
     pub fn describe(self) -> &'static str {
         match self {
@@ -119,15 +121,17 @@ pub struct Disk {
     /// The sequence numbers of the changes that were lost in a failed sync and will never be
     /// durable.
     failed: Vec<u64>,
-    /// An asynchronous sync that has failed or will fail, and has not yet been reported to the
-    /// node. Until it is reported, no change becomes durable, which keeps the durable changes in
-    /// order.
+    /// An asynchronous sync that has failed or will fail, and whose result the node has not yet
+    /// received. No change becomes durable in the meantime, so that changes never become durable
+    /// out of order.
     unreported_failure: Option<Ticket>,
-    /// Whether the sync in `unreported_failure` has completed, so that new changes are discarded.
+    /// Whether the sync in `unreported_failure` has completed. If it has, new changes are
+    /// discarded.
     discards_changes: bool,
     /// The disk faults that are currently active.
     faults: Vec<ActiveDiskFault>,
-    /// The time that the running handler has reached. Faults that end earlier no longer affect it.
+    /// The time that the running handler has reached. Faults that end before this time no longer
+    /// affect the handler.
     handler_time: Time,
     /// The wrong data that the current read returns because of a `misread` fault.
     misread: Option<DiskImage>,
@@ -145,7 +149,8 @@ pub struct Disk {
     verified: bool,
     /// Whether a write was dropped or misdirected.
     has_lost_write: bool,
-    /// Changes with a lower sequence number were falsely reported as durable by a lying sync.
+    /// Changes with a lower sequence number were reported as durable by a sync that made nothing
+    /// durable (`SyncOutcome::Lie`).
     falsely_synced: u64,
     /// Whether the disk has detected data loss and therefore fails all reads.
     refuses_reads: bool,
@@ -272,16 +277,16 @@ impl Disk {
         self.replaced
     }
 
-    /// Returns true if the disk may have lost durable data in a way that a read after a crash
-    /// detects: either bits have flipped, or the disk is `verified` and has had a fault that loses
-    /// data.
+    /// Returns true if a read after a crash may detect that durable data was lost. This is the case
+    /// if bits have flipped, or if the disk is `verified` and has had a fault that loses data.
     #[must_use]
     pub fn is_corrupt(&self) -> bool {
         self.rotted || self.verified && self.unreliable
     }
 
-    /// Returns true if the disk must still contain everything that the node made durable: it was
-    /// never wiped or restored, and no fault lost or changed its data.
+    /// Returns true if the disk is guaranteed to contain everything that the node made durable.
+    /// This requires that it was never wiped or restored, and that no fault lost or changed its
+    /// data.
     pub(crate) fn is_intact(&self) -> bool {
         !self.replaced && !self.restored && !self.unreliable
     }
@@ -531,8 +536,8 @@ impl Disk {
     }
 
     /// Keeps, tears or drops one unsynced change in a crash. Returns true if the change survives
-    /// intact. `remaining` is the number of changes to the file that still survive, and `torn` is
-    /// whether the next change after those survives partially.
+    /// intact. `remaining` is the number of further changes to the file that survive intact. `torn`
+    /// is whether the first change after those survives partially.
     fn apply_crash_to_change(
         &mut self,
         change: &Change,

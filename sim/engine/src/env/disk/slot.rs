@@ -15,7 +15,8 @@ pub(super) struct SlotMetadata {
     file: &'static str,
     /// The file name of each copy, indexed by copy number.
     names: Vec<FileName>,
-    /// The copies that contain the newest durable value or may do so later, oldest first.
+    /// The copies that must not be overwritten, oldest first. Each one holds the newest durable
+    /// value, or a value that may still become durable.
     in_use: Vec<SlotCopy>,
 }
 

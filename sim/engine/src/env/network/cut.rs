@@ -45,8 +45,8 @@ pub struct Ring {
 
 impl Ring {
     /// Returns true if the link is blocked. A node reaches just enough neighbours on each side to
-    /// form a majority. A ring of three nodes would be fully connected, so one of its links is
-    /// blocked.
+    /// form a majority. With three nodes, that rule would block nothing, so one link is blocked as
+    /// a special case.
     fn blocks(&self, from: usize, to: usize) -> bool {
         let (from, to) = (position_of(&self.places, from), position_of(&self.places, to));
         if from == EVERYWHERE || to == EVERYWHERE {
@@ -64,8 +64,8 @@ impl Ring {
 /// A partition that blocks randomly chosen links in both directions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Graph {
-    /// The node whose links each participant uses. A node maps to itself, and a client maps to a
-    /// node or to [`EVERYWHERE`].
+    /// For each participant, the node whose connectivity it shares. A node maps to itself, and a
+    /// client maps to a node or to [`EVERYWHERE`].
     pub places: Vec<u32>,
     /// The hash key that determines which links are blocked.
     pub key: u64,

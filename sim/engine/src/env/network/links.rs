@@ -78,8 +78,7 @@ impl Degradation {
         }
     }
 
-    /// Returns a message's delay in nanoseconds with this fault applied, given its delay without
-    /// it.
+    /// Applies this fault to a message's `delay` and returns the new delay, in nanoseconds.
     pub(super) fn adjust_delay(&self, delay: u64, now: Time, random: [u32; 4]) -> u64 {
         match self {
             Degradation::Degrade(_) => delay,
@@ -163,8 +162,8 @@ impl ProfileTable {
         Some(overrides)
     }
 
-    /// Returns the one-based index of the profile that results from applying the `covering` entries
-    /// to `base` in order, or 0 if there are none. Creates the profile if needed.
+    /// Applies the `covering` entries to `base` in order, and returns the one-based index of the
+    /// resulting profile. Creates the profile if needed. Returns 0 if `covering` is empty.
     fn intern_profile(
         &mut self,
         merged: &mut BTreeMap<Vec<usize>, u32>,

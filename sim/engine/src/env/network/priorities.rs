@@ -1,5 +1,6 @@
-//! Link priorities. Each link has a fixed extra delay, until a selected message demotes its link to
-//! be the slowest. Priorities are disabled during the calm.
+//! Link priorities. Each link has a fixed extra delay. Certain messages are selected to demote the
+//! link that carries them, which then becomes the slowest link. Priorities are disabled in the
+//! fault-free final phase.
 //!
 //! A message's delay depends only on its link and its sequence number, and consumes no random
 //! numbers.

@@ -1,4 +1,4 @@
-//! Link profiles: the settings of one link, with `[network]` supplying any that are not overridden.
+//! Link profiles: the settings of one link. Settings that are not overridden come from `[network]`.
 
 use super::{LinkOutcome, Loss};
 use crate::base::ids::Time;
@@ -170,8 +170,7 @@ impl EffectiveLink<'_> {
 }
 
 impl Bandwidth {
-    /// Returns the time at which a message of `size` bytes has been transmitted if it starts at
-    /// `start`.
+    /// Returns the time at which the transmission of `size` bytes finishes if it begins at `start`.
     fn transmission_end(&self, start: Time, size: u64) -> Time {
         let nanos = u128::from(size) * 1_000_000_000;
         let nanos = nanos.div_ceil(u128::from(self.rate.as_bytes_per_second()));

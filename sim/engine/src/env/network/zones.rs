@@ -1,6 +1,7 @@
 //! Latencies between zones, based on measured round-trip times.
 //!
-//! A one-way latency is uniformly distributed within 10% of half the cited mean round-trip time.
+//! The mean one-way latency is half of the mean round-trip time cited below. Each latency is
+//! sampled uniformly within 10% of that mean.
 //!
 //! All figures are mean ping times between Amazon EC2 instances.
 //!

@@ -23,13 +23,14 @@ pub(crate) struct Capacity<'a> {
     taken: Vec<bool>,
     /// The end time of an exclusive fault. No node can be acquired until then.
     exclusive_until: Option<Span>,
-    /// Whether `budget.at_least` is set, which may allow all servers to be affected concurrently.
+    /// Whether `budget.at_least` is set. Such a budget may allow all servers to be affected
+    /// concurrently.
     has_floor: bool,
 }
 
 impl<'a> Capacity<'a> {
-    /// Creates a tracker for faults with the given budget claims. Without claims, the limit is a
-    /// minority of each kind of node.
+    /// Creates a tracker for faults that count against the budget categories in `claims`. If there
+    /// are none, the limit is a minority of each kind of node.
     pub(super) fn new(
         roster: &'a Roster,
         budget: &Budget,
@@ -60,7 +61,7 @@ impl<'a> Capacity<'a> {
         }
     }
 
-    /// Reserves budget for `node` for the whole storm. Returns false if no budget is left.
+    /// Reserves budget for `node` for the whole fault phase. Returns false if no budget is left.
     pub(crate) fn reserve(&mut self, node: NodeId) -> bool {
         let Some(kind) = self.roster.kind_of(node) else { return false };
         let Some(left) = self.remaining[kind].checked_sub(1) else { return false };
@@ -172,8 +173,9 @@ impl<'a> Capacity<'a> {
         true
     }
 
-    /// Blocks all other acquisitions until `until`, for a partition that leaves every node
-    /// connected to a majority or has no node count. Returns false if another fault is active.
+    /// Blocks all other acquisitions until `until`. Returns false if another fault is active. This
+    /// is used for partitions that are not counted in nodes, such as those that leave every node
+    /// connected to a majority.
     pub(crate) fn acquire_exclusive(&mut self, at: Span, until: Span) -> bool {
         self.release_expired(at);
         if !self.held.is_empty() || self.is_exclusively_held(at) {

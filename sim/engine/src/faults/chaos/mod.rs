@@ -41,8 +41,8 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
     if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) }
 }
 
-/// The inputs for generating chaos faults: the nodes, the budget, the seed and the end of the
-/// storm.
+/// The inputs for generating chaos faults: the nodes, the budget, the seed and the end of the fault
+/// phase.
 pub(crate) struct ChaosContext<'a> {
     pub(crate) roster: &'a Roster,
     budget: &'a Budget,
@@ -58,13 +58,12 @@ pub(crate) struct LinkTargets {
 }
 
 impl ChaosContext<'_> {
-    /// Creates a capacity tracker for faults with the given budget claims.
+    /// Creates a capacity tracker for faults that count against the budget categories in `claims`.
     pub(crate) fn capacity(&self, claims: &[BudgetCategory]) -> Capacity<'_> {
         Capacity::new(self.roster, self.budget, claims)
     }
 
-    /// Returns the node kinds for which the default budget allows no node to be affected by
-    /// `claim`.
+    /// Returns the node kinds for which the default budget in the category `claim` is zero nodes.
     pub(crate) fn exempt_kinds(&self, claim: BudgetCategory) -> impl Iterator<Item = usize> {
         let by_default = self.budget.limit(claim).is_none();
         let is_exempt = move |(kind_index, kind): &(usize, &str)| {
@@ -203,8 +202,8 @@ impl ChaosContext<'_> {
             let other = arrivals.stream.below(u64::from(self.roster.node_count()));
             let node = capacity.acquire_any(random_bits, at, at + lasts);
             let targets = self.select_links(direction, node, NodeId::node(other as u32));
-            // Generate the fault even if the budget is exhausted, so that later faults do not
-            // change.
+            // Generate the fault even if the budget is exhausted. This consumes the same random
+            // values, so later faults do not change.
             let fault = fault(&mut arrivals.stream, targets);
             if node.is_some() {
                 faults.push(Fault {

@@ -74,8 +74,8 @@ impl FaultBehaviour for Chance {
         let points = state.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
             let selected = self.points.is_empty() || self.points.iter().any(|other| other == name);
-            // Sample for every fault point, so that selecting fewer points does not affect the
-            // others.
+            // Consume a random value for every fault point, selected or not. Removing a point from
+            // the selection then does not affect the other points.
             if state.effect_stream.chance(self.enabled) && selected {
                 for node in targets.selected_nodes() {
                     state.system.enable_point(*node, state.fault_index, point as u32, self.taken);

@@ -143,13 +143,15 @@ impl FaultGenerator for ChaosCrash {
         }
     }
 
-    /// Generates the crashes. A step-triggered crash can occur at any time, so all such crashes
-    /// target one random node, for which budget is reserved for the whole storm.
+    /// Generates the crashes. The time of a step-triggered crash is not known in advance. All such
+    /// crashes therefore target one random node, whose budget is reserved for the whole fault
+    /// phase.
     fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let mut arrivals = context.arrivals("crash", self.every);
         let mut budget = context.capacity(&[BudgetCategory::Down]);
         let victim = context.roster.random_server(&mut arrivals.stream);
-        // A reserved node cannot crash in a group, so step triggers require single-node crashes.
+        // The node that is reserved for step-triggered crashes cannot take part in a zone or
+        // cluster crash. Step triggers are therefore used only if single-node crashes are enabled.
         let single = self.whom.is_empty() || self.whom.contains(&Extent::Node);
         let use_steps = arrivals.stream.below(2) == 1 && single && budget.reserve(victim);
         let mut step = 0;
@@ -199,16 +201,17 @@ impl FaultGenerator for ChaosCrash {
 }
 
 impl ChaosCrash {
-    /// Generates one crash for each node kind that is too small for the budget to allow any. These
-    /// crashes are skipped, which makes the run report why no node of that kind went down.
+    /// Generates one crash for each node kind that has too few nodes for the budget to allow a
+    /// crash. The run skips these crashes and reports the reason, which explains why no node of
+    /// that kind went down.
     fn crashes_for_exempt_kinds(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let node_of = |kind: usize| context.roster.members(kind).next();
         let crash = |node: NodeId| {
             let name = context.roster.name(node);
             Fault {
                 name: format!("{CHAOS_PREFIX}crash-{name}"),
-                // Schedule the crash at the very end, so that the ids of other storm events do not
-                // change.
+                // Schedule the crash at the very end of the fault phase, so that the ids of the
+                // other events in that phase do not change.
                 at: Some(SpanRange::exactly(context.latest_start())),
                 nodes: Some(Target::One(name)),
                 crash: Some(Crash {

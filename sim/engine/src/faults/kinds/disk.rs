@@ -65,8 +65,8 @@ impl Disk {
 }
 
 const EMPTY_FAULT_ERROR: &str = "choose at least one disk fault, such as `write_error`";
-/// The maximum value of `rot`. All bits are flipped within one event, so no other limit bounds that
-/// work.
+/// The maximum value of `rot`. All bits are flipped within one event, so the event limit does not
+/// bound this work.
 const ROT_MAX: u32 = 1_000_000;
 const ROT_LIMIT_ERROR: &str = "`rot` must be at most 1,000,000";
 

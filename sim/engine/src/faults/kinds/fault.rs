@@ -232,7 +232,7 @@ impl Fault {
         }
     }
 
-    /// Returns the duration of the fault, or `None` if it lasts until the calm.
+    /// Returns the duration of the fault, or `None` if it lasts until the fault phase ends.
     #[must_use]
     pub fn length(&self) -> Option<SpanRange> {
         self.behaviour().duration(self.lasts)
@@ -253,8 +253,8 @@ impl Fault {
         self.of.as_ref().or(first_target).map(String::as_str)
     }
 
-    /// Returns true if the fault has a duration or ends on its own, instead of lasting until the
-    /// calm.
+    /// Returns true if the fault has a duration or ends on its own. Other faults last until the
+    /// fault phase ends.
     #[must_use]
     pub fn has_end(&self) -> bool {
         self.behaviour().ends_on_completion() || self.length().is_some()

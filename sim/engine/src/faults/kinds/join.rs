@@ -22,7 +22,8 @@ impl FaultBehaviour for Join {
         for selector in table.fault().selectors() {
             let is_spare = match table.parse_selector(selector) {
                 Some(Selector::Spare) => true,
-                // `spare` may have resolved to a removed node, which a pinned plan lists by name.
+                // The `spare` selector can resolve to a node that was removed earlier. A pinned
+                // plan lists that node by name, so plans may name any node.
                 Some(Selector::Name(id)) => table.roster().is_spare(id) || table.is_in_plan(),
                 _ => false,
             };

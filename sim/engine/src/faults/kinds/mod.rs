@@ -1,5 +1,6 @@
-//! Fault kinds, one per file. Each file defines the kind's config keys, their validation, its
-//! budget claims, how `[chaos]` generates it, and how it is injected and undone.
+//! Fault kinds, one per file. Each file defines the kind's config keys and their validation, the
+//! budget limits that it counts against, how `[chaos]` generates it, and how it is injected and
+//! undone.
 //!
 //! To add a kind, create a file here and add a line to each of the two lists below.
 
@@ -153,8 +154,8 @@ pub(crate) trait FaultBehaviour {
         false
     }
 
-    /// Returns the fault's duration, given the value of `for` in `lasts`. `None` means that the
-    /// fault lasts until the calm.
+    /// Returns the fault's duration. `lasts` is the value of the `for` key. `None` means that the
+    /// fault lasts until the fault phase ends.
     fn duration(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
         lasts
     }
@@ -203,7 +204,8 @@ pub(crate) trait FaultBehaviour {
 pub(crate) enum TargetSpec<'a> {
     /// The targets are given in the common `nodes` key.
     Nodes,
-    /// The targets are given in the kind's own keys, which the string lists for error messages.
+    /// The targets are given in keys specific to this kind. The string lists those keys for error
+    /// messages.
     OwnKeys(&'static str),
     /// The targets are links: those between the given endpoints, or else all links of `nodes`.
     Links(LinkEndpoints<'a>),

@@ -26,8 +26,8 @@ pub struct Slow {
 
 const MISSING_FACTOR_ERROR: &str = "expected `cpu`, `disk` or both";
 
-/// The slowdowns of all active `slow` faults. Overlapping faults use the largest factor, because
-/// multiplying the factors could keep a sync running long after the storm.
+/// The slowdowns of all active `slow` faults. If faults overlap, the largest factor applies.
+/// Multiplying the factors instead could keep a sync running long after the fault phase ends.
 #[derive(Debug, Default)]
 pub(crate) struct ActiveSlowdowns(Vec<NodeSlowdown>);
 

@@ -65,8 +65,8 @@ fn disconnected_nodes(system: &dyn System, members: &[NodeId], cut: Option<&Cut>
         let unreachable = others.filter(|other| blocked(node, *other) || blocked(*other, node));
         unreachable.collect::<Vec<NodeId>>()
     };
-    // A client program may be on every side of a partition, so it cannot serve as the reference
-    // node.
+    // Only servers can be the best-connected node. A client program may be on every side of a
+    // partition, which would hide the partition.
     let roster = system.roster();
     let count = |unreachable: &Vec<NodeId>| {
         unreachable.iter().filter(|id| !roster.is_client_program(**id)).count()

@@ -19,8 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Write};
 
 /// Runs the given `[[faults]]` against a mock cluster and returns the log, one line per action. The
-/// cluster has three nodes and a spare, and `n1` is the leader. The run lasts 30s, of which the
-/// last 10s are calm.
+/// cluster has three nodes and a spare, and `n1` is the leader. The run lasts 30 s, and its last 10
+/// s are the fault-free final phase.
 pub(crate) fn run_faults_on_mock(faults: &str) -> String {
     let text = format!("[cluster]\nnodes = 3\nspares = 1\nclients = 1\n{faults}");
     let document =

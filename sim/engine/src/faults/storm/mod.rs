@@ -1,8 +1,8 @@
-//! The storm: schedules, injects and ends the faults of a run.
+//! The fault injector, [`Storm`], which schedules, injects and ends the faults of a run.
 //!
-//! The storm is independent of protocols and message types, and acts on the cluster through the
+//! The injector is independent of protocols and message types, and acts on the cluster through the
 //! [`System`] trait. Each fault has its own random streams, so randomising its start time, targets
-//! or duration affects nothing else. Faults end when the calm phase begins.
+//! or duration affects nothing else. Faults end when the fault-free final phase (the calm) begins.
 
 mod budget;
 #[cfg(test)]
@@ -45,10 +45,10 @@ use std::rc::Rc;
 #[derive(Default)]
 pub struct Storm {
     faults: Vec<FaultState>,
-    /// Start time of the calm phase, if the run has one.
+    /// Start time of the fault-free final phase, if the run has one.
     calm_start: Option<Time>,
-    /// Time at which even the faults that continue through the calm phase end. Only set if the run
-    /// is extended.
+    /// Time at which all remaining faults end, including those marked `through_calm`. Only set if
+    /// the run is extended.
     last_end: Option<Time>,
     budget: Budget,
     /// Faults that are waiting for a node to take their target role.
@@ -93,7 +93,7 @@ struct FaultState {
     begin_event: EventId,
     /// Latest time at which the fault ends.
     until: Time,
-    /// Whether the calm phase ends the fault early.
+    /// Whether the fault ends early because the fault phase ends.
     cut_short: bool,
     /// Index of the fault's record in `Storm::injections`.
     injection_index: usize,
@@ -129,7 +129,7 @@ pub struct Injection {
     pub whom: String,
     /// The reason why the fault was skipped, if it was.
     pub skipped: Option<String>,
-    /// The reason why the fault had no effect even though it started.
+    /// If the fault started but had no effect, the reason why.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_effect: Option<String>,
 }
@@ -156,12 +156,13 @@ impl FaultState {
 }
 
 impl Storm {
-    /// Returns an empty storm that replaces the real one while that is moved out of the simulator.
+    /// Returns an empty injector. The simulator holds it as a placeholder while the real injector
+    /// is temporarily moved out.
     pub(crate) fn placeholder() -> Storm {
         Storm::default()
     }
 
-    /// Creates the storm for a plan, in its state before the run starts.
+    /// Creates the fault injector for a plan, in its state before the run starts.
     #[must_use]
     pub fn new(plan: &Plan, roster: &Roster, decider: &mut dyn Decider) -> Storm {
         let mut stream = |name: &str| decider.stream(StreamKind::Fault, name_id(name));
@@ -209,7 +210,8 @@ impl Storm {
         self.operator.members()
     }
 
-    /// Returns true if any trigger is armed, and so may need to be notified of a handler's steps.
+    /// Returns true if any trigger is armed. An armed trigger may need to be notified of a
+    /// handler's steps.
     #[inline]
     #[must_use]
     pub fn waits_for_steps(&self) -> bool {
@@ -292,14 +294,14 @@ impl Storm {
         }
     }
 
-    /// Returns the number of the last event, not counting skip events, because a pinned plan omits
-    /// skipped faults and their events.
+    /// Returns the number that the last event would have without the events for skipped faults. A
+    /// pinned plan omits those faults, so it uses this numbering.
     fn event_count_without_skips(&self, system: &dyn System) -> u64 {
         system.last_event().0 - self.skips.len() as u64
     }
 
-    /// Starts a fault, or defers it if an event that must precede it at the same timestamp has not
-    /// happened yet.
+    /// Starts a fault. If the fault must follow an event with the same timestamp, and that event
+    /// has not happened yet, defers the fault instead.
     fn begin_or_defer(&mut self, system: &mut dyn System, fault: u32) {
         let past = self.faults[fault as usize].fault.past.unwrap_or(0);
         if self.event_count_without_skips(system) >= past {
@@ -307,7 +309,7 @@ impl Storm {
         }
         self.deferred.push((past, fault));
         self.deferred.sort_by_key(|deferred| Reverse(*deferred));
-        // As a fallback, start the fault before time advances, even if that event never happens.
+        // That event may never happen. As a fallback, start the fault just before time advances.
         system.schedule_last(fault);
     }
 
@@ -419,8 +421,8 @@ impl Storm {
         let target_text = targets.describe(system);
         let begin_event = self.record_begin(system, index, target_text);
         let state = &mut self.faults[index as usize];
-        // Sample the duration first, because the random values that the injection consumes depend
-        // on the nodes' disks.
+        // Sample the duration before injecting. The number of random values that the injection
+        // consumes depends on the nodes' disks, and must not affect the duration.
         let duration = fault.length().map(|range| state.timing.span(range));
         self.injections[state.injection_index].no_effect =
             no_effect::no_effect_reason(&fault, &targets, duration, system).map(String::from);
@@ -592,7 +594,7 @@ impl Storm {
         }
     }
 
-    /// Starts the calm phase, which ends all faults except those marked `through_calm`.
+    /// Starts the fault-free final phase, which ends all faults except those marked `through_calm`.
     pub fn begin_calm(&mut self, system: &mut dyn System) {
         self.operator.cancel_all_changes();
         self.armed.clear();

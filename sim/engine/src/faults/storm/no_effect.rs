@@ -45,8 +45,8 @@ pub(super) fn no_effect_reason(
     }
 }
 
-/// Returns true if all of the fault's parameters are neutral, such as `loss = "0%"` or
-/// `cpu = "1x"`.
+/// Returns true if all of the fault's parameters have values that change nothing, such as `loss =
+/// "0%"` or `cpu = "1x"`.
 fn has_neutral_parameters(kind: FaultKind<'_>) -> bool {
     match kind {
         FaultKind::Lag(lag) => lag.by.high == Span::ZERO,
@@ -83,7 +83,7 @@ fn blocks_any_link(cut: &Cut, system: &dyn System) -> bool {
 }
 
 impl Outcome {
-    /// Returns the reason why an entry of [`Outcome::strikes`] does not count as an injected fault:
+    /// If an entry of [`Outcome::strikes`] does not count as an injected fault, returns the reason:
     /// the fault was skipped or had no effect.
     #[must_use]
     pub fn why_not_injected<'a>(&self, injection: &'a Injection) -> Option<&'a str> {

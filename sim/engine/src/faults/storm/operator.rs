@@ -69,8 +69,8 @@ impl Operator {
         size as u64 >= u64::from(max_size)
     }
 
-    /// Returns true if at most `min_size` live members remain, counting pending removals but not
-    /// pending additions.
+    /// Returns true if at most `min_size` live members remain. Pending removals are treated as
+    /// complete, and pending additions are ignored.
     pub(crate) fn is_at_min_size(&self, min_size: u32, system: &dyn System) -> bool {
         let removed =
             |node| self.pending.iter().any(|pending| pending.change == Change::Remove(node));

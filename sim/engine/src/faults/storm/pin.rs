@@ -1,8 +1,8 @@
 //! Pinning: records each fault exactly as it was injected, so that it can be replayed without
 //! triggers, roles or random choices.
 //!
-//! A pinned fault starts between the same two events, lasts equally long and has the same targets,
-//! even if other faults are removed from the plan.
+//! A pinned fault keeps its duration and targets, and starts between the same two events. This
+//! holds even if other faults are removed from the plan.
 
 use super::{ResolvedTargets, Storm, System};
 use crate::base::ids::{EventId, NodeId, Time};
@@ -19,7 +19,8 @@ pub(super) enum StartPoint {
     Between,
     /// After this event's handler has returned, but before its effects are performed.
     Handler(EventId),
-    /// Just before the given step of the node that fired the trigger or that the fault names.
+    /// Just before the given step of a node. That node either fired the trigger or is named in the
+    /// fault.
     BeforeStep(u64),
     /// Immediately after the given step, before anything else happens.
     AfterStep(u64),

@@ -1,4 +1,4 @@
-//! The interface through which the storm observes and manipulates a running cluster.
+//! The interface through which the fault injector observes and manipulates a running cluster.
 
 use crate::api::event::EventKind;
 use crate::api::protocol::Change;
@@ -15,7 +15,7 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// A scheduled wake-up of the storm. Faults are identified by their index in the plan.
+/// A scheduled wake-up of the fault injector. Faults are identified by their index in the plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Alarm {
     /// Starts a fault.
@@ -28,7 +28,7 @@ pub enum Alarm {
         /// Index of the fault in the plan.
         fault: u32,
     },
-    /// Skips a fault that has timed out waiting for a node to take its target role.
+    /// Skips a fault because no node took its target role before the timeout.
     GiveUp {
         /// Index of the fault in the plan.
         fault: u32,
@@ -88,7 +88,7 @@ pub trait System {
     ) -> EventId;
     /// Records an informational event that does not affect the run and is excluded from the digest.
     fn remark(&mut self, kind: EventKind, description: fmt::Arguments<'_>) -> EventId;
-    /// Reports that the named fault has ended, so that measures can be timed from this point.
+    /// Reports that the named fault has ended, so that metrics can be timed from this point.
     fn fault_ended(&mut self, name: &str);
 
     /// Returns the network.
@@ -144,8 +144,8 @@ pub trait System {
     /// Sets a node's CPU and disk slowdown factors, in thousandths (1000 is normal speed).
     fn set_speed(&mut self, node: NodeId, cpu: u32, disk: u32);
     /// Slows a node down by the largest unexpired factors in `slowness`. Called with the full list
-    /// of active slowdowns whenever that list changes, so an implementation that runs ahead of
-    /// simulated time can tell when each slowdown ends.
+    /// of active slowdowns whenever that list changes. The list includes end times, which an
+    /// implementation needs if it runs ahead of simulated time.
     fn set_slowness(&mut self, node: NodeId, slowness: &[Slowness]) {
         let worst =
             |part: fn(&Slowness) -> u32| slowness.iter().map(part).max().unwrap_or(FACTOR_ONE);
@@ -160,7 +160,7 @@ pub trait System {
     /// Applies a disk fault to a node. `rng` decides which data is corrupted immediately.
     fn trouble_disk(&mut self, node: NodeId, fault: u32, kind: &Disk, rng: &mut Stream);
     /// Announces the latest time at which a disk fault ends, for implementations that run ahead of
-    /// simulated time. [`System::relieve_disk`] is still called.
+    /// simulated time. [`System::relieve_disk`] is still called when the fault ends.
     fn expect_relief(&mut self, node: NodeId, fault: u32, until: Time) {
         let _ = (node, fault, until);
     }

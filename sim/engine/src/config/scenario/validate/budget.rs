@@ -1,6 +1,6 @@
 //! Validates `[budget]` and rejects explicit faults that always exceed it.
 //!
-//! A fault is rejected only if it could not be injected in any run.
+//! A fault is rejected only if every possible run would have to skip it.
 
 use super::Validator;
 use crate::base::ids::NodeId;
@@ -90,8 +90,8 @@ fn fixed_start_time(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
-/// Returns true if a fault with a fixed start time is certain to still be active at time `at`. The
-/// fault must have started by then.
+/// Returns true if a fault is still active at time `at` in every run. The fault must have a fixed
+/// start time that is no later than `at`.
 fn is_still_active(fault: &Fault, at: Span) -> bool {
     let start = fixed_start_time(fault).unwrap_or_default();
     let is_permanent = fault.crash.as_ref().is_some_and(|crash| crash.for_good);

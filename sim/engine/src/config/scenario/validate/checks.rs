@@ -9,12 +9,12 @@ use crate::config::scenario::protocol_info::{LATENCY, PropertyKind};
 use crate::config::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_enabled};
 use crate::config::scenario::tree::steps;
 
-/// Maximum number of `progress_within` periods in the calm. Progress is polled twice per period,
-/// and polls are not events, so `limits.events` does not bound them.
+/// Maximum number of `progress_within` periods in the fault-free final phase. Progress is polled
+/// twice per period. Polls are not events, so `limits.events` does not bound them.
 const PROGRESS_PERIODS_MAX: u64 = 10_000_000;
 
 impl Validator<'_> {
-    /// Returns the names that `expect` may use: properties, and measures that have bounds.
+    /// Returns the names that `expect` may use: properties, and metrics that have bounds.
     pub(super) fn expectable_violations(&self) -> Vec<&str> {
         let own =
             self.info.properties.iter().filter(|property| property.form != PropertyKind::Sometimes);
@@ -102,7 +102,8 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Checks that a role exists and that its bounds are neither missing nor unsatisfiable.
+    /// Checks that a role exists, that it has at least one bound, and that its bounds can be
+    /// satisfied.
     fn validate_role_bounds(
         &self,
         role_name: &str,
@@ -130,8 +131,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that the model supports the requested consistency model and that convergence, if
-    /// requested, can be observed.
+    /// Checks that the model supports the requested consistency model. If convergence is requested,
+    /// also checks that it can be observed.
     fn validate_consistency(&self) -> Result<(), ScenarioError> {
         let at = steps!["checks", "consistency"];
         let known = &self.info.consistencies;
@@ -165,7 +166,8 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that the run has a calm and that clients only read at the end of it.
+    /// Checks that the run has a fault-free final phase, and that clients issue only reads at the
+    /// end of that phase.
     fn validate_convergence(&self) -> Result<(), ScenarioError> {
         let heading = &self.scenario.scenario;
         let phases = &self.scenario.workload.phases;
@@ -193,11 +195,13 @@ impl Validator<'_> {
         }
     }
 
-    /// Checks that `progress_within` fits in the calm and that there are clients to make progress.
+    /// Checks that `progress_within` fits in the fault-free final phase, and that there are clients
+    /// to make progress.
     fn validate_progress_within(&self, within: Span) -> Result<(), ScenarioError> {
         let at = steps!["checks", "progress_within"];
         let (calm, clients) = (self.scenario.scenario.calm, self.scenario.cluster.clients);
-        // A shrunk plan ends at a safety violation, and has no calm in which this check is due.
+        // This check applies only in the fault-free final phase. A shrunk plan has no such phase,
+        // because it ends at a safety violation.
         if self.is_plan && calm == Span::ZERO {
             return Ok(());
         }
@@ -277,8 +281,8 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Rejects quantile bounds and `by` on a derived measure, which has a single value for the
-    /// whole run.
+    /// Rejects quantile bounds and the `by` key on a derived metric, because such a metric has a
+    /// single value for the whole run.
     fn validate_derived_measure(&self, name: &str, bounds: &Bounds) -> Result<(), ScenarioError> {
         let quantile_keys = specified_bounds(bounds).into_iter().map(|(key, _)| key);
         let mut quantile_keys = quantile_keys.filter(|key| !["min", "max"].contains(key));

@@ -9,8 +9,8 @@ use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::steps;
 use crate::faults::kinds::TargetSpec;
 
-/// The largest TOML integer. The points before and after a step are numbered up to twice this
-/// value.
+/// The largest step number, which is the largest TOML integer. Step `n` has the positions `2 * n`
+/// (before it) and `2 * n + 1` (after it), and both must fit in a `u64`.
 const STEP_MAX: u64 = i64::MAX as u64;
 
 impl Validator<'_> {
@@ -20,10 +20,11 @@ impl Validator<'_> {
             self.validate_fault_name(index, fault)?;
             self.validate_fault_start(index, fault)?;
             if let Some(target) = &fault.nodes {
-                // Bound targets must not be clients, because a later fault that only accepts nodes
-                // may refer to them.
+                // A fault with `bind` must not target clients. A later fault may refer to its
+                // targets by that name, and may accept only nodes.
                 let takes_clients = fault.behaviour().accepts_clients() && fault.bind.is_none();
-                // A pinned link fault lists the clients that `$name` resolved to.
+                // In a pinned plan, `$name` is replaced with the participants that it resolved to.
+                // A link fault may therefore list clients.
                 let takes_clients = takes_clients || (self.is_plan && fault.kind().targets_links());
                 let at = steps!["faults", index, "nodes"];
                 self.validate_target(&at, target, index, takes_clients)?;
@@ -91,7 +92,8 @@ impl Validator<'_> {
         Ok(())
     }
 
-    /// Checks that the fault has exactly one start condition and starts before the calm.
+    /// Checks that the fault has exactly one start condition and starts before the fault-free final
+    /// phase.
     fn validate_fault_start(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let at = fault.at.map(|_| "at");
         let step = fault.step.map(|_| "step");

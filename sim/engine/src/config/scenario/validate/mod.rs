@@ -1,8 +1,8 @@
 //! Validates a scenario against its protocol: all names must exist and all times must be
 //! consistent.
 //!
-//! Invariant: a scenario that passes validation can be run. Otherwise the first error is reported
-//! with its source location.
+//! Invariant: a scenario that passes validation can be run. If validation fails, the first error is
+//! reported with its source location.
 
 mod budget;
 mod checks;
@@ -123,7 +123,7 @@ impl Validator<'_> {
         Err(with_suggestion(self.document.key_error(path, message), name, known))
     }
 
-    /// Returns the time at which the storm ends and the calm begins.
+    /// Returns the time at which the fault phase ends and the fault-free final phase begins.
     fn storm_end(&self) -> Span {
         let heading = &self.scenario.scenario;
         heading.duration.saturating_sub(heading.calm)

@@ -17,7 +17,7 @@ impl Validator<'_> {
         self.validate_target(at, target, index, false)
     }
 
-    /// Validates a target that may select clients if `takes_clients` is true.
+    /// Validates a target. It may select clients only if `takes_clients` is true.
     pub(super) fn validate_target(
         &self,
         at: &[PathSegment],

@@ -1,4 +1,4 @@
-//! Builds the cut that a partition applies: which participants end up on which side.
+//! Builds a partition's cut (its set of blocked links) by assigning each participant to a side.
 
 use super::{ClientSide, Partition, Shape};
 use crate::base::ids::NodeId;
@@ -157,9 +157,9 @@ fn random_spanning_tree(rng: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u
     parents
 }
 
-/// Maps each participant to the node whose connectivity it shares in a ring or graph partition. A
-/// client that cannot reach all nodes maps to the node it last contacted, or initially to the first
-/// server.
+/// Maps each participant to the node whose connectivity it shares in a ring or graph partition. If
+/// the partition applies to clients, each client maps to the node that it last contacted. Before
+/// its first request, it maps to the first server.
 fn anchor_nodes(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
     let client_anchor = |client: NodeId| match clients {
@@ -233,8 +233,8 @@ pub(super) fn assign_group_sides(
     Some((sides, chosen))
 }
 
-/// Moves unlisted client programs to `side` if it has no server. Otherwise the partition might not
-/// block any link.
+/// If `side` has no server, moves the client programs that are not listed in any group to it. An
+/// empty side could leave the partition with no link to block.
 fn fill_empty_side(roster: &Roster, sides: &mut [u32], side: u32) {
     if roster.servers().any(|server| sides[server.index()] & side != 0) {
         return;

@@ -48,8 +48,9 @@ impl FaultGenerator for ChaosPartition {
         }
     }
 
-    /// Isolates at most a minority of each node kind at a time. Ring and graph partitions isolate
-    /// no particular node, so they are generated only while no other node is isolated.
+    /// Generates the partitions, isolating at most a minority of each node kind at a time. Ring and
+    /// graph partitions do not isolate specific nodes, so they are generated only for times at
+    /// which no node is isolated.
     fn generate(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
         let mut arrivals = stage.arrivals("partition", self.every);
         let zones = !stage.roster.zones().is_empty();
@@ -156,8 +157,8 @@ fn generate_two_sided_partition(
             let rest = roster.servers().filter(|node| !roster.is_spare(*node));
             let rest: Vec<NodeId> = rest.filter(|node| !cut.contains(node)).collect();
             let bridge = if rest.is_empty() {
-                // The budget covers every node, so make one the bridge and cut off half of the
-                // rest.
+                // The budget allows all nodes to be isolated, so none is left over as the bridge.
+                // Choose one of them as the bridge, and isolate half of the rest.
                 let bridge = cut.remove(pick_index(bits, cut.len()));
                 stream.shuffle(&mut cut);
                 cut.truncate(cut.len() / 2);

@@ -1,4 +1,4 @@
-//! Partitions that change over time, such as flapping and swizzling.
+//! Partitions that change over time, such as the `flapping`, `rolling` and `swizzle` shapes.
 
 use super::ClientSide;
 use super::cuts::assign_two_sides;
@@ -29,7 +29,8 @@ pub(super) enum PhasePattern {
 }
 
 impl PhasePattern {
-    /// Starts the first swizzle round, in which the last node of `pool` is already cut off.
+    /// Starts the first swizzle round, which isolates nodes one by one and then reconnects them.
+    /// The last node of `pool` is already isolated.
     pub(super) fn start_swizzle(
         pool: Vec<NodeId>,
         use_all: bool,
