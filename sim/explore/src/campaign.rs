@@ -1,7 +1,7 @@
 //! Benchmarks how quickly a search strategy finds a scenario's expected violation.
 //!
-//! A campaign is a sequence of runs that ends at the first hit, that is, the first run with the
-//! expected violation. Campaigns share no feedback, so results depend only on the seeds and not on
+//! A hit is a run that produces the expected violation. A campaign is a sequence of runs that ends
+//! at its first hit. Campaigns share no feedback, so results depend only on the seeds and not on
 //! the number of threads.
 
 use crate::RunVerdict;
@@ -166,8 +166,9 @@ fn measure_with_learning(
     })
 }
 
-/// Runs a campaign until it has made `min_runs` runs and has a hit, or until `max_runs` runs.
-/// Returns the counts for the first `min_runs` runs and the counts up to the first hit.
+/// Runs a campaign until it has both a hit and at least `min_runs` runs, but never for more than
+/// `max_runs` runs. Returns two sets of counts: one for the first `min_runs` runs, and one for the
+/// runs up to the first hit.
 fn run_campaign(
     (kind, first_seed): (StrategyKind, u64),
     (min_runs, max_runs): (u64, u64),

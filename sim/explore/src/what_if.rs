@@ -68,8 +68,9 @@ pub fn drop_or_delay_message(
     Ok(ModifiedPlan { plan, what: description })
 }
 
-/// Finds the send that corresponds to a message event. Among the messages sent on `link` by the
-/// event's cause, prefers a matching kind and then the latest possible arrival.
+/// Finds the send that corresponds to a message event. The candidates are the messages that the
+/// event's cause sent on `link`. Prefers a message of the same kind, and then the one with the
+/// latest possible arrival.
 fn find_send<'a>(
     sends: &'a [SentMessage],
     event: &Event,
@@ -91,8 +92,8 @@ fn find_send<'a>(
     })
 }
 
-/// Crashes `node` right after `event`. The node restarts after `down`, or at the start of the calm
-/// if `down` is `None`.
+/// Crashes `node` right after `event`. The node restarts after `down`, or at the start of the
+/// fault-free final phase if `down` is `None`.
 #[must_use]
 pub fn crash_after_event(
     plan: &Plan,

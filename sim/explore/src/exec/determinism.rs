@@ -54,8 +54,8 @@ impl Reader for Observer {
     }
 }
 
-/// The data used to compare runs: hashes of each event with its node's view, and of the outcome and
-/// history.
+/// The data used to compare runs. It holds one hash per event, which also covers the node's view,
+/// and a hash of the outcome and history.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Observation {
@@ -95,7 +95,7 @@ impl Observation {
 pub struct Difference {
     /// The [summary](Observation::summary) of each of the two runs.
     pub summaries: [String; 2],
-    /// The first event that differs when the plan is rerun, with its description from two reruns.
+    /// The first event that differs between two further reruns, and its description in each rerun.
     /// `None` if the reruns produce identical events.
     pub event: Option<(EventId, [Option<String>; 2])>,
 }

@@ -59,9 +59,9 @@ impl<'a> Executor<'a> {
         self.subject
     }
 
-    /// Allows the next run of real programs to write to the directory named by `config.keep`. All
-    /// other runs ignore that setting, so shrinking, explaining and sweeps cannot overwrite files
-    /// that the user kept.
+    /// Allows the next run of real programs to save its files in the directory named by
+    /// `config.keep`. All other runs ignore that setting, so that shrinking, explaining and sweeps
+    /// cannot overwrite the saved files.
     pub fn keep_next_run(&mut self) {
         self.keep_next = true;
     }

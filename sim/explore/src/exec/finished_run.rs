@@ -24,8 +24,7 @@ pub struct FinishedRun {
 }
 
 impl FinishedRun {
-    /// Creates a placeholder for a run whose report is unavailable, so that only its ending is
-    /// known.
+    /// Creates a placeholder for a run whose ending is known but whose report is unavailable.
     #[must_use]
     pub fn from_ending(plan: Plan, ending: Ending) -> FinishedRun {
         let triggered_faults = plan.faults.iter().filter(|fault| fault.when.is_some());

@@ -24,8 +24,8 @@ pub use crate::compat::watchdog::*;
 /// Default wall-clock limit for a single handler call.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Sentinel meaning that no protocol code is running: between runs, or during history checking,
-/// which has its own limit.
+/// Sentinel meaning that no protocol code is running. It is set between runs, and also during
+/// history checking, which has its own limit.
 const IDLE: u64 = u64::MAX;
 /// Values below this base are the index of the node whose handler is running. Values from the base
 /// upwards identify other callbacks, in the order of [`Callback::ALL`].

@@ -16,8 +16,8 @@ use squall_engine::scenario::Roster;
 use squall_engine::sim::SentMessage;
 use squall_engine::subject::Decisions;
 
-/// Approximate limit on the total events simulated for a story, so that it is fast enough for
-/// interactive use.
+/// Approximate limit on the total events simulated for a failure excerpt. The limit keeps the
+/// analysis fast enough for interactive use.
 const EVENTS_MAX: u64 = 8_000_000;
 
 /// Number of extra network seeds to try after removing an operation. The removal shifts all later
@@ -41,13 +41,13 @@ pub enum IngredientKind {
     Override,
 }
 
-/// The result of rerunning a plan with one ingredient removed.
+/// The result of rerunning a plan with one contributing factor removed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum RemovalResult {
-    /// The same violation occurs, so the ingredient is not needed.
+    /// The same violation occurs, so the removed factor is not needed.
     Same,
-    /// The same violation occurs with other message latencies, so the ingredient only affects
+    /// The same violation occurs with other message latencies, so the removed factor only affects
     /// timing.
     SameAtOtherTimes,
     /// A different violation occurs, with the given signature.
@@ -56,25 +56,27 @@ pub enum RemovalResult {
     Passes,
     /// The run ended without a verdict.
     Undecided,
-    /// The plan was not run, because time ran out or the plan is invalid without the ingredient.
+    /// The plan was not run, because time ran out or the removal made the plan invalid.
     Untried,
 }
 
-/// A fault, operation, delivery or override that can be removed from a run.
+/// A possible contributing factor of a violation: a fault, operation, delivery or override that can
+/// be removed from the run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ingredient {
-    /// The kind of ingredient.
+    /// The kind of contributing factor.
     pub kind: IngredientKind,
-    /// A description of the ingredient.
+    /// A description of the contributing factor.
     pub what: String,
-    /// The event at which the ingredient begins, if any.
+    /// The event at which the contributing factor begins, if any.
     pub event: Option<EventId>,
-    /// The result of rerunning the plan without the ingredient.
+    /// The result of rerunning the plan without this contributing factor.
     pub without: RemovalResult,
 }
 
 impl Ingredient {
-    /// Returns true unless the same violation was seen with only this ingredient removed.
+    /// Returns whether the violation needs this factor. Returns false only if a rerun without the
+    /// factor produced the same violation.
     #[must_use]
     pub fn is_needed(&self) -> bool {
         self.without != RemovalResult::Same
@@ -82,8 +84,8 @@ impl Ingredient {
 }
 
 impl Explainer<'_, '_> {
-    /// Reruns the plan without each ingredient in turn. Returns the ingredients with their results,
-    /// and the modified plans that pass.
+    /// Reruns the plan without each contributing factor in turn. Returns the factors with their
+    /// results, and the modified plans that pass.
     pub(super) fn test_ingredients(
         &mut self,
         story: &[Step],
@@ -145,8 +147,8 @@ impl Explainer<'_, '_> {
         (found, passing.into_iter().map(|(_, change, plan)| (change, plan)).collect())
     }
 
-    /// Returns true if removing the ingredient changes the behaviour of nodes or faults, rather
-    /// than only what clients observe.
+    /// Returns true if removing the contributing factor changes how nodes or faults behave. Returns
+    /// false if it changes only what clients observe.
     fn changes_system_behaviour(&self, ingredient: &Ingredient, story: &[Step]) -> bool {
         let is_response =
             |step: &Step| Some(step.event) == ingredient.event && step.kind == StepKind::Answer;

@@ -31,7 +31,7 @@ use std::collections::BTreeSet;
 
 /// The version of the explanation format.
 pub const EXPLANATION_VERSION: u32 = 1;
-/// Maximum number of steps in a story.
+/// Maximum number of steps in a failure excerpt.
 const STEPS_MAX: usize = 30;
 
 /// An analysis of why a run violated a property.
@@ -49,7 +49,7 @@ pub struct Explanation {
     pub participants: Vec<String>,
     /// The most relevant steps in the causal history of the violation.
     pub story: Vec<Step>,
-    /// Number of less relevant steps omitted from the story.
+    /// Number of less relevant steps omitted from the failure excerpt.
     pub cut: u64,
     /// Faults, operations and deliveries, each with the result of rerunning without it.
     pub ingredients: Vec<Ingredient>,
@@ -64,7 +64,8 @@ pub struct Explanation {
 /// How much analysis an explanation includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// The story, and which of its steps are needed. Fast enough for interactive use.
+    /// The failure excerpt, and which of its steps the violation needs. Fast enough for interactive
+    /// use.
     Story,
     /// Everything in `Story`, plus when the violation became inevitable.
     Curve,
@@ -220,8 +221,9 @@ impl Explainer<'_, '_> {
     }
 
     fn decisions(&self) -> Option<&Decisions> {
-        // Even after a stop, the decisions are needed to list the untried ingredients. That
-        // justifies one more run, unless a run takes seconds.
+        // Listing the untried contributing factors requires the decisions, so record them even
+        // after a stop request. This costs one more run, so skip it for real programs, whose runs
+        // take seconds.
         let is_skipped = || self.subject.starts_programs() && self.is_stopped();
         let record =
             || if is_skipped() { None } else { rerun_for_decisions(self.subject, self.plan) };
@@ -280,7 +282,7 @@ impl Explainer<'_, '_> {
     }
 }
 
-/// Returns the priority of a step in the story, where 0 is the highest.
+/// Returns the priority of a step in the failure excerpt, where 0 is the highest.
 fn step_priority(steps: &[Step], index: usize, required: &BTreeSet<EventId>, message: &str) -> u32 {
     let step = &steps[index];
     let same_node = |other: &&Step| other.place == step.place;

@@ -1,5 +1,5 @@
-//! Finds the nearest passing run: the run that differs from the failing run in one decision and
-//! diverges from it latest.
+//! Finds the nearest passing run. Among the passing runs that differ from the failing run in one
+//! decision, this is the one that diverges latest.
 
 use super::Explainer;
 use crate::results::causal_history::CausalHistoryReader;

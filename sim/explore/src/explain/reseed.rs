@@ -13,7 +13,7 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::{Span, SpanRange};
 
-/// Number of reseeded runs per event. The smaller count is for protocols whose runs take seconds.
+/// Number of reseeded runs per event. Protocols whose runs take seconds use `RESEEDS_SLOW` instead.
 const RESEEDS: u64 = 64;
 const RESEEDS_SLOW: u64 = 8;
 /// Initial and maximum number of events to sample.
@@ -116,9 +116,9 @@ impl Explainer<'_, '_> {
     }
 }
 
-/// Returns a copy of `old` that is reseeded after `event`. If `storm` (the faults generated from
-/// another seed) is given, its later faults replace the faults that have not started yet. `outcome`
-/// is the outcome of running `old`.
+/// Returns a copy of `old` that is reseeded after `event`. `outcome` is the outcome of running
+/// `old`. `storm` optionally holds faults generated from another seed. Its later faults replace
+/// those of `old` that have not started by `event`.
 pub(crate) fn reseeded_plan(
     subject: &dyn Subject,
     old: &Plan,

@@ -76,8 +76,8 @@ pub struct Step {
     pub role: Option<String>,
     /// The term or epoch in the node's view, or 0 if there is none.
     pub term: u64,
-    /// If a message caused the role change, the kind of that message and the nodes that sent that
-    /// kind since the previous role change.
+    /// Set if a message caused the role change. Holds the message kind, and the nodes that have
+    /// sent that kind of message since the previous role change.
     pub with: Option<(String, Vec<String>)>,
     /// The fields of the node's view that the step changed.
     pub changes: Vec<ViewChange>,
@@ -263,8 +263,8 @@ impl CausalHistoryReader {
         is_ancestor
     }
 
-    /// Returns true if an event belongs in the story. Faults, client requests and responses, and
-    /// changes to a node's view are relevant.
+    /// Returns true if an event belongs in the failure excerpt. Faults, client requests and
+    /// responses, and changes to a node's view are relevant.
     fn is_relevant(&self, index: usize, is_ancestor: bool) -> bool {
         let record = &self.records[index];
         match record.event.kind {
@@ -293,8 +293,7 @@ impl CausalHistoryReader {
         }
     }
 
-    /// Returns the nearest kept causal ancestors of each event, skipping over events that are not
-    /// kept.
+    /// For each event, returns its nearest causal ancestors among the events marked in `kept`.
     fn nearest_kept_ancestors(&self, kept: &[bool]) -> Vec<Vec<usize>> {
         let mut nearest: Vec<Vec<usize>> = Vec::with_capacity(kept.len());
         for index in 0..kept.len() {

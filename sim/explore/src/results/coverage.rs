@@ -27,7 +27,7 @@ pub struct Coverage {
     pub reached: BTreeMap<String, CoverageCount>,
     /// For each `always` property, the number of runs that checked it at least once.
     pub looked: BTreeMap<String, u64>,
-    /// For each bounded measure, the number of runs that recorded a sample.
+    /// For each metric that has bounds, the number of runs that recorded a sample.
     pub sampled: BTreeMap<String, u64>,
     /// For each fault with a trigger, the number of runs in which the trigger fired.
     pub triggers: BTreeMap<String, CoverageCount>,
@@ -40,7 +40,8 @@ pub struct Coverage {
     /// alphabetically first is stored.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub skipped: BTreeMap<String, String>,
-    /// For each fault point, the number of runs that reached it and the number that took it.
+    /// For each fault point, the number of runs that reached it and the number of runs that
+    /// injected its fault.
     pub chances: BTreeMap<String, [u64; 2]>,
     /// Number of client operations that succeeded, or `None` if there are no clients.
     pub answered: Option<u64>,
@@ -67,7 +68,7 @@ pub enum MissingCoverage {
     Point(String),
     /// An `always` property that was never checked.
     Look(String),
-    /// A bounded measure that has no samples.
+    /// A metric that has bounds but no samples.
     Sample(String),
     /// A kind of fault that was planned but never injected, with the reason if it was skipped.
     Strike(String, Option<String>),
@@ -75,7 +76,7 @@ pub enum MissingCoverage {
     Fault(String, String),
     /// A fault point that was never reached.
     Chance(String),
-    /// A fault point that was reached but never taken.
+    /// A fault point that was reached but never injected its fault.
     Taken(String),
     /// A trigger that never fired.
     Trigger(String),
@@ -199,8 +200,8 @@ impl Coverage {
         self.runs += other.runs;
         match (&mut self.exercised, &other.exercised) {
             (Some(mine), Some(others)) => mine.merge(others),
-            // Older versions did not record `exercised`. Drop it rather than evaluate all runs by
-            // the counts of only some.
+            // Older versions did not record `exercised`. Drop it, because its counts would cover
+            // only some of the merged runs.
             (Some(_), None) if other.runs > 0 => self.exercised = None,
             (None, Some(others)) if self.runs == other.runs => {
                 self.exercised = Some(others.clone())
@@ -288,7 +289,7 @@ impl Coverage {
         unseen.map(|(name, _)| MissingCoverage::Trigger(name.clone())).collect()
     }
 
-    /// Returns the uncovered items that every scenario requires: property checks, measure samples
+    /// Returns the uncovered items that every scenario requires: property checks, metric samples
     /// and a successful operation.
     fn missing_implicit_requirements(&self) -> Vec<MissingCoverage> {
         let none = |(name, runs): (&String, &u64)| (*runs == 0).then(|| name.clone());

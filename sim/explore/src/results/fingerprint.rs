@@ -69,8 +69,8 @@ impl Fingerprint {
     /// Computes the fingerprint of a violation from the events of `plan` recorded in `run`.
     ///
     /// A shrunk run contains only the faults that it needs, so their kinds characterise the bug.
-    /// Other steps before the last one are not hashed, because they vary between runs of the same
-    /// bug.
+    /// Apart from those faults, only the last step is hashed, because earlier steps vary between
+    /// runs of the same bug.
     #[must_use]
     pub fn from_run(plan: &Plan, violation: &Violation, run: &CausalHistoryReader) -> Fingerprint {
         let faults: BTreeSet<&str> = faults_before_violation(plan, violation, run)

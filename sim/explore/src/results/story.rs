@@ -1,8 +1,9 @@
-//! Builds the story of a violation: a short list of events with the violation, its witnesses, their
-//! causes, and the preceding faults and role changes. A short run is shown in full.
+//! Builds the failure excerpt ([`Story`]) of a violation. This short list of events holds the
+//! violation, its witnesses, their causes, and the preceding faults and role changes. A short run
+//! is shown in full.
 //!
-//! Invariant: the story contains only real events, in the order of the run. Only a window of recent
-//! events is buffered, regardless of the length of the run.
+//! Invariant: the excerpt contains only real events, in the order of the run. Only a window of
+//! recent events is buffered, regardless of the length of the run.
 
 use crate::text::truncate_middle;
 use squall_engine::event::{Event, EventKind};
@@ -15,9 +16,9 @@ use std::collections::{BTreeMap, BTreeSet};
 #[doc(hidden)]
 pub use crate::compat::story::*;
 
-/// Number of events before the violation that are considered for the story.
+/// Number of events before the violation that are considered for the failure excerpt.
 const WINDOW: u64 = 5_000;
-/// Maximum number of events in a story, unless the violation has many witnesses.
+/// Maximum number of events in a failure excerpt, unless the violation has many witnesses.
 const EVENTS_MAX: usize = 8;
 /// Number of context events to show in addition to the violation and its witnesses.
 const CONTEXT_EVENTS: usize = 4;
@@ -26,12 +27,12 @@ const CONTEXT_EVENTS: usize = 4;
 const SHORT_RUN_EVENTS: usize = 20;
 /// Number of events shown from the start of a run.
 const FIRST_EVENTS: usize = 12;
-/// Default width of a story line, in columns.
+/// Default width of a line in a failure excerpt, in columns.
 pub const WIDTH: usize = 110;
-/// Minimum number of events in a story, if the run has that many.
+/// Minimum number of events in a failure excerpt, if the run has that many.
 const EVENTS_MIN: usize = 5;
 
-/// A trace reader that collects the events for the [`Story`] of a violation.
+/// A trace reader that collects the events for a failure excerpt ([`Story`]).
 #[derive(Debug)]
 pub struct StoryBuilder {
     violation: EventId,
@@ -81,7 +82,7 @@ impl NodeRole {
 }
 
 impl StoryBuilder {
-    /// Creates a builder for the story of `violation`.
+    /// Creates a builder for the failure excerpt of `violation`.
     #[must_use]
     pub fn new(violation: &Violation) -> StoryBuilder {
         let last = violation.witnesses.iter().copied().fold(violation.event, EventId::max);
@@ -97,8 +98,8 @@ impl StoryBuilder {
         }
     }
 
-    /// Builds the story. The reports of the original run and the rerun are compared to detect
-    /// nondeterminism.
+    /// Builds the failure excerpt. The reports of the original run and the rerun are compared to
+    /// detect nondeterminism.
     #[must_use]
     pub fn build(self, first: &Report, second: &Report) -> Story {
         let chosen = self.select_events(&first.history);
@@ -133,8 +134,8 @@ impl StoryBuilder {
                 chosen.insert(id);
             }
         }
-        // If a response has no conflicting witness, it contradicts earlier responses, so show the
-        // most recent of them.
+        // The violation may be a response that conflicts with the earlier responses as a whole,
+        // with no single witness. In that case, show the most recent of those responses.
         let responses = || history.iter().filter_map(|operation| operation.completed);
         if self.witnesses.len() < 2 && responses().any(|response| response == self.violation) {
             let earlier: BTreeSet<EventId> =
@@ -155,7 +156,7 @@ impl StoryBuilder {
         chosen
     }
 
-    /// Returns the candidate context events for the story, most important first.
+    /// Returns the candidate context events for the failure excerpt, most important first.
     fn rank_context_events(&self) -> Vec<EventId> {
         let causes = self.cause_chain(self.violation);
         let mut wanted: Vec<EventId> = causes.iter().take(2).copied().collect();
@@ -266,7 +267,7 @@ fn format_roles(roles: &BTreeMap<NodeId, NodeRole>) -> Vec<String> {
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// A short account of the events that led to a violation.
+/// A failure excerpt: a short list of the events that led to a violation.
 #[derive(Clone, Debug)]
 pub struct Story {
     violation: EventId,
@@ -376,8 +377,8 @@ mod tests {
     use super::*;
     use serde_json::Value;
 
-    /// A non-linearizable response has no conflicting witness, so the story shows the preceding
-    /// responses.
+    /// When a non-linearizable response has no conflicting witness, the failure excerpt shows the
+    /// preceding responses instead.
     #[test]
     fn story_includes_earlier_responses_without_conflicting_witness() {
         let violation = Violation {

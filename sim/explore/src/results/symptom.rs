@@ -149,8 +149,8 @@ mod tests {
         assert_eq!(symptom.as_deref(), Some("out of steps: status 2"));
     }
 
-    /// An isolated run reports a stuck handler as text, so the wording is part of the baseline
-    /// format.
+    /// A run in a separate process reports a stuck handler as text. Baselines store that text, so
+    /// its wording must not change.
     #[test]
     fn stuck_handler_cause_is_stable() {
         let stuck = HangReport {

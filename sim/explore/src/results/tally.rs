@@ -121,8 +121,8 @@ impl Tally {
     }
 
     /// Returns the coverage gaps of the runs; see [`Coverage::gaps`]. If the scenario expects a
-    /// violation, only that violation is required, and the gaps are warnings that may explain its
-    /// absence.
+    /// violation, only that violation is required. The gaps are then warnings that may explain why
+    /// it did not occur.
     #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
         if self.runs == 0 || self.as_expected > 0 {

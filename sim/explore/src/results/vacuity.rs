@@ -17,7 +17,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Gap {
-    /// Whether the gap fails the runs as vacuous. If false, the gap is only a warning.
+    /// Whether this gap makes the runs vacuous, which counts as a failure. If false, the gap is
+    /// only a warning.
     pub is_vacuous: bool,
     /// A short label for the missing behaviour, used in lists and JSON.
     pub label: String,
@@ -91,8 +92,8 @@ pub struct IntentCoverage {
     has_other_checks: bool,
     /// Whether clients perform final reads at the end of a run.
     has_final_reads: bool,
-    /// For each property in `checks.eventually`, whether any run had a calm phase in which to check
-    /// it.
+    /// For each property in `checks.eventually`, whether any run had a fault-free final phase in
+    /// which to check it.
     due: BTreeMap<String, bool>,
     /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
@@ -191,8 +192,9 @@ impl IntentCoverage {
         })
     }
 
-    /// Returns gaps for faults that never took effect. `only_obstructed` skips faults that another
-    /// seed might inject, and `is_listed` identifies faults that already have a gap.
+    /// Returns gaps for faults that never took effect. If `only_obstructed` is set, reports only
+    /// faults that no seed could inject. Skips faults for which `is_listed` returns true, since
+    /// they already have a gap.
     fn fault_gaps(&self, only_obstructed: bool, is_listed: impl Fn(&str) -> bool) -> Vec<Gap> {
         let is_vacuous = self.injected.is_empty() && !only_obstructed;
         let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
@@ -248,8 +250,8 @@ impl IntentCoverage {
             for (OperationKind { name, .. }, KindStats { called, .. }) in failing {
                 let problem = format!("no `{name}` succeeded ({called} attempted)");
                 let label = format!("{name} succeeded");
-                // If the model does not mark any kind as a read, any failing kind could be the only
-                // read or write, so the gap is vacuous.
+                // If the model marks no operation kind as a read, this failing kind might be its
+                // only read or its only write. The gap then makes the runs vacuous.
                 gaps.push(Gap::new(Waiver::FailingOperations, !has_reads, &label, problem));
             }
         }

@@ -52,7 +52,7 @@ impl Candidate {
     }
 }
 
-/// An `io::RepeatedWrite` adapter that feeds all bytes to a hasher.
+/// An `io::Write` adapter that feeds all bytes to a hasher.
 struct HashWriter(FixedHasher);
 
 impl io::Write for HashWriter {

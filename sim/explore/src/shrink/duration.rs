@@ -1,9 +1,10 @@
 //! Shrinks the duration of a run.
 //!
 //! A liveness check must either get its full time allowance or not run at all. For a safety
-//! violation, the run is truncated after the violation and has no calm phase. For a liveness
-//! violation, only the storm is shortened, and the time from the last fault and the last operation
-//! to the end of the storm is never less than in the original plan.
+//! violation, the run is truncated after the violation and has no fault-free final phase. For a
+//! liveness violation, only the fault phase is shortened. The time between the last fault and the
+//! end of that phase never drops below its original value, and the same holds for the last
+//! operation.
 
 use super::Shrinker;
 use super::operations;
@@ -13,11 +14,12 @@ use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::subject::Report;
 use squall_engine::units::{Span, SpanRange};
 
-/// The divisors tried when shortening the run or its storm.
+/// The divisors tried when shortening the run or its fault phase.
 const DIVISORS: [u64; 3] = [8, 4, 2];
 
-/// The time from the end of the last fault, and from the start of the storm's last operation, to
-/// the end of the storm. Measured from the start of the run if there is no fault or no operation.
+/// The idle time at the end of the fault phase, as two durations: since the last fault ended, and
+/// since the phase's last operation started. If there is no fault or no operation, that duration is
+/// measured from the start of the run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slack {
     faults: Span,
@@ -52,7 +54,8 @@ impl Shrinker<'_, '_> {
             return;
         }
         let mut slack = Slack::from_run(plan, &self.report);
-        // In a run without faults, only the time since the last operation matters, and vice versa.
+        // Without faults, only the time since the last operation matters. Without operations, only
+        // the time since the last fault matters.
         let has_faults = outcome.strikes.iter().any(|injection| injection.skipped.is_none());
         let has_operations = !self.report.history.is_empty();
         if has_operations && !has_faults {
@@ -99,12 +102,13 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    /// Returns the best plan truncated at `end`, with no calm phase.
+    /// Returns the best plan truncated at `end`, with no fault-free final phase.
     fn truncated_plan(&self, end: Span) -> Plan {
         let mut plan = self.best.clone();
         let calm_begins = storm_end(&plan);
         if calm_begins < end {
-            // The calm phase used to end these faults, so they now need an explicit duration.
+            // These faults were ended by the fault-free final phase. That phase is now removed, so
+            // they need an explicit duration.
             end_faults_at(&mut plan, &self.report, calm_begins);
         }
         remove_faults_from(&mut plan, end);
@@ -115,8 +119,8 @@ impl Shrinker<'_, '_> {
     }
 
     fn shorten_storm(&mut self) {
-        // If the operations are generated rather than listed, a shorter storm would cut them off or
-        // move them closer to its end.
+        // If the operations are generated rather than listed, shortening the fault phase would cut
+        // them off or move them closer to its end.
         if self.best.operations.is_none() && !self.report.history.is_empty() {
             return;
         }
@@ -136,8 +140,8 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    /// Returns the best plan with its storm cut short at `end`. The calm follows immediately, and
-    /// its workload phases and operations move with it.
+    /// Returns the best plan with its fault phase cut short at `end`. The fault-free final phase
+    /// follows immediately, and its workload phases and operations move earlier with it.
     fn with_storm_ending_at(&self, end: Span, min: Slack) -> Plan {
         let mut plan = self.best.clone();
         let old_end = storm_end(&plan);
@@ -160,7 +164,7 @@ impl Shrinker<'_, '_> {
     }
 }
 
-/// Returns the time at which the storm ends and the calm begins.
+/// Returns the time at which the fault phase ends and the fault-free final phase begins.
 pub(super) fn storm_end(plan: &Plan) -> Span {
     plan.scenario.duration.saturating_sub(plan.scenario.calm)
 }

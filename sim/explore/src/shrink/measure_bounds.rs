@@ -1,4 +1,4 @@
-//! Shrinks violations of a measure's bounds while preserving the size of the violation.
+//! Shrinks runs that violate a metric's bounds, while preserving the size of the violation.
 //!
 //! If the bound depends on the load, as goodput does, only the faults are shrunk. If a count far
 //! exceeds its bound, the count stays at least half as high as in the original run.
@@ -10,8 +10,8 @@ use squall_engine::subject::PlanError;
 
 impl Shrinker<'_, '_> {
     /// Repeatedly doubles the upper bound on a count while the run still violates it, and returns
-    /// the original bound. This prevents shrinking from turning 160 elections, with 3 allowed, into
-    /// 4 elections, which is a different problem.
+    /// the original bound. For example, suppose a run has 160 elections and 3 are allowed. With the
+    /// original bound it could shrink to 4 elections, which is a different problem.
     pub(super) fn raise_violated_bound(&mut self) -> Option<(String, Bound)> {
         let name = self.violation()?.property.clone();
         let Some(Bound::Number(old)) = self.best.measures.get(&name)?.max else { return None };
@@ -28,7 +28,8 @@ impl Shrinker<'_, '_> {
         Some((name, Bound::Number(old)))
     }
 
-    /// Restores the bound that `raise_violated_bound` changed, rerunning the plan if necessary.
+    /// Restores the original upper bound after shrinking with a doubled bound. Reruns the plan if
+    /// necessary.
     pub(super) fn restore_bound(&mut self, (name, old): (String, Bound)) -> Result<(), PlanError> {
         let mut plan = self.best.clone();
         set_upper_bound(&mut plan, &name, old);

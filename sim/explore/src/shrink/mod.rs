@@ -52,7 +52,7 @@ const RETRIES: u64 = 48;
 /// Maximum number of alternative seeds after every pass has run once. More retries rarely help at
 /// that point.
 const RETRIES_LATER: u64 = 12;
-/// The largest number of operations that counts as already small.
+/// A plan with at most this many operations is considered small already.
 const FEW_OPERATIONS: usize = 5;
 /// Maximum number of chunks to split the operations into, until all other passes have run.
 const CHUNKS_MAX: usize = 64;
@@ -223,8 +223,8 @@ struct Shrinker<'a, 'b> {
     fallback: (Plan, Report),
     /// Whether to reject candidates that are larger than the original plan.
     rejects_larger: bool,
-    /// Whether the original plan passes scenario validation. An edited or older repro may not, in
-    /// which case no candidate would pass either.
+    /// Whether the original plan passes scenario validation. An edited or older repro may fail
+    /// validation, and then all of its candidates would fail it too.
     is_valid_scenario: bool,
     /// Whether the original plan loses messages. If so, a candidate may replace a crash with
     /// message losses.
@@ -399,8 +399,8 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         }
     }
 
-    /// Pins the decisions of the run in the plan: the faults as they were injected, and the
-    /// operations.
+    /// Writes the run's decisions into the plan: the faults that were actually injected and the
+    /// operations that were issued.
     fn pin_decisions(&mut self) {
         self.current_pass = "pinning";
         let pinned = self.best.pinned(self.report.faults.clone());

@@ -21,7 +21,8 @@ const OVERRIDES_MAX: usize = 4_000;
 const READABLE_OVERRIDES_MAX: usize = 8;
 /// Maximum difference in send time for messages of two runs to count as the same message.
 const SEND_TIME_TOLERANCE: Span = Span::millis(100);
-/// Maximum number of reruns to find the new messages that are sent after others have been dropped.
+/// Dropping messages can cause new messages to be sent. This is the maximum number of reruns used
+/// to find them.
 const DROP_ROUNDS_MAX: usize = 4;
 /// Faults are replaced by dropped messages only while the plan has more faults than this limit.
 const FEW_FAULTS: usize = 3;
@@ -130,7 +131,8 @@ impl Shrinker<'_, '_> {
     /// plan with many faults, a few dropped messages are easier to understand than the fault.
     pub(super) fn replace_faults_with_drops(&mut self) {
         self.current_pass = "cuts";
-        // Faults end with the storm, but an override could also drop a message during the calm.
+        // Faults stop when the fault phase ends, but an override could also drop a message in the
+        // fault-free final phase.
         if self.class != ViolationClass::Safety || !self.loses_messages {
             return;
         }
@@ -302,8 +304,8 @@ pub(super) fn override_send_times(
     sent.filter(|(key, _)| keys.contains(key)).collect()
 }
 
-/// Returns the plan with each override renumbered to match the message of the same kind and link
-/// whose send time is closest to the original.
+/// Returns the plan with its overrides renumbered. Each override is matched to a message of the
+/// same kind on the same link, choosing the one sent closest to the original send time.
 pub(super) fn renumber_overrides(
     subject: &dyn Subject,
     plan: &Plan,

@@ -25,9 +25,9 @@ impl Shrinker<'_, '_> {
         while !self.needs_all_nodes() && self.try_remove_node() {}
     }
 
-    /// Returns true if a property depends on the cluster size. Only the default budget scales with
-    /// the cluster: under a user-defined budget or faults, a smaller cluster could lose its
-    /// majority.
+    /// Returns true if removing nodes could itself violate a property. Only the default fault
+    /// budget scales with the cluster size. With a user-defined budget or explicit faults, a
+    /// smaller cluster could lose its majority.
     fn needs_all_nodes(&self) -> bool {
         let Plan { checks, budget, faults, .. } = &self.best;
         let has_budget = BudgetCategory::ALL.into_iter().any(|claim| budget.limit(claim).is_some());

@@ -100,8 +100,8 @@ impl OperationPool {
         })
     }
 
-    /// Samples `count` operation indices. Most trials keep the witness operations; the rest are
-    /// taken from the end of the run, from around a fault, or from the whole run.
+    /// Samples `count` operation indices. Most trials include the witness operations. The remaining
+    /// indices come from the end of the run, from around a fault, or from the whole run.
     fn sample_indices(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
         let mut kept = BTreeSet::new();
         if trial % 3 != 2 {
@@ -122,7 +122,7 @@ impl OperationPool {
             ),
         };
         let end = self.window_around(self.len(), count, stream);
-        // Probability, in quarters, of sampling from the end of the run.
+        // The probability of sampling from the end of the run is `late / 4`.
         let late = stream.below(5);
         while kept.len() < count {
             let window = if stream.below(4) < late { &end } else { &other };
@@ -139,8 +139,9 @@ impl OperationPool {
     }
 }
 
-/// Cycles through the original, a constant and a degraded network. The first three trials use the
-/// plan's seed, and later trials use other seeds.
+/// Varies the plan by trial number, cycling through the original network, a constant-latency
+/// network and a degraded network. The first three trials use the plan's seed, and later trials use
+/// other seeds.
 fn vary_network_and_seed(plan: &Plan, trial: u64, may_degrade: bool, stream: &mut Stream) -> Plan {
     let mut plan = plan.clone();
     match trial % 3 {

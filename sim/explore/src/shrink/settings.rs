@@ -10,8 +10,8 @@ use serde_json::Value;
 use squall_engine::plan::Plan;
 
 impl Shrinker<'_, '_> {
-    /// Removes the bounds on other measures that only hold for the full-length run. If they were
-    /// kept, the repro would still fail after its bug is fixed.
+    /// Removes metric bounds that hold only for the full-length run, except those of the violated
+    /// metric. Otherwise the shrunk repro would still fail after its bug is fixed.
     pub(super) fn remove_load_bounds(&mut self) {
         let Some(violation) = self.violation() else { return };
         let facts = self.subject.facts();
@@ -19,8 +19,8 @@ impl Shrinker<'_, '_> {
         let expect = &self.best.scenario.expect;
         let expected: Vec<&str> = expect.iter().flat_map(|expect| expect.properties()).collect();
         candidate.measures.retain(|name, bounds| {
-            // Keep the bounds of measures listed in `expect`, which may only name measures that
-            // have bounds.
+            // Keep the bounds of metrics listed in `expect`, because `expect` may only name metrics
+            // that have bounds.
             *name == violation.property
                 || expected.contains(&name.as_str())
                 || (bounds.after.is_none() && !depends_on_load(name, bounds, &facts))

@@ -1,9 +1,9 @@
 //! Searches bottom-up for a small subset of the operations that still fails, trying many seeds.
 //!
-//! Removing operations one at a time gets stuck: each removal shifts the random values that senders
-//! use later, so most candidates miss the violation by chance. Runs with few operations are short
-//! enough to try hundreds. The number of operations that a bug needs is unknown, so every subset
-//! size gets a few runs before any size gets many.
+//! Removing operations one at a time gets stuck. Each removal shifts the random values that senders
+//! use later, so most candidates miss the violation by chance. Runs with few operations are short,
+//! so hundreds can be tried instead. The number of operations that a bug needs is unknown, so the
+//! search starts with a few runs of every subset size and then increases the number of runs.
 
 use super::candidate::Candidate;
 use super::pool::OperationPool;
@@ -19,7 +19,7 @@ const EVENT_LIMIT_DIVISOR: u64 = 20_000;
 pub(super) const ROUNDS: u32 = 4;
 /// The round limit used when little further reduction is likely.
 pub(super) const ROUNDS_SHORT: u32 = 2;
-/// Maximum number of remaining operations for a top-down removal to be accepted.
+/// The result of removing large chunks is accepted only if at most this many operations remain.
 const TOP_DOWN_OPERATIONS_MAX: usize = 16;
 
 impl Shrinker<'_, '_> {
@@ -56,8 +56,8 @@ impl Shrinker<'_, '_> {
     }
 
     /// Removes large chunks of operations, which works for bugs that need the original seed.
-    /// Returns true if the count dropped to a small number. If many operations remain, restores the
-    /// previous plan, because a plan that barely fails is a poor pool to sample from.
+    /// Returns true if only a few operations remain. Otherwise restores the previous plan, because
+    /// samples from a partly reduced plan are less likely to fail.
     fn try_top_down_removal(&mut self, round: u32) -> bool {
         let (before, report) = (self.best.clone(), self.report.clone());
         self.minimise_operations(2 << round.min(3));

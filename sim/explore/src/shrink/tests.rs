@@ -148,8 +148,8 @@ fn rounding_delays_can_remove_unmatched_overrides() {
         it.round_times();
     });
     input.overrides = vec![never_sent(1), never_sent(2)];
-    // Rounding a delay hides the bug, so the shrinker tries to renumber the overrides and finds no
-    // matching messages.
+    // This runner passes whenever a delay has been rounded. The shrinker then tries to renumber the
+    // overrides, but finds no matching messages.
     let mut real = plan_runner();
     let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
         if plan.overrides.is_empty() || plan.overrides == input.overrides {

@@ -1,7 +1,7 @@
 //! Shrinking passes that move faults and operations earlier, shorten faults, and round times.
 //!
 //! Invariant: faults and operations keep their order. For a liveness violation, operations in the
-//! calm are not moved, and nothing starts later or lasts longer.
+//! fault-free final phase are not moved, and nothing starts later or lasts longer.
 
 use super::duration::storm_end;
 use super::violation_class::ViolationClass;
@@ -42,7 +42,7 @@ impl Shrinker<'_, '_> {
         self.shorten_faults();
     }
 
-    /// Returns the time from which operations must not be moved.
+    /// Returns the cutoff time. Operations that start at or after it must not be moved.
     fn move_cutoff_time(&self) -> Span {
         if self.class == ViolationClass::Safety { Span::MAX } else { storm_end(&self.best) }
     }

@@ -1,9 +1,9 @@
 //! Runs shrinking candidates. The first candidate that reproduces the symptom becomes the best
 //! plan.
 //!
-//! Most changes to a plan shift the random values that its run generates later, so a good candidate
-//! often passes by chance. Each candidate is therefore retried with other seeds, which accounts for
-//! most of the shrinking time.
+//! Most changes to a plan shift the random values that its run generates later, so a candidate that
+//! can still trigger the bug often misses it by chance. Each candidate is therefore retried with
+//! other seeds. These retries take most of the shrinking time.
 //!
 //! Invariant: runs are counted as if they were sequential, even when they execute in parallel.
 
@@ -19,8 +19,8 @@ use std::mem::replace;
 
 /// Event budget for retrying a single candidate with other seeds.
 const RETRY_EVENTS: u64 = 40_000;
-/// Event budget for the retries of all candidates in one pass over a list. In a long list each
-/// candidate gains little, so it gets few retries or none.
+/// Event budget for the retries of all candidates in one pass over a list. In a long list, each
+/// candidate removes only a small part of the plan, so it gets few retries or none.
 const PASS_EVENTS: u64 = 160_000;
 /// Cost of setting up a run, measured in events.
 const SETUP_EVENTS: u64 = 200;

@@ -43,9 +43,9 @@ impl ViolationClass {
         if property == ISOLATION.name || property == PANIC.name {
             return ViolationClass::Safety;
         }
-        // One lost message makes a lone client wait for its full timeout. If that alone exceeds
-        // `served_within`, removing other operations would cause a violation even in a correct
-        // protocol.
+        // With only one active client, a single lost message stalls service for the full client
+        // timeout. If that timeout reaches `served_within`, removing the other operations would
+        // cause a violation even in a correct protocol.
         let is_tight =
             plan.checks.served_within.is_some_and(|limit| limit <= plan.workload.timeout);
         if property == SERVICE.name && is_tight {
@@ -64,8 +64,8 @@ impl ViolationClass {
     }
 }
 
-/// Returns true if reducing the load or the run's duration could violate these bounds. Only an
-/// upper bound on a raw count or number is unaffected.
+/// Returns true if reducing the load or the run's duration could violate these bounds. This is true
+/// of all bounds except an upper bound on a raw count or number.
 pub(super) fn depends_on_load(name: &str, bounds: &Bounds, facts: &ProtocolInfo) -> bool {
     let Bounds { min, max, p50, p90, p99, p999, .. } = bounds;
     let is_derived =

@@ -28,8 +28,8 @@ pub struct Finding {
     pub scenario: String,
     /// The violated property and its reason code.
     pub signature: String,
-    /// Distinguishes groups with the same signature before shrinking: the panic message and
-    /// location, or the limit that was reached.
+    /// The panic message and location, or the limit that was reached. Before shrinking, this
+    /// distinguishes groups that have the same signature.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
     /// The verdict of the runs in this group.
@@ -143,8 +143,8 @@ impl Finding {
 }
 
 /// Escapes a name for use in a file name. A slash becomes a dot and a space becomes an underscore.
-/// Any other byte except ASCII letters, digits and hyphens is hex-encoded, as is a leading slash,
-/// because a leading dot would hide the file.
+/// ASCII letters, digits and hyphens are unchanged, and all other bytes are hex-encoded. A leading
+/// slash is also hex-encoded, because a leading dot would hide the file.
 fn escape_file_name(name: &str) -> String {
     let mut escaped = String::new();
     for byte in name.bytes() {

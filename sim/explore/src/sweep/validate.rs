@@ -1,7 +1,7 @@
 //! Checks that a sweep's summary is internally consistent and matches the repros in its directory.
 //!
-//! Merging sums the counts and derives the verdict from the failure groups, so a summary with a
-//! missing group must be rejected rather than treated as a pass.
+//! Merging summaries adds up their counts and derives the verdict from their failure groups. A
+//! summary with a missing group could look like a pass, so it must be rejected.
 
 use super::{StoredSweep, Summary, SweepStatus, VariantSummary};
 use crate::store::json::{InvalidValue, JsonPath};

@@ -179,8 +179,8 @@ struct SharedState<'a> {
     next: AtomicU64,
     done: AtomicU64,
     stop: AtomicBool,
-    /// The error that aborted the sweep and the index of its run. If several runs fail, the lowest
-    /// index wins.
+    /// The error that aborted the sweep and the index of its run. If several runs return errors,
+    /// the one with the lowest index is stored.
     error_slot: Mutex<Option<(u64, SweepError)>>,
 }
 

@@ -100,7 +100,7 @@ pub fn catch_internal<T>(work: impl FnOnce() -> T) -> Result<T, InternalError> {
 }
 
 /// Runs `work`, attributing any internal error to the scenario and seed of `plan`. Use this when
-/// `work` derives other runs from `plan`, so that the user can reproduce the error.
+/// `work` derives other runs from `plan`. The error then names a run that the user can reproduce.
 pub fn with_context<T>(plan: &Plan, work: impl FnOnce() -> T) -> T {
     catch_internal(work).unwrap_or_else(|error| {
         InternalError { run: Some(RunName::from_plan(plan)), ..error }.raise()

@@ -21,8 +21,8 @@ use std::panic::{
 };
 use std::sync::Once;
 
-/// The message that the standard library panics with before it aborts because a destructor panicked
-/// during unwinding.
+/// The standard library's panic message when a destructor panics during unwinding. The process
+/// aborts right afterwards.
 const DOUBLE_PANIC_MESSAGE: &str = "panic in a destructor during cleanup";
 
 thread_local! {

@@ -8,15 +8,16 @@ const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "rep
 /// Returns true if a source location (with or without line and column) is in one of squall's
 /// crates.
 pub(super) fn is_squall_source(location: &str) -> bool {
-    // In a workspace, rustc records relative paths, but absolute ones for generic code that another
-    // crate instantiates.
+    // In a workspace, rustc normally records relative paths. It records absolute paths for generic
+    // code that another crate instantiates.
     let relative = Path::new(file!()).ancestors().find(|path| path.ends_with("src"));
     let dirs = [relative.and_then(Path::parent), Some(Path::new(env!("CARGO_MANIFEST_DIR")))];
     dirs.into_iter().flatten().any(|dir| is_in_sibling_crate(dir, location))
 }
 
-/// Returns true if `location` is in a squall crate next to `explore_dir`, this crate's directory.
-/// That directory is named `explore` in a checkout, and like `squall-explore-1.2.3` in a registry.
+/// Returns true if `location` is in a squall crate next to `explore_dir`, which is this crate's
+/// directory. Its name is `explore` in a checkout, and has the form `squall-explore-1.2.3` in a
+/// registry.
 fn is_in_sibling_crate(explore_dir: &Path, location: &str) -> bool {
     let dir = explore_dir.file_name().unwrap_or_default().to_string_lossy();
     CRATES.into_iter().any(|name| {

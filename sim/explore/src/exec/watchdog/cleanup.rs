@@ -31,8 +31,8 @@ pub fn defer(action: impl FnOnce() + Send + 'static) -> Guard {
 }
 
 /// Runs the deferred actions, newest first. The caller must then exit the process. Any thread that
-/// later calls [`defer`] or drops a [`Guard`] blocks forever, which prevents it from reporting a
-/// run that an action has aborted.
+/// later calls [`defer`] or drops a [`Guard`] blocks forever. This stops the thread from reporting
+/// a result for a run that the cleanup aborted.
 pub fn run() {
     let mut actions = lock(&ACTIONS);
     while let Some((_, action)) = actions.pop_last() {

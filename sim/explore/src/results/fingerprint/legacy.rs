@@ -102,7 +102,8 @@ impl LegacyCandidates {
     }
 }
 
-/// Returns the run's set of fault labels, plus variants of that set with and without a partition.
+/// Returns the sets of fault labels to try: the run's own set, and its variants with and without a
+/// partition.
 fn fault_label_sets(
     plan: &Plan,
     violation: &Violation,
@@ -133,8 +134,8 @@ fn fault_label_sets(
 /// Returns the words that version 0.1.0 might have used to label an event.
 fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
     let fault = |index: u32| plan.faults.get(index as usize);
-    // Version 0.1.0 took the second word of `NAME KIND …`, which is part of the name if the name
-    // contains a space.
+    // Version 0.1.0 used the second word of `NAME KIND …` as the label. If the name contains a
+    // space, that word comes from the name instead of the kind.
     let after_name = |index: u32, word: &'a str| {
         fault(index).and_then(|fault| fault.name.split(' ').nth(1)).unwrap_or(word)
     };

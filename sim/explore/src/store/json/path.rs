@@ -87,8 +87,8 @@ impl<'de> DeserializeSeed<'de> for PathSearch<'_> {
 impl<'de> Visitor<'de> for PathSearch<'_> {
     type Value = ();
 
-    // Reaching a scalar before the end of the path also fails, which reports the scalar as the
-    // nearest enclosing value.
+    // The search also fails if it reaches a scalar before the end of the path. The error then gives
+    // the position of that scalar, which is the nearest enclosing value.
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("an object or a list")
     }

@@ -76,8 +76,8 @@ fn error_path(error: &ScenarioError, text: &str) -> JsonPath {
     path
 }
 
-/// Returns the index of a client's `nth` operation, if the file stores all clients' operations in
-/// one list.
+/// If the file stores all clients' operations in one list, returns the index in that list of the
+/// client's `nth` operation.
 fn flat_operation_index(text: &str, client: &str, nth: &str) -> Option<usize> {
     let name = format!("c{}", client.parse::<usize>().ok()? + 1);
     let repro: Value = serde_json::from_str(text).ok()?;

@@ -1,8 +1,8 @@
 //! Crash-point enumeration: one run for each disk effect and send of a node, with a crash just
 //! before that step.
 //!
-//! Invariant: a run is identical to the crash-free run until the crash. If the crash is never
-//! injected, the step is therefore past the node's last step.
+//! Invariant: a run is identical to the crash-free run until the crash. So if a crash is never
+//! injected, its step number must be beyond the node's last step.
 
 use super::{RunFeedback, Strategy, Task};
 use crate::sweep::Variant;

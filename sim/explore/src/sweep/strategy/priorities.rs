@@ -2,8 +2,9 @@
 //! gives to message chains (Ozkan, Majumdar, Niksic, Befrouei and Weissenbacher, OOPSLA 2018).
 //!
 //! All random choices are stored in the plan, so runs are reproducible. Here a chain is the traffic
-//! on one link, and low priority means a long delay, because pending timers mean that a run is
-//! never idle. The probability bound proved in the paper therefore does not apply.
+//! on one link. A low-priority message cannot wait until the run is idle, because timers are always
+//! pending, so it gets a long delay instead. The probability bound proved in the paper therefore
+//! does not apply.
 
 use super::{Strategy, Task};
 use crate::sweep::Variant;
@@ -16,7 +17,7 @@ use std::num::NonZeroU64;
 
 /// Maximum number of messages that demote their link to the lowest priority.
 const CHANGES_MAX: u64 = 4;
-/// Demoting messages are chosen among the first `2^MESSAGES_LOG_MAX` messages.
+/// The messages that demote their link are chosen from the first `2^MESSAGES_LOG_MAX` messages.
 const MESSAGES_LOG_MAX: u64 = 16;
 /// The lowest priority delays messages by `2^k` ms, where `k` is less than this bound.
 const HOLD_LOG_MAX: u64 = 10;

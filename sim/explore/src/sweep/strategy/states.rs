@@ -1,8 +1,8 @@
-//! Records the abstract states that a run visits. An abstract state consists of the views of the
-//! nodes at rest, without node names or exact field values.
+//! Records the abstract states that a run visits. An abstract state consists of each node's view
+//! once its last handler's effects are complete. It omits node names and exact field values.
 //!
-//! Invariant: two clusters are in the same abstract state if their views differ only in node
-//! identity and in the distances between field values.
+//! Invariant: two clusters are in the same abstract state if their nodes have the same roles and
+//! their field values have the same relative order. Node identity and exact values do not matter.
 
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::Event;
