@@ -53,5 +53,5 @@ fn planted_bug_setting_is_rejected() {
     });
     let message = result.expect_err("tikv-raft should reject planted bugs");
     let message = message.downcast_ref::<String>().map_or("", String::as_str);
-    assert!(message.contains("the planted bugs are in `raft` alone"), "{message}");
+    assert!(message.contains("only `raft` has planted bugs"), "{message}");
 }

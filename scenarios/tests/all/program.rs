@@ -27,7 +27,10 @@ fn new_generates_runnable_scenario_for_program() {
     assert_eq!((again.status.code(), &*output), (Some(2), "squall: app.toml already exists\n"));
     let output = squall("new --program nothing");
     let output = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert!(output.starts_with("squall: there is no program `nothing` in this folder"), "{output}");
+    assert!(
+        output.starts_with("squall: program `nothing` not found in this directory"),
+        "{output}"
+    );
 
     let run = squall("run app.toml --seed 1");
     let output = String::from_utf8_lossy(&run.stdout) + String::from_utf8_lossy(&run.stderr);

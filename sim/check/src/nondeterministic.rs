@@ -18,10 +18,10 @@ use std::marker::PhantomData;
 /// struct Cache;
 ///
 /// #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-/// enum Asked { Put(u32), Get }
+/// enum CacheOp { Put(u32), Get }
 ///
 /// impl NondeterministicModel for Cache {
-///     type Operation = Asked;
+///     type Operation = CacheOp;
 ///     type Answer = Option<u32>;
 ///     type State = Option<u32>;
 ///
@@ -29,20 +29,20 @@ use std::marker::PhantomData;
 ///         vec![None]
 ///     }
 ///
-///     fn step(held: &Option<u32>, asked: &Asked, told: Option<&Option<u32>>) -> Vec<Option<u32>> {
-///         match (asked, told) {
-///             (Asked::Put(value), _) => vec![Some(*value), None],
-///             (Asked::Get, Some(told)) if told != held => Vec::new(), // impossible result
-///             (Asked::Get, _) => vec![*held, None],
+///     fn step(cached: &Option<u32>, op: &CacheOp, result: Option<&Option<u32>>) -> Vec<Option<u32>> {
+///         match (op, result) {
+///             (CacheOp::Put(value), _) => vec![Some(*value), None],
+///             (CacheOp::Get, Some(result)) if result != cached => Vec::new(), // impossible result
+///             (CacheOp::Get, _) => vec![*cached, None],
 ///         }
 ///     }
 /// }
 ///
 /// let mut history = History::default();
-/// history.complete(1, Plain(Asked::Put(7)), Plain(None), 1, 2);
-/// history.complete(1, Plain(Asked::Get), Plain(None), 3, 4); // evicted
+/// history.complete(1, Plain(CacheOp::Put(7)), Plain(None), 1, 2);
+/// history.complete(1, Plain(CacheOp::Get), Plain(None), 3, 4); // evicted
 /// assert_eq!(is_linearizable::<AnyOf<Cache>>(&history, Budget::default()), Some(true));
-/// history.complete(1, Plain(Asked::Get), Plain(Some(7)), 5, 6); // cannot reappear
+/// history.complete(1, Plain(CacheOp::Get), Plain(Some(7)), 5, 6); // cannot reappear
 /// assert_eq!(is_linearizable::<AnyOf<Cache>>(&history, Budget::default()), Some(false));
 /// ```
 pub trait NondeterministicModel: 'static {

@@ -20,7 +20,7 @@
 //! Implement [`Model`], and also [`Generate`] so that scenarios can generate its operations:
 //!
 //! ```
-//! use squall::models::{Draws, Generate, Kind, Model};
+//! use squall::models::{Generate, Kind, Model, OperationSource};
 //! use std::fmt;
 //!
 //! /// A light that clients turn on and off.
@@ -56,7 +56,7 @@
 //! impl Generate for Light {
 //!     const KINDS: &'static [Kind] = &[Kind { name: "toggle", weight: 1 }];
 //!
-//!     fn generate(_: usize, _: &mut Draws<'_>) -> Toggle {
+//!     fn generate(_: usize, _: &mut OperationSource<'_>) -> Toggle {
 //!         Toggle
 //!     }
 //! }

@@ -88,12 +88,12 @@ mod tests {
     use super::Office;
 
     #[test]
-    fn no_number_is_given_out_twice() {
+    fn issued_numbers_are_unique() {
         squall::check::<Office>().scenario("crashes.toml").seeds(0..50).holds();
     }
 
     #[test]
-    fn a_careless_desk_gives_a_number_out_twice() {
+    fn unsynced_counter_issues_duplicate_number() {
         let careless =
             squall::check::<Office>().scenario("crashes.toml").set("config.careless=true");
         careless.seeds(0..50).finds("linearizable");

@@ -110,7 +110,7 @@ fn worker_command_rejects_direct_invocation() {
     let output = Command::new(leaky_binary()).arg("worker").output().expect("process starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(2), "{stderr}");
-    assert!(stderr.starts_with("squall: `worker` is for squall's own use"), "{stderr}");
+    assert!(stderr.starts_with("squall: `worker` is for squall's internal use"), "{stderr}");
 }
 
 /// Runs each seed in its own process. Returns the stdout lines and the exit code.

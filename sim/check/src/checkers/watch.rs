@@ -10,13 +10,13 @@ use std::fmt;
 /// store itself, or from a watch that has run from the start and is known to be complete.
 ///
 /// ```
-/// use squall_check::{WatchFlaw, Watched};
+/// use squall_check::{WatchChecker, WatchFlaw};
 /// use std::collections::BTreeMap;
 ///
 /// let changes = BTreeMap::from([(4, "put x=1"), (7, "delete x"), (9, "put x=2")]);
-/// let mut watch = Watched::from(4);
-/// assert_eq!(watch.brings(&changes, 4, &"put x=1"), Ok(()));
-/// assert_eq!(watch.brings(&changes, 9, &"put x=2"), Err(WatchFlaw::Missed(7)));
+/// let mut watch = WatchChecker::starting_at(4);
+/// assert_eq!(watch.check_event(&changes, 4, &"put x=1"), Ok(()));
+/// assert_eq!(watch.check_event(&changes, 9, &"put x=2"), Err(WatchFlaw::Missed(7)));
 /// ```
 ///
 /// A watch that is cancelled because its revision was compacted does not violate the guarantee. The

@@ -111,7 +111,7 @@ impl Level {
     ///
     /// ```
     /// use squall_check::txn::Level;
-    /// assert_eq!(Level::named("PL-SI"), Level::named("snapshot-isolation"));
+    /// assert_eq!(Level::from_name("PL-SI"), Level::from_name("snapshot-isolation"));
     /// ```
     #[must_use]
     pub fn from_name(name: &str) -> Option<Level> {

@@ -168,7 +168,11 @@ fn jepsen_set_model_checks_only_final_read() {
         "element-lost: 1 ",
     );
     check(&["2 | read | nil | nil"], CheckVerdict::Violated, "element-lost");
-    check(&["2 | read | nil | #{1 9}"], CheckVerdict::Violated, "contains 9, which nobody added");
+    check(
+        &["2 | read | nil | #{1 9}"],
+        CheckVerdict::Violated,
+        "contains 9, which was never added",
+    );
     check(&["2 | read | nil | fail"], CheckVerdict::Undecided, "no read began after");
     check(
         &["2 | read | nil | #{1}", "1 | add | 4 | 4"],
@@ -265,7 +269,7 @@ fn long_fork_reports_only_contradictory_reads() {
         &edn_history(&writes),
         &long_fork,
         CheckVerdict::Undecided,
-        "nothing was judged",
+        "nothing was checked",
     );
     assert_rejected(&edn_history(&[writes[0], writes[0]]), &long_fork, "needs one write per key");
 }

@@ -276,11 +276,7 @@ fn model_is_inferred_from_operations() {
             (&edn_history(&["0 add 2 2", "0 read nil #{2}"]), "0", "linearizable as growing-set"),
             (&edn_history(&["0 add 2 2", "0 contains 2 true"]), "0", "linearizable as set"),
             (&edn_history(&[sent, polled]), "0", "consistent as kafka"),
-            (
-                &edn_history(&[sent]),
-                "0",
-                "consistent as kafka\n1 message sent for certain and never",
-            ),
+            (&edn_history(&[sent]), "0", "consistent as kafka\n1 message acknowledged but never"),
             (&edn_history(&[sent, bad_poll]), "1", "not consistent as kafka: inconsistent-offsets"),
             (&edn_history(&["0 acquire nil nil"]), "0", "linearizable as lock"),
             (&edn_history(&["0 generate nil 7"]), "0", "linearizable as unique-ids"),
@@ -348,7 +344,11 @@ fn key_value_tuples_are_checked_per_key() {
     assert_verdicts(
         &CheckOptions::default(),
         &[
-            (&edn_history(&queues), "0", "linearizable as queue, each of 2 keys by itself"),
+            (
+                &edn_history(&queues),
+                "0",
+                "linearizable as queue, each of 2 keys checked separately",
+            ),
             (&edn_history(&wrong_key), "1", "not linearizable as queue, key y: no-order"),
             (&edn_history(&triple), "0", "linearizable as kv"),
             (&edn_history(&nested), "1", "not linearizable as kv: stale-read: c0 read a = 1"),
@@ -613,7 +613,7 @@ fn parse_errors_report_line_and_field() {
         ),
         (
             r#"{"index":0,"process":0,"type":"ok","f":"txn","value":[["append","x"]]}"#,
-            "line 1: field `value`: [\"append\" \"x\"] is not [f key value]",
+            "line 1: field `value`: expected [f key value], found [\"append\" \"x\"]",
         ),
         (
             "{:process 0, :type :invoke, :f :read}\nstarting {:process 1}",
@@ -639,7 +639,7 @@ fn only_final_reads_are_checked_when_marked() {
     let set = |seen| edn_history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, seen, last);
     let counter = |sum| edn_history(&["0 add -3 -3"]) + &read(1, "0", "") + &read(1, sum, last);
     let seen = edn_history(&["0 add 1 1"]) + &read(1, "[]", "") + &read(1, "[1]", "");
-    let note = "final reads are marked, and they alone are judged";
+    let note = "only the reads marked as final are checked";
     for (text, code, verdict) in [
         (set("[1]"), 0, "\nconverged as growing-set\n"),
         (set("[]"), 1, "\nnot converged as growing-set: write-lost: "),
@@ -1016,7 +1016,7 @@ fn html_report_is_self_contained_with_violation_first() {
 fn html_report_without_diagram_shows_verdict() {
     let keys = edn_history(&["0 add [x_1] [x_1]", "0 add [y_1] [y_1]", "0 read [y_nil] [y_#{1}]"]);
     for (text, expected) in [
-        (keys, "linearizable as growing-set, each of 2 keys by itself"),
+        (keys, "linearizable as growing-set, each of 2 keys checked separately"),
         (edn_history(&["0 read nil info"]), "nothing was checked: none of 1 was answered"),
     ] {
         let (mut page, mut out, mut notes) = (Vec::new(), Vec::new(), Vec::new());

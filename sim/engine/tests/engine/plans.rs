@@ -115,7 +115,7 @@ fn invalid_overrides_and_operations_are_rejected() {
     };
     check(
         |plan| plan.overrides = vec![override_from_n1("n9", "a", 1, NamedDelivery::Drop)],
-        "overrides[0].to: nobody is called `n9`",
+        "overrides[0].to: no node or client is called `n9`",
     );
     check(
         |plan| plan.overrides = vec![override_from_n1("n2", "a", 0, NamedDelivery::Drop)],

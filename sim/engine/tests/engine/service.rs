@@ -127,7 +127,7 @@ fn invalid_service_and_role_checks_are_rejected() {
         .assert_eq(&validate("roles.leadr = { max = 1 }"));
     expect!["s.toml:4:7: `leader` has neither `min` nor `max`"]
         .assert_eq(&validate("roles.leader = {}"));
-    expect!["s.toml:4:24: nothing is at least 2 and at most 1"]
+    expect!["s.toml:4:24: `min` (2) is greater than `max` (1)"]
         .assert_eq(&validate("roles.leader = { min = 2, max = 1 }"));
     expect!["s.toml:4:18: `min` needs `for`: when the run begins no node has a role"]
         .assert_eq(&validate("roles.leader = { min = 1 }"));

@@ -63,7 +63,7 @@ fn a_run_that_is_killed_while_it_hangs_is_kept() {
     }
     run.kill().expect("it is still there");
     run.wait().expect("it was killed");
-    while super::processes_with(&folder.to_string_lossy()) > 0 {
+    while super::count_processes_matching(&folder.to_string_lossy()) > 0 {
         std::thread::yield_now();
     }
     assert!(has("n1/data", "1") && has("printed/n1", "began"));

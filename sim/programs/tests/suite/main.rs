@@ -66,7 +66,7 @@ fn scenario(command: &str, rest: &str) -> String {
 }
 
 #[test]
-fn an_hour_of_sleep_in_four_threads_is_over_at_once() {
+fn sleeping_threads_use_simulated_time() {
     let scenario = scenario("'sleep'", "[cluster]\nnodes = 1").replace("20s", "61m");
     let Some(first) = ran("sleep", 1, &scenario) else { return };
     assert_eq!(first["outcome"]["ending"], "passed", "{first}");
@@ -76,7 +76,7 @@ fn an_hour_of_sleep_in_four_threads_is_over_at_once() {
 
 /// Each response must be matched to the right request.
 #[test]
-fn a_client_asks_for_several_things_at_once() {
+fn client_can_send_concurrent_requests() {
     let rest = "[cluster]
         nodes = 1
         clients = 2
@@ -106,7 +106,7 @@ fn power_loss(synced: &str) -> String {
 }
 
 #[test]
-fn a_power_loss_takes_what_was_confirmed_and_not_synced_and_nothing_else() {
+fn power_loss_drops_only_unsynced_writes() {
     let Some(synced) = ran("synced", 1, &power_loss("synced")) else { return };
     assert_eq!(synced["outcome"]["ending"], "passed", "{}", synced["outcome"]);
     let answered = synced["history"].as_array().expect("there are clients");
@@ -119,7 +119,7 @@ fn a_power_loss_takes_what_was_confirmed_and_not_synced_and_nothing_else() {
 }
 
 #[test]
-fn a_full_disk_refuses_what_a_program_writes_until_there_is_room_again() {
+fn writes_fail_while_disk_is_full() {
     let rest = "ready = { prints = 'goes on' }
         [cluster]
         nodes = 1
@@ -134,7 +134,7 @@ fn a_full_disk_refuses_what_a_program_writes_until_there_is_room_again() {
 }
 
 #[test]
-fn a_program_that_does_not_do_its_part_is_told_in_one_sentence() {
+fn program_failures_are_reported_in_one_line() {
     let sentence = |name: &str, command: &str, rest: &str| {
         let told = ran(name, 1, &scenario(command, rest).replace("20s", "40s"))?;
         let violated = &told["outcome"]["ending"]["violated"];
@@ -157,7 +157,7 @@ fn a_program_that_does_not_do_its_part_is_told_in_one_sentence() {
 }
 
 #[test]
-fn datagrams_are_lost_where_the_network_loses_them() {
+fn network_loss_drops_datagrams() {
     let rest = |loss: &str| {
         let ready = "ready = { prints = 'got one' }\n[cluster]\nnodes = 2";
         format!("{ready}\n[network]\nloss = '{loss}'")
@@ -172,7 +172,7 @@ fn datagrams_are_lost_where_the_network_loses_them() {
 }
 
 #[test]
-fn a_race_of_threads_shows_where_it_is_drawn_who_goes_first() {
+fn shuffled_thread_scheduling_exposes_data_race() {
     let text = scenario("'count'", "[cluster]\nnodes = 1");
     let shuffled = text.replace("client = 'redis'", "client = 'redis'\nthreads = 'shuffled'");
     let Some(in_order) = ran("in-order", 1, &text) else { return };
@@ -186,7 +186,7 @@ fn a_race_of_threads_shows_where_it_is_drawn_who_goes_first() {
 }
 
 #[test]
-fn a_fault_begins_when_a_program_prints_a_text() {
+fn program_output_can_trigger_fault() {
     let rest = "ready = { port = 6379 }
         [cluster]
         nodes = 1
@@ -201,7 +201,7 @@ fn a_fault_begins_when_a_program_prints_a_text() {
 }
 
 #[test]
-fn a_program_does_not_see_from_where_squall_was_started() {
+fn program_does_not_inherit_host_process_state() {
     let text = scenario("'inherited'", "[cluster]\nnodes = 1");
     let Some(here) = ran("inherited", 1, &text) else { return };
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("inherited.toml");
@@ -215,7 +215,7 @@ fn a_program_does_not_see_from_where_squall_was_started() {
 }
 
 #[test]
-fn what_is_random_on_this_machine_comes_from_the_seed() {
+fn os_randomness_is_derived_from_seed() {
     let text = scenario("'draw'", "[cluster]\nnodes = 1");
     let sentence = |name: &str, text: &str| {
         let mut told = ran(name, 1, text)?;
@@ -251,7 +251,7 @@ fn what_is_random_on_this_machine_comes_from_the_seed() {
 }
 
 /// Counts the processes whose command line contains `text`.
-fn processes_with(text: &str) -> usize {
+fn count_processes_matching(text: &str) -> usize {
     let processes = fs::read_dir("/proc").expect("this is Linux").flatten();
     let command = |path: &Path| fs::read(path.join("cmdline")).unwrap_or_default();
     let marked = processes.filter(|process| {
@@ -262,7 +262,7 @@ fn processes_with(text: &str) -> usize {
 }
 
 #[test]
-fn nothing_is_left_behind_by_a_run_that_is_killed() {
+fn killed_run_leaves_no_processes() {
     let nodes = "[cluster]\nnodes = 1";
     if printed("probe", 1, &scenario("'sleep'", nodes)).is_none() {
         return;
@@ -272,18 +272,18 @@ fn nothing_is_left_behind_by_a_run_that_is_killed() {
     let file = Path::new(env!("CARGO_TARGET_TMPDIR")).join("killed.toml");
     fs::write(&file, text.replace("TRIAL", TRIAL)).expect("the scratch folder is there");
     let mut run = Command::new(TRIAL).arg("run").arg(&file).arg("1").spawn().expect("it runs");
-    while processes_with(&format!("trial-of-{own}")) == 0 {
+    while count_processes_matching(&format!("trial-of-{own}")) == 0 {
         std::thread::yield_now();
     }
     run.kill().expect("it is still there");
     run.wait().expect("it was killed");
-    while processes_with(&format!("trial-of-{own}")) > 0 {
+    while count_processes_matching(&format!("trial-of-{own}")) > 0 {
         std::thread::yield_now();
     }
 }
 
 #[test]
-fn a_server_that_refuses_everything_is_quoted() {
+fn server_error_is_reported_if_all_requests_fail() {
     let rest = "ready = { port = 6379 }\n[cluster]\nnodes = 1\nclients = 1\n[workload]\n";
     let text = scenario("'serve', 'synced'", &format!("{rest}mix = {{ add = 1 }}"));
     let Some(told) = ran("refusing", 1, &text) else { return };
@@ -296,7 +296,7 @@ fn a_server_that_refuses_everything_is_quoted() {
 }
 
 #[test]
-fn a_script_is_found_from_the_folder_in_which_squall_is_called() {
+fn script_path_is_relative_to_working_directory() {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("scripts");
     fs::create_dir_all(&folder).expect("the scratch folder is there");
     let says = |name: &str, text: &str| fs::write(folder.join(name), format!("echo {text}; exit"));
@@ -315,7 +315,7 @@ fn a_script_is_found_from_the_folder_in_which_squall_is_called() {
 }
 
 #[test]
-fn what_programs_cannot_do_is_refused_before_anything_runs() {
+fn unsupported_settings_are_rejected_before_run() {
     let refused = |change: &str, rest: &str| {
         let text = scenario("'idle'", &format!("[cluster]\nnodes = 1\nclients = 1\n{rest}"));
         let told = printed("refused", 1, &text.replace("client = 'redis'", change));

@@ -87,7 +87,7 @@ fn violation_reports_seed() {
 }
 
 #[test]
-fn finds_reports_unexpected_violation() {
+fn check_reports_violation_of_unexpected_property() {
     assert_failure_message(
         || drop(copies_check("").seeds(0..50).finds("panic")),
         expect![[r#"
@@ -114,17 +114,17 @@ fn finds_reports_unexpected_violation() {
                 #12  16.000  n2        synced
               > #13  20.000  n2 -> c1  Tell(c1#2 Value(0))  <- c1: Read = 0
 
-              again   SQUALL_SEED=0 cargo test -p squall check::finds_reports_unexpected_violation
-              repro   TARGET/squall/squall/check-finds_reports_unexpected_violation-0.json
-              trace   TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace
-              watch   squall replay TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace
-              report  squall report TARGET/squall/squall/check-finds_reports_unexpected_violation-0.trace --html TARGET/squall/squall/check-finds_reports_unexpected_violation-0.html
-              why     squall explain TARGET/squall/squall/check-finds_reports_unexpected_violation-0.json"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::check_reports_violation_of_unexpected_property
+              repro   TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json
+              trace   TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace
+              watch   squall replay TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace
+              report  squall report TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace --html TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.html
+              why     squall explain TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json"#]],
     );
 }
 
 #[test]
-fn finds_fails_without_violation() {
+fn check_fails_if_expected_violation_is_missing() {
     let steady = copies_check("").set("cluster.nodes=1");
     assert_failure_message(
         || drop(steady.seeds(0..3).finds("linearizable")),
@@ -136,7 +136,7 @@ fn finds_fails_without_violation() {
 }
 
 #[test]
-fn finds_accepts_property_with_reason_code() {
+fn expected_violation_can_include_reason_code() {
     let seeds = copies_check("").seeds(0..50).finds("linearizable/stale-read");
     assert!(!seeds.is_empty());
 }
@@ -178,7 +178,7 @@ impl Protocol for ViolatingProtocol {
 }
 
 #[test]
-fn finds_distinguishes_properties_with_similar_names() {
+fn expected_violation_does_not_match_similar_names() {
     for property in ["order", "order-strict", "order/strict"] {
         let check = squall::check::<ViolatingProtocol>().scenario("cluster.nodes = 1").seeds(0..20);
         let message = failure_message(|| drop(check.finds(property)));
@@ -209,7 +209,7 @@ fn seeds_without_operations_are_vacuous() {
 
 /// If a required fault trigger never fires, the check fails as vacuous.
 #[test]
-fn unfired_required_trigger_is_vacuous() {
+fn check_is_vacuous_if_required_trigger_never_fires() {
     let with_trigger = |required: bool| {
         copies_check(&format!(
             "[[faults]]\nname = 'late'\nnodes = 'it'\npause = {{}}\nfor = '1ms'
@@ -239,24 +239,24 @@ fn unfired_required_trigger_is_vacuous() {
                 #11   5.398  n1        sends Tell to c2
                 #12  10.508  n1 -> c1  Tell(c1#1 Ok)
 
-              again   SQUALL_SEED=0 cargo test -p squall check::unfired_required_trigger_is_vacuous
-              trace   TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace
-              watch   squall replay TARGET/squall/squall/check-unfired_required_trigger_is_vacuous-0.trace"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::check_is_vacuous_if_required_trigger_never_fires
+              trace   TARGET/squall/squall/check-check_is_vacuous_if_required_trigger_never_fires-0.trace
+              watch   squall replay TARGET/squall/squall/check-check_is_vacuous_if_required_trigger_never_fires-0.trace"#]],
     );
     with_trigger(false).allow("no-faults").holds();
 }
 
 #[test]
-fn holds_fails_at_event_limit() {
+fn check_fails_when_event_limit_is_reached() {
     let short = || copies_check("[limits]\nevents = 100").set("cluster.nodes=1").seeds(0..3);
     assert_failure_message(
         || short().holds(),
         expect![[r#"
             copies: out of steps in seed 0
               100 events, the limit, were reached
-              again   SQUALL_SEED=0 cargo test -p squall check::holds_fails_at_event_limit
-              trace   TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace
-              watch   squall replay TARGET/squall/squall/check-holds_fails_at_event_limit-0.trace"#]],
+              again   SQUALL_SEED=0 cargo test -p squall check::check_fails_when_event_limit_is_reached
+              trace   TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace
+              watch   squall replay TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace"#]],
     );
     assert_failure_message(
         || drop(short().finds("panic")),
@@ -359,8 +359,11 @@ fn run_test_with_env(test: &str, variable: &str, value: &str) -> (bool, String) 
 fn job_count_does_not_affect_output() {
     let (passed, printed) = run_test_with_env("check::violation_reports_seed", "SQUALL_JOBS", "3");
     assert!(passed, "{printed}");
-    let (passed, printed) =
-        run_test_with_env("check::finds_fails_without_violation", "SQUALL_JOBS", "none");
+    let (passed, printed) = run_test_with_env(
+        "check::check_fails_if_expected_violation_is_missing",
+        "SQUALL_JOBS",
+        "none",
+    );
     assert!(
         !passed
             && printed.contains("SQUALL_JOBS: expected a positive number such as 4, found `none`")

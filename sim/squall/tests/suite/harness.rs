@@ -21,7 +21,7 @@ fn describe_messages(sent: Vec<(NodeId, Message)>) -> Vec<String> {
 }
 
 #[test]
-fn sent_drains_messages_in_order() {
+fn harness_returns_sent_messages_once_in_order() {
     let mut node = copies_harness();
     let start = node.now();
     let write = node.request(RegisterOp::Write(7));
@@ -97,7 +97,7 @@ impl Protocol for CountdownProtocol {
 }
 
 #[test]
-fn timers_fire_only_when_fired_explicitly() {
+fn harness_does_not_fire_timers_automatically() {
     let mut node: Harness<CountdownProtocol> =
         Harness::new((), Nodes::Count(1), NodeId::node(0), 1);
     assert_eq!(node.timers(), [(Tick, node.now() + Span::secs(1))]);

@@ -120,7 +120,7 @@ fn assert_vacuous(check: &Check, reason: &str, rule: &str) {
 }
 
 #[test]
-fn crashes_blocked_by_budget_are_vacuous() {
+fn check_is_vacuous_if_budget_blocks_crashes() {
     for nodes in [1, 2] {
         let check =
             store_check("forgets-on-restart", CRASHES).set(&format!("cluster.nodes={nodes}"));
@@ -132,14 +132,14 @@ fn crashes_blocked_by_budget_are_vacuous() {
 }
 
 #[test]
-fn wipes_without_a_budget_are_vacuous() {
+fn check_is_vacuous_if_disk_wipes_have_no_budget() {
     let check = store_check("none", "[chaos]\nwipe = { every = '300ms', down = '50ms' }");
     assert_vacuous(&check, "set `budget.wiped = 1`", "no-faults");
     check.set("budget.wiped=1").seeds(0..20).finds("linearizable");
 }
 
 #[test]
-fn faults_that_never_take_effect_are_vacuous() {
+fn check_is_vacuous_if_faults_have_no_effect() {
     let crash = "crash = { down = '50ms' }";
     let listed = |keys: &str| format!("[[faults]]\nname = 'it'\n{keys}");
     let trigger = "when = { nodes = 'n1', point = 'after-sync', file = 'sate' }";
@@ -148,10 +148,10 @@ fn faults_that_never_take_effect_are_vacuous() {
         (listed(&format!("{trigger}\nnodes = 'n1'\n{crash}")), "its trigger never fired"),
         (listed(&format!("step = 1000000\nnodes = 'n1'\n{crash}")), "no run reached it"),
         (listed("at = '1s'\nfor = '0s'\nnodes = 'n1'\npause = {}"), "its duration is zero"),
-        (listed("at = '1s'\nnodes = 'n1'\ndegrade = { loss = '0%' }"), "makes nothing worse"),
-        (listed("at = '1s'\nnodes = 'n1'\nslow = { cpu = '1x' }"), "makes nothing worse"),
-        (listed("at = '1s'\nnodes = 'n1'\nlag = { by = '0s' }"), "makes nothing worse"),
-        (listed("at = '1s'\nnodes = 'n1'\nclock = { jump = '0s' }"), "makes nothing worse"),
+        (listed("at = '1s'\nnodes = 'n1'\ndegrade = { loss = '0%' }"), "its magnitude is zero"),
+        (listed("at = '1s'\nnodes = 'n1'\nslow = { cpu = '1x' }"), "its magnitude is zero"),
+        (listed("at = '1s'\nnodes = 'n1'\nlag = { by = '0s' }"), "its magnitude is zero"),
+        (listed("at = '1s'\nnodes = 'n1'\nclock = { jump = '0s' }"), "its magnitude is zero"),
         (CRASHES.replace(" }", ", whom = ['cluster'] }"), "set `budget.down = 3`"),
         ("[chaos]\ncrash = { every = '100h', down = '1s' }".to_string(), "shorten its `every`"),
     ] {
@@ -162,11 +162,11 @@ fn faults_that_never_take_effect_are_vacuous() {
     let partitions = single_node("[chaos]\npartition = { every = '300ms', for = '50ms' }");
     assert_vacuous(&partitions.set("cluster.nodes=2"), "set `budget.cut = 1`", "no-faults");
     let pauses = single_node("[chaos]\npause = { every = '300ms', for = '50ms' }");
-    assert_vacuous(&pauses, "keep to a minority", "no-faults");
+    assert_vacuous(&pauses, "affect only a minority", "no-faults");
 }
 
 #[test]
-fn omitted_clients_are_vacuous_if_only_the_model_is_checked() {
+fn consistency_check_without_clients_is_vacuous() {
     let check = squall::check::<SingleStore>().scenario("[cluster]\nnodes = 3").named("single");
     assert_vacuous(&check, "add `clients = 2` to `[cluster]`", "no-clients");
     check.clone().set("cluster.clients=0").seeds(0..6).holds();
@@ -174,7 +174,7 @@ fn omitted_clients_are_vacuous_if_only_the_model_is_checked() {
 }
 
 #[test]
-fn reads_or_writes_that_never_succeed_are_vacuous() {
+fn check_is_vacuous_if_all_reads_or_all_writes_fail() {
     assert_vacuous(&store_check("ignores-reads", ""), "no read succeeded", "no-reads");
     assert_vacuous(&store_check("refuses-reads", ""), "no read succeeded", "no-reads");
     assert_vacuous(&store_check("ignores-writes", ""), "no write succeeded", "no-writes");

@@ -206,7 +206,7 @@ fn mutated_sweep_directories_merge_or_are_rejected() {
         let options = format!("--no-shrink {json} --out {}", out.display());
         let output = run_squall(&format!("merge {directory} {other} {options}"));
         if output.exit == 2 {
-            if !output.err.contains("not another part of the sweep") {
+            if !output.err.contains("cannot be merged with the sweep") {
                 assert_rejected(&output, &directory);
             }
             assert!(!out.exists(), "{} should not have been created", out.display());

@@ -131,7 +131,7 @@ fn unreadable_files_are_rejected() {
         "squall: cannot read ./missing.toml: no such file; \
          `squall describe NAME --toml > ./missing.toml` writes one",
     );
-    assert_usage_error("run /", "squall: cannot read /: it is a folder");
+    assert_usage_error("run /", "squall: cannot read /: it is a directory");
     assert_usage_error(
         "run failure.json",
         "squall: cannot read failure.json: no such file; \

@@ -83,7 +83,7 @@ fn warns_if_chaos_cannot_crash_a_node_kind() {
     let catalogue = squall_scenarios::catalogue();
     let run = "run two-phase-commit/steady --seeds 2 --set chaos.crash.every=200ms \
                --set chaos.crash.down=10ms";
-    let warning = "warning     `chaos.crash` spares every `coordinator`";
+    let warning = "warning     `chaos.crash` never crashes any `coordinator`";
     assert!(run_cli(&catalogue, run).out.contains(warning));
     assert!(!run_cli(&catalogue, &format!("{run} --set budget.down=1")).out.contains(warning));
 }

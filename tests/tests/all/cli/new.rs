@@ -40,7 +40,7 @@ fn new_crate_contains_all_template_files() {
     // A local path dependency does not work on other machines, so the user gets a hint.
     assert_contains(
         "Cargo.toml",
-        "Before you share this crate, name the repository:\n# squall = { git = ",
+        "Before you share this crate, use the repository:\n# squall = { git = ",
     );
     assert!(output.out.ends_with("or create it with --squall URL\n"), "{}", output.out);
     assert_contains(".gitignore", "/target");

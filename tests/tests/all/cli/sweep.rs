@@ -181,7 +181,11 @@ fn merged_shards_equal_unsharded_sweep() {
     assert_eq!(output.exit, 2);
     assert!(output.err.contains("both have shard 1/3"), "{}", output.err);
     let output = merge(&format!("{} {}", paths[0], unsharded.path().display()));
-    assert!(output.err.contains("shard 1/1 does not fit 1/3"), "{}", output.err);
+    assert!(
+        output.err.contains("shards 1/1 and 1/3 have different shard counts"),
+        "{}",
+        output.err
+    );
     let output = merge("nowhere");
     assert_eq!((output.exit, output.err.as_str()), (2, "squall: nowhere: no such directory\n"));
 }

@@ -45,8 +45,8 @@ pub(super) fn no_effect_reason(
     }
 }
 
-/// Returns true if all of the fault's parameters have values that change nothing, such as `loss =
-/// "0%"` or `cpu = "1x"`.
+/// Returns true if all of the fault's parameters have values that change nothing, such as
+/// `loss = "0%"` or `cpu = "1x"`.
 fn has_neutral_parameters(kind: FaultKind<'_>) -> bool {
     match kind {
         FaultKind::Lag(lag) => lag.by.high == Span::ZERO,

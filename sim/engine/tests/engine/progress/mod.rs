@@ -231,7 +231,7 @@ fn invalid_progress_settings_are_rejected() {
     );
     assert_eq!(
         validate(&["scenario.calm=500ms"]),
-        format!("{location}23: 500ms is not shorter than the calm of 500ms")
+        format!("{location}23: 500ms must be shorter than the calm (500ms)")
     );
     assert_eq!(
         validate(&["checks.progress_within=0s"]),

@@ -25,7 +25,7 @@ fn measure_bounds_are_validated() {
     assert_validation("[measures]\nlatency = { report = true }", "fine");
     assert_validation(
         "[measures]\ngoodput = { min = \"9/s\", max = \"8/s\" }",
-        "s.toml:8:19: nothing is at least 9/s and at most 8/s",
+        "s.toml:8:19: `min` (9/s) is greater than `max` (8/s)",
     );
     assert_validation(
         "[measures]\ngoodput = { min = \"9/s\", within = \"8s\" }",

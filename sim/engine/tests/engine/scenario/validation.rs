@@ -328,7 +328,7 @@ fn partition_groups_are_validated() {
         "s.toml:11:50: `others` can be in one group only",
     );
     let many = vec!["[\"n1\"]"; 27].join(", ");
-    cut(&format!("groups = [{many}]"), "s.toml:11:24: 27 groups are more than 26");
+    cut(&format!("groups = [{many}]"), "s.toml:11:24: expected at most 26 groups, found 27");
     cut(
         "groups = [[\"n1\", \"c4\"], [\"others\"]]",
         "s.toml:11:32: no client named `c4`; there are c1..c3",

@@ -75,7 +75,7 @@ fn export_warns_if_history_does_not_show_violation() {
 fn export_without_model_requires_unchecked_flag() {
     let catalogue = squall_scenarios::catalogue();
     let run = "rabbitmq/steady --seed 1";
-    assert_export_rejected(&catalogue, run, "has no model with all its operations");
+    assert_export_rejected(&catalogue, run, "has no model that supports all its operations");
     let output = export_edn(&catalogue, &format!("{run} --unchecked"));
     assert_eq!(output.exit, 0, "{}", output.err);
     assert!(output.out.contains(":type :ok, :f :publish"), "{}", output.out);

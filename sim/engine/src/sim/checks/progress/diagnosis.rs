@@ -225,8 +225,8 @@ impl Core {
         format!("the {operation} of {process}, called at {} ms,", call.called_at)
     }
 
-    /// Describes the operations that completed in the fault-free final phase, for example `3
-    /// operations of c1, c2`.
+    /// Describes the operations that completed in the fault-free final phase, for example
+    /// `3 operations of c1, c2`.
     fn describe_completed_operations(&self, client: u32) -> String {
         let (mut count, mut names) = (0, Vec::new());
         for (at, completed) in self.progress.completed.iter().enumerate() {
