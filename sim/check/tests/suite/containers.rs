@@ -106,7 +106,7 @@ fn more_takes_than_puts_are_reported() {
     assert_violation::<PriorityQueue>(
         &build_history(&steps[3..]),
         expect![[r#"
-            no-order: c2's `Take` returned 5 at #8, which no order of the earlier operations explains: it had to be empty.
+            no-order: c2's `Take` returned 5 at #8, which no order of the earlier operations explains: expected empty.
             window [0]"#]],
     );
 }
@@ -123,7 +123,7 @@ fn fifo_violation_with_duplicate_values_is_reported() {
     assert_violation::<Queue>(
         &build_history(&steps),
         expect![[r#"
-            out-of-turn: 7 and 5 were put in and taken out at times that no order explains which is first in, first out; c2's operation that ended at #10 is the last of them.
+            out-of-turn: the puts and takes of 7 and 5 cannot be ordered first in, first out; the last of them is c2's operation that ended at #10.
             window [1, 2, 4]"#]],
     );
 }

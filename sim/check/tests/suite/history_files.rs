@@ -79,15 +79,15 @@ fn violation_report_lists_conflicting_operations() {
         STALE_READ_HISTORY.as_bytes(),
         &options,
         expect![[r#"
-        read as Jepsen EDN: 3 operations, 0 pending, ordered by line
-        not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
-        possible states before: 7
-        operations without an order, each of them needed:
-          c0  lines 1–2  Write 5 → ok
-          c1  lines 3–4  Write 7 → ok
-          c0  lines 5–6  Read → 5
-        proof: accepted
-        exit 1"#]],
+            read as Jepsen EDN: 3 operations, 0 pending, ordered by line
+            not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
+            possible states before: 7
+            operations with no valid order (minimal set):
+              c0  lines 1–2  Write 5 → ok
+              c1  lines 3–4  Write 7 → ok
+              c0  lines 5–6  Read → 5
+            proof: accepted
+            exit 1"#]],
     );
 }
 
@@ -119,9 +119,9 @@ fn report_uses_line_numbers_and_indices_from_file() {
             read as Jepsen EDN: 1 operation, 0 pending, ordered by line
             not linearizable as kv: unwritten-value: c0 read 9, but nothing ever wrote 9.
             possible states before: empty
-            operations without an order, each of them needed:
+            operations with no valid order (minimal set):
               c0  lines 2–4, index 8–9  Read → 9
-            if it was there before the first operation, name it with --initial
+            if the value existed before the first operation, specify it with --initial
             exit 1"#]],
     );
     let text = "\
@@ -132,13 +132,13 @@ fn report_uses_line_numbers_and_indices_from_file() {
         text.as_bytes(),
         &CheckOptions::default(),
         expect![[r#"
-        read as Jepsen EDN: 2 transactions, 0 pending, ordered by line
-        strongest level that holds: read-uncommitted
-        not read-committed: unwritten-read: T2 (c1, line 2, index 5): 9 was read in a, but no transaction appended it.
-          T2: a=[9]
-        anomalies: unwritten-read (1)
-        if the value was there before the first transaction, name it with --initial
-        exit 1"#]],
+            read as Jepsen EDN: 2 transactions, 0 pending, ordered by line
+            strongest level that holds: read-uncommitted
+            not read-committed: unwritten-read: T2 (c1, line 2, index 5): 9 was read in a, but no transaction appended it.
+              T2: a=[9]
+            anomalies: unwritten-read (1)
+            if the value existed before the first transaction, specify it with --initial
+            exit 1"#]],
     );
 }
 

@@ -145,7 +145,7 @@ fn level_is_violated_if_all_candidate_writers_violate_it() {
           T3: x:=2
           T4: x=1
         anomalies: not-strong-session-read-atomic (1), not-strict-serializable (1)
-        proof: accepted, of 2 anomalies and an order for strong-session-monotonic-atomic-view, serializable
+        proof: accepted, evidence of 2 anomalies and an order for strong-session-monotonic-atomic-view, serializable
     "#]].assert_eq(&check_output(STALE_READ_SCRIPT, options));
 }
 

@@ -33,22 +33,20 @@ fn served_within_fails_only_when_outage_exceeds_limit() {
     assert_verdict(
         &script("200ms", "20ms"),
         expect![[r#"
-        violated service/unserved at #929:
-        no client had an answer from 300.000 ms to 400.000 ms,
-        which is 100ms:
-        their earlier operations were abandoned
-    "#]],
+            violated service/unserved at #929:
+            no client got a response from 300.000 ms to 400.000 ms (100ms):
+            their earlier operations were abandoned
+        "#]],
     );
     assert_verdict(
         &script("200ms", "1s"),
         expect![[r#"
-        violated service/unserved at #909:
-        no client had an answer from 300.000 ms to 400.000 ms,
-        which is 100ms:
-        the Write 151001 of c1,
-        called at 300.000 ms,
-        waits longest
-    "#]],
+            violated service/unserved at #909:
+            no client got a response from 300.000 ms to 400.000 ms (100ms):
+            the Write 151001 of c1,
+            called at 300.000 ms,
+            has waited longest
+        "#]],
     );
 }
 
@@ -77,14 +75,12 @@ fn role_count_out_of_bounds_fails_after_grace_period() {
     assert_verdict(
         &roles("max = 1", &handover("500ms")),
         expect![[r#"
-        violated roles/count at #4:
-        the role `leader` should be held by at most 1,
-        and for 100ms,
-        since 300.000 ms,
-        it has not been:
-        n1,
-        n2 hold it
-    "#]],
+            violated roles/count at #4:
+            the role `leader` should be held by at most 1,
+            but has been out of bounds for 100ms since 300.000 ms:
+            n1,
+            n2 hold it
+        "#]],
     );
     assert_verdict(
         &roles("max = 1", &handover("390ms")),
@@ -103,13 +99,11 @@ fn role_count_out_of_bounds_fails_after_grace_period() {
     assert_verdict(
         &roles("min = 1", crash),
         expect![[r#"
-        violated roles/nobody at #5:
-        the role `leader` should be held by at least 1,
-        and for 100ms,
-        since 300.000 ms,
-        it has not been:
-        no node holds it
-    "#]],
+            violated roles/nobody at #5:
+            the role `leader` should be held by at least 1,
+            but has been out of bounds for 100ms since 300.000 ms:
+            no node holds it
+        "#]],
     );
 }
 

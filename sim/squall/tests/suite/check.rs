@@ -64,13 +64,13 @@ fn violation_reports_seed() {
 
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots
-                 #3   3.000  c1        asks Write 23002
+                 #3   3.000  c1        invokes Write 23002
                  #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))
                  #5   9.500  n1        synced
                  #6   9.500  n1        sends Copy to all
                  #7   9.500  n1        sends Tell to c1
                  #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
-                 #9  11.500  c1        asks Read
+                 #9  11.500  c1        invokes Read
                 #10  14.500  c1 -> n2  Ask(c1#2 Read)
                 #11  15.000  n1 -> n2  Copy(23002)
                 #12  16.000  n2        synced
@@ -102,13 +102,13 @@ fn check_reports_violation_of_unexpected_property() {
 
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots
-                 #3   3.000  c1        asks Write 23002
+                 #3   3.000  c1        invokes Write 23002
                  #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))
                  #5   9.500  n1        synced
                  #6   9.500  n1        sends Copy to all
                  #7   9.500  n1        sends Tell to c1
                  #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
-                 #9  11.500  c1        asks Read
+                 #9  11.500  c1        invokes Read
                 #10  14.500  c1 -> n2  Ask(c1#2 Read)
                 #11  15.000  n1 -> n2  Copy(23002)
                 #12  16.000  n2        synced
@@ -227,8 +227,8 @@ fn check_is_vacuous_if_required_trigger_never_fires() {
               seed 0 begins with:
 
                  #1   0.000  n1        boots
-                 #2   0.000  c1        asks Write 1001
-                 #3   0.000  c2        asks Write 1002
+                 #2   0.000  c1        invokes Write 1001
+                 #3   0.000  c2        invokes Write 1002
                  #4   2.102  c1 -> n1  Ask(c1#1 Write(1001))
                  #5   3.102  n1        synced
                  #6   3.102  n1        sends Copy to all
@@ -253,7 +253,7 @@ fn check_fails_when_event_limit_is_reached() {
         || short().holds(),
         expect![[r#"
             copies: out of steps in seed 0
-              100 events, the limit, were reached
+              the limit of 100 events was reached
               again   SQUALL_SEED=0 cargo test -p squall check::check_fails_when_event_limit_is_reached
               trace   TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace
               watch   squall replay TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace"#]],
@@ -271,7 +271,7 @@ fn check_fails_when_event_limit_is_reached() {
 fn scenario_error_reports_location() {
     assert_failure_message(
         || copies_check("[netwrok]\n").seeds(0..3).holds(),
-        expect!["copies:9:2: unknown key `netwrok` at the top; did you mean `network`?"],
+        expect!["copies:9:2: unknown key `netwrok` at the top level; did you mean `network`?"],
     );
     assert_failure_message(
         || copies_check("").set("network.los=1%").seeds(0..3).holds(),

@@ -50,16 +50,16 @@ fn checks_history_from_stdin() {
         "- --model register --verify",
         STALE_READ_HISTORY,
         expect![[r#"
-        not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
-        possible states before: 7
-        operations without an order, each of them needed:
-          c0  lines 1–2  Write 5 → ok
-          c1  lines 3–4  Write 7 → ok
-          c0  lines 5–6  Read → 5
-        proof: accepted
-        ! read as Jepsen EDN: 3 operations, 0 pending, ordered by line
-        exit 1
-    "#]],
+            not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
+            possible states before: 7
+            operations with no valid order (minimal set):
+              c0  lines 1–2  Write 5 → ok
+              c1  lines 3–4  Write 7 → ok
+              c0  lines 5–6  Read → 5
+            proof: accepted
+            ! read as Jepsen EDN: 3 operations, 0 pending, ordered by line
+            exit 1
+        "#]],
     );
 }
 
@@ -156,9 +156,9 @@ fn invalid_history_or_option_gives_specific_error() {
         "-",
         &bad,
         expect![[r#"
-        ! squall: standard input:2: field expected invoke, ok, fail or info, found `type`: `okay`
-        exit 2
-    "#]],
+            ! squall: standard input:2: field `type`: expected invoke, ok, fail or info, found `okay`
+            exit 2
+        "#]],
     );
     assert_check_output(
         "- --format edm",

@@ -75,12 +75,12 @@ fn circular_wait_is_reported_as_deadlock() {
     assert_violation_message(
         &["config.waits=for-ever"],
         expect![[r#"
-        progress/deadlock:
-        the Read of c1, called at 0.000 ms,
-        got no response by 1500.000 ms:
-        no message of a node is on its way,
-        and n1's timer Idle fired 88 times and sent nothing, as did one other
-    "#]],
+            progress/deadlock:
+            the Read of c1, called at 0.000 ms,
+            got no response by 1500.000 ms:
+            no node has a message in flight,
+            and n1's timer Idle fired 88 times and sent nothing, as did one other
+        "#]],
     );
 }
 
@@ -92,7 +92,7 @@ fn endless_mutual_retry_is_reported_as_livelock() {
             progress/livelock:
             the Read of c1, called at 0.000 ms,
             got no response by 1500.000 ms:
-            the cluster went round in circles, 761 times:
+            the cluster repeated the same cycle 761 times:
             a holder gets Lock (2 times);
             a holder gets Refused (2 times)
         "#]],
@@ -104,11 +104,11 @@ fn unserved_client_is_reported_as_starvation() {
     assert_violation_message(
         &["config.waits=for-the-first", "cluster.clients=3"],
         expect![[r#"
-        progress/starvation:
-        the Read of c3, called at 0.000 ms,
-        got no response by 1500.000 ms,
-        while 1092 operations of c1, c2 answered
-    "#]],
+            progress/starvation:
+            the Read of c3, called at 0.000 ms,
+            got no response by 1500.000 ms,
+            while 1092 operations of c1, c2 completed
+        "#]],
     );
 }
 
@@ -117,11 +117,11 @@ fn late_response_is_reported_as_slow() {
     assert_violation_message(
         &["config.work=700ms", "cluster.clients=1"],
         expect![[r#"
-        progress/slow:
-        the Read of c1, called at 704.000 ms,
-        was answered after 1108ms,
-        608ms more than the 500ms that it may take
-    "#]],
+            progress/slow:
+            the Read of c1, called at 704.000 ms,
+            completed after 1108ms,
+            608ms over the limit of 500ms
+        "#]],
     );
 }
 
@@ -175,7 +175,7 @@ fn reported_wait_spans_consecutive_timed_out_operations() {
     expect![[r#"
         violated progress/slow at #150:
         c1 got no response to any operation from 100.000 ms to 352.000 ms,
-        152ms more than the 100ms that one may take"#]]
+        152ms over the limit of 100ms"#]]
     .assert_eq(&last_line.replace(": ", ":\n").replace(", ", ",\n"));
 }
 

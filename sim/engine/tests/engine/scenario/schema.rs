@@ -25,84 +25,84 @@ fn render_docs(docs: &[TableDoc]) -> String {
 
 /// The expected `describe` output for the fault kinds.
 const KINDS: Expect = expect![[r#"
-        chance — Triggers fault points in the protocol's code.
-          enabled: a ratio such as "1%" or "5ppm" [25%]
-          points: a list of strings
-          taken: a ratio such as "1%" or "5ppm" [25%]
-        clock — Makes clocks drift or jump.
-          drift: a drift or a range such as "-100ppm..100ppm"
-          jump: an offset or a range such as "-50ms..50ms"
-          offset: an offset or a range such as "-50ms..50ms"
-          strobe: a table
-        clog — Keeps messages from being sent until the fault ends.
-          between: a list, each item a string or a list of strings
-          from: a string or a list of strings
-          to: a string or a list of strings
-        crash — Stops nodes. They lose their memory and some of their unsynced writes.
-          down: a duration or a range such as "150ms..300ms"
-          for_good: true or false [false]
-          unsynced: "random" or "drop" or "keep" or "reorder" or "tear" [random]
-        degrade — Makes links worse for a while.
-          bandwidth: a rate of data such as "10MB/s" or a table
-          between: a list, each item a string or a list of strings
-          corruption: a ratio such as "1%" or "5ppm"
-          duplication: a ratio such as "1%" or "5ppm"
-          from: a string or a list of strings
-          latency: a duration or a range such as "150ms..300ms" or a table
-          loss: a ratio such as "1%" or "5ppm"
-          reordering: a ratio such as "1%" or "5ppm" or a table
-          to: a string or a list of strings
-        disk — Makes disks return errors, lose or misplace writes, fill up or slow down.
-          full: true or false [false]
-          latency: a duration or a range such as "150ms..300ms"
-          lie: a ratio such as "1%" or "5ppm" [0%]
-          misread: a ratio such as "1%" or "5ppm" [0%]
-          miswrite: a ratio such as "1%" or "5ppm" [0%]
-          phantom: a ratio such as "1%" or "5ppm" [0%]
-          read_error: a ratio such as "1%" or "5ppm" [0%]
-          rot: an integer [0]
-          stall: a table
-          sync_error: a ratio such as "1%" or "5ppm" [0%]
-          write_error: a ratio such as "1%" or "5ppm" [0%]
-        hold — Holds messages at the end of their link, and delivers them in one burst when the fault ends.
-          between: a list, each item a string or a list of strings
-          from: a string or a list of strings
-          to: a string or a list of strings
-        join — Adds spare nodes to the cluster. They boot, and stay members.
-        lag — Delays messages: a latency spike.
-          between: a list, each item a string or a list of strings
-          by: a duration or a range such as "150ms..300ms" [0s]
-          from: a string or a list of strings
-          to: a string or a list of strings
-        membership — Lets an operator add or remove members. Ends when the change is done.
-          add: a string or a list of strings
-          least: an integer
-          most: an integer
-          remove: a string or a list of strings
-          retry: a duration longer than 0s, such as "150ms" [500ms]
-          stop: true or false [false]
-        partition — Cuts links between groups of nodes and clients.
-          among: a string or a list of strings
-          clients: "both" or "stay" or "follow" [both]
-          connected: true or false
-          groups: a list, each item a list of strings
-          isolate: a string or a list of strings
-          one_way: a list, each item a list of strings
-          period: a duration or a range such as "150ms..300ms"
-          shape: "halves" or "isolate-one" or "one-way" or "random-split" or "minority" or "bridge" or "majorities-ring" or "one-way-send" or "one-way-receive" or "random-graph" or "zone" or "flapping" or "rolling" or "swizzle"
-          share: a ratio such as "1%" or "5ppm"
-        pause — Pauses nodes. They keep their memory, and their clocks keep running.
-        restart — Shuts nodes down cleanly, and starts them with other settings. Ends when all are running.
-          config: a table
-          down: a duration or a range such as "150ms..300ms" [1s]
-          gap: a duration such as "150ms"
-        slow — Slows down the processor or the disk of nodes.
-          cpu: a factor or a range such as "2x..20x"
-          disk: a factor or a range such as "2x..20x"
-        wipe — Crashes nodes and erases their disks.
-          backup: a duration such as "150ms"
-          down: a duration or a range such as "150ms..300ms"
-    "#]];
+    chance — Triggers fault points in the protocol's code.
+      enabled: a ratio such as "1%" or "5ppm" [25%]
+      points: a list of strings
+      taken: a ratio such as "1%" or "5ppm" [25%]
+    clock — Makes clocks drift or jump.
+      drift: a drift or a range such as "-100ppm..100ppm"
+      jump: an offset or a range such as "-50ms..50ms"
+      offset: an offset or a range such as "-50ms..50ms"
+      strobe: a table
+    clog — Prevents messages from being sent until the fault ends.
+      between: a list, each item a string or a list of strings
+      from: a string or a list of strings
+      to: a string or a list of strings
+    crash — Stops nodes. They lose their memory and some of their unsynced writes.
+      down: a duration or a range such as "150ms..300ms"
+      for_good: true or false [false]
+      unsynced: "random" or "drop" or "keep" or "reorder" or "tear" [random]
+    degrade — Degrades links temporarily.
+      bandwidth: a rate of data such as "10MB/s" or a table
+      between: a list, each item a string or a list of strings
+      corruption: a ratio such as "1%" or "5ppm"
+      duplication: a ratio such as "1%" or "5ppm"
+      from: a string or a list of strings
+      latency: a duration or a range such as "150ms..300ms" or a table
+      loss: a ratio such as "1%" or "5ppm"
+      reordering: a ratio such as "1%" or "5ppm" or a table
+      to: a string or a list of strings
+    disk — Makes disks return errors, lose or misplace writes, fill up or slow down.
+      full: true or false [false]
+      latency: a duration or a range such as "150ms..300ms"
+      lie: a ratio such as "1%" or "5ppm" [0%]
+      misread: a ratio such as "1%" or "5ppm" [0%]
+      miswrite: a ratio such as "1%" or "5ppm" [0%]
+      phantom: a ratio such as "1%" or "5ppm" [0%]
+      read_error: a ratio such as "1%" or "5ppm" [0%]
+      rot: an integer [0]
+      stall: a table
+      sync_error: a ratio such as "1%" or "5ppm" [0%]
+      write_error: a ratio such as "1%" or "5ppm" [0%]
+    hold — Holds messages at the receiving end of their link, and delivers them in one burst when the fault ends.
+      between: a list, each item a string or a list of strings
+      from: a string or a list of strings
+      to: a string or a list of strings
+    join — Boots spare nodes and adds them to the cluster permanently.
+    lag — Delays messages, causing a latency spike.
+      between: a list, each item a string or a list of strings
+      by: a duration or a range such as "150ms..300ms" [0s]
+      from: a string or a list of strings
+      to: a string or a list of strings
+    membership — Has an operator add or remove members. Ends when the change is complete.
+      add: a string or a list of strings
+      least: an integer
+      most: an integer
+      remove: a string or a list of strings
+      retry: a duration longer than 0s, such as "150ms" [500ms]
+      stop: true or false [false]
+    partition — Blocks links between groups of nodes and clients.
+      among: a string or a list of strings
+      clients: "both" or "stay" or "follow" [both]
+      connected: true or false
+      groups: a list, each item a list of strings
+      isolate: a string or a list of strings
+      one_way: a list, each item a list of strings
+      period: a duration or a range such as "150ms..300ms"
+      shape: "halves" or "isolate-one" or "one-way" or "random-split" or "minority" or "bridge" or "majorities-ring" or "one-way-send" or "one-way-receive" or "random-graph" or "zone" or "flapping" or "rolling" or "swizzle"
+      share: a ratio such as "1%" or "5ppm"
+    pause — Pauses nodes. They keep their memory, and their clocks keep running.
+    restart — Shuts nodes down cleanly and restarts them with new settings. Ends when all are running.
+      config: a table
+      down: a duration or a range such as "150ms..300ms" [1s]
+      gap: a duration such as "150ms"
+    slow — Slows down the CPU or disk of nodes.
+      cpu: a factor or a range such as "2x..20x"
+      disk: a factor or a range such as "2x..20x"
+    wipe — Crashes nodes and erases their disks.
+      backup: a duration such as "150ms"
+      down: a duration or a range such as "150ms..300ms"
+"#]];
 
 #[test]
 fn every_fault_kind_is_documented() {
@@ -119,7 +119,7 @@ fn every_common_fault_key_is_documented() {
     let doc = common_fault_key_docs();
     assert!(doc.keys.iter().all(|key| !key.about.is_empty()));
     expect![[r#"
-        faults — One entry of `[[faults]]`: common keys, and exactly one kind.
+        faults — One entry of `[[faults]]`: the common keys and exactly one kind of fault.
           after: a string
           after_step: an integer, at least 1
           at: a duration or a range such as "150ms..300ms"
