@@ -26,7 +26,7 @@ pub use squall_saga as saga;
 pub use squall_swim as swim;
 pub use squall_two_phase_commit as two_phase_commit;
 
-use squall::engine::subject::Subject;
+use squall::Subject;
 
 /// Returns all bundled protocols.
 #[must_use]

@@ -55,7 +55,7 @@ enum Leak {
 
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
-fn trigger_leak(leak: Leak) -> String {
+fn generate_nondeterministic_payload(leak: Leak) -> String {
     match leak {
         Leak::EndlessElsewhere if std::env::var("SQUALL_ELSEWHERE").is_ok() => hang_forever(),
         Leak::Endless => hang_forever(),
@@ -127,14 +127,18 @@ impl Node for LeakyNode {
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, _: Word) {
         self.received += 1;
-        let payload = if self.received == 3 { trigger_leak(self.leak) } else { "fine".to_string() };
+        let payload = if self.received == 3 {
+            generate_nondeterministic_payload(self.leak)
+        } else {
+            "fine".to_string()
+        };
         cx.send(from, Word(payload));
     }
 
     fn view(&self, view: &mut View) {
         view.field("heard", self.received);
         if self.leak == Leak::View && self.received == 3 {
-            view.field("at", trigger_leak(Leak::HostClock));
+            view.field("at", generate_nondeterministic_payload(Leak::HostClock));
         }
         hang_if_configured(self.leak, Leak::EndlessView);
     }

@@ -17,8 +17,8 @@ pub use pager::Pager;
 pub use prometheus::Prometheus;
 pub use target::Target;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 const TARGET: &str = "target";
 const PROMETHEUS: &str = "prometheus";

@@ -36,8 +36,8 @@ pub use registry::Registry;
 pub use crate::compat::root::*;
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::convert::identity;
 
 const BALANCER: &str = "balancer";

@@ -10,8 +10,8 @@ pub use server::Server;
 pub use store::Store;
 pub use web::Web;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::convert::identity;
 
 /// The cache protocol: web servers, a look-aside cache and a backing store.

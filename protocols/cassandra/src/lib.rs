@@ -25,8 +25,8 @@ pub use table::{Cell, Stamp, Table, TableOp};
 use squall::check_histories::Content;
 use squall::engine::protocol::last_observed;
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// Name of the measure that counts lost writes.
 const LOST: &str = "lost-writes";

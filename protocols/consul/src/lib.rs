@@ -22,8 +22,8 @@ pub use server::Server;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
 use squall_swim::Swim;
 use std::borrow::Cow;

@@ -24,8 +24,8 @@ pub use worker::Worker;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
 use squall_shared::watches::{Revision, WatchEvent};
 use std::borrow::Cow;

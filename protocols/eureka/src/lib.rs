@@ -15,8 +15,8 @@ pub use instance::Instance;
 pub use message::{Dirty, Event, Message};
 pub use registry::Registry;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// Node kind of the registries.
 const REGISTRY: &str = "registry";

@@ -30,8 +30,8 @@ pub use records::Records;
 pub use crate::compat::root::*;
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_shared::requests::home_node;
 use std::borrow::Cow;
 use std::convert::identity;

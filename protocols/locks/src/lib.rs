@@ -12,8 +12,8 @@ pub use resource::Resource;
 pub use store::Store;
 pub use worker::Worker;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::convert::identity;
 
 /// Node kind of the lock servers.

@@ -17,8 +17,8 @@ pub use crate::compat::root::*;
 use openraft::{ServerState, SnapshotPolicy};
 use server::ServerStatus;
 use squall::TaskNode;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -9,8 +9,8 @@ mod monitors;
 pub use bank::{Bank, Message, Payment, Timer};
 pub use config::{Bug, Config};
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_shared::accounts::{Accounts, Transfer, account_owner};
 use squall_shared::requests::{check_retry, home_node};
 

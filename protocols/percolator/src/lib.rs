@@ -19,9 +19,9 @@ pub use worker::Worker;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::models::{Key, ListAppend, TransactOp, TransactStep};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_shared::requests::{check_retry, home_node};
 
 /// Amount added to every key number on each key rotation.

@@ -17,8 +17,8 @@ pub use consumer::Consumer;
 pub use operation::{Answer, Channel, Operation, Subscription, Tag};
 pub use queue::Queue;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
 use std::borrow::Cow;
 use std::fmt;

@@ -43,8 +43,8 @@ pub use tikv::TikvRaft;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// The Raft protocol.
 #[derive(Debug)]

@@ -21,8 +21,8 @@ pub use nodes_conf::{Move, Moves, Shard};
 pub use slots::{Epoch, Slot, SlotSet, SlotTable};
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// The name of the measure that counts lost writes.
 const LOST_WRITES: &str = "lost-acknowledged-writes";

@@ -23,8 +23,8 @@ pub use store::{Store, StoreAnswer, StoreOp};
 pub use crate::compat::root::*;
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::borrow::Cow;
 use std::convert::identity;
 

@@ -15,8 +15,8 @@ pub use proxy::{Proxy, Ticket};
 pub use crate::compat::root::*;
 
 use squall::engine::scenario::Roster;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use std::convert::identity;
 use std::num::NonZeroU32;
 

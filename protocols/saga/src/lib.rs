@@ -13,8 +13,8 @@ pub use message::{Deed, Message, Step};
 pub use orchestrator::Orchestrator;
 pub use service::Service;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_shared::accounts::{Accounts, AuditId};
 use squall_shared::requests::{check_retry, home_node};
 

@@ -21,8 +21,8 @@ pub use message::{Claim, Incarnation, Message, PacketKind, Record, Sequence, Sta
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// The SWIM membership protocol with the Lifeguard extensions.
 #[derive(Debug)]

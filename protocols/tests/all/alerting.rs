@@ -5,7 +5,7 @@ use crate::helpers::{assert_finds_bug, scenario};
 use squall_protocols::alerting::Alerting;
 
 #[test]
-fn alerts_page_once_and_on_time() {
+fn each_alert_sends_one_page_on_time() {
     scenario::<Alerting>("steady").seeds(0..20).holds();
     scenario::<Alerting>("half-gone").seeds(0..20).holds();
 }
@@ -30,7 +30,7 @@ fn frequent_restarts_prevent_paging() {
 }
 
 #[test]
-fn removed_target_pages_only_with_absent_rule() {
+fn removed_target_triggers_page_only_if_absent_rule_is_configured() {
     let gone = scenario::<Alerting>("gone-target");
     gone.clone().seeds(0..5).finds("paged-in-time/not-told");
     gone.set("config.rule=down-or-absent").seeds(0..10).holds();

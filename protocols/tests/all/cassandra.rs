@@ -17,7 +17,7 @@ fn clock_skew_loses_only_unconditional_writes() {
 }
 
 #[test]
-fn only_skew_of_timestamp_source_loses_writes() {
+fn clock_skew_loses_writes_only_if_skewed_clock_assigns_timestamps() {
     let node_skew = scenario::<Cassandra>("clock-skew").set("config.timestamps=client");
     node_skew.seeds(0..20).holds();
     let client_skew = scenario::<Cassandra>("client-clock");

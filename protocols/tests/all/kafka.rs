@@ -35,7 +35,7 @@ fn retries_duplicate_records_without_idempotence() {
 }
 
 #[test]
-fn new_group_skips_records_unless_reset_to_earliest() {
+fn new_consumer_group_skips_records_unless_offset_reset_is_earliest() {
     let scenario = scenario::<Kafka>("offset-reset");
     scenario.clone().seeds(0..5).finds("records-worked-on/older-than-the-group");
     scenario.set("config.auto_offset_reset=earliest").seeds(0..20).holds();

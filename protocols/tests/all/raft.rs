@@ -199,7 +199,7 @@ fn finds_leader_counting_stale_acks() {
 /// Some properties are never named as the expected violation of a planted-bug scenario. This test
 /// checks that each of them can also detect a bug.
 #[test]
-fn remaining_monitors_each_detect_a_planted_bug() {
+fn monitors_without_own_bug_scenario_detect_planted_bugs() {
     let cases = [
         ("commit-prior-term", "always", "state-machine-safety", 0..20),
         ("vote-not-persisted", "always", "log-matching", 46..47),

@@ -56,7 +56,7 @@ fn read_after_crash(config: Config, time: Span) -> String {
 }
 
 #[test]
-fn crash_restores_last_snapshot_by_default() {
+fn server_restores_last_snapshot_after_crash_by_default() {
     let minutes = |minutes: u64| read_after_crash(Config::default(), Span::secs(60 * minutes));
     assert_eq!(minutes(59), "nil", "`save 3600 1`");
     assert_eq!(minutes(61), "7");

@@ -21,8 +21,8 @@ pub use termination::{AcceptedProposal, Ballot};
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 use squall_shared::accounts::Accounts;
 use squall_shared::requests::home_node;
 

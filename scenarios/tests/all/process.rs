@@ -55,7 +55,7 @@ fn maelstrom_test_writes_reproducible_scenario() {
 }
 
 #[test]
-fn closed_stdout_pipe_exits_silently() {
+fn command_exits_silently_when_stdout_closes() {
     assert_exit_after_stdout_closes(&["run", "raft/steady", "--seed", "1", "--events"], 0);
 }
 
@@ -69,7 +69,7 @@ fn failed_run_keeps_exit_code_when_stdout_closes() {
 }
 
 #[test]
-fn check_keeps_exit_code_when_stdout_closes() {
+fn check_command_preserves_exit_code_when_stdout_closes() {
     let history = "{:process 0, :type :invoke, :f :read, :value nil}\n\
                    {:process 0, :type :ok, :f :read, :value 7}\n";
     let mut check = squall_command(&["check", "-"]);

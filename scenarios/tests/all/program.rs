@@ -11,7 +11,7 @@ web.ThreadingHTTPServer(('', 8080), web.SimpleHTTPRequestHandler).serve_forever(
 ";
 
 #[test]
-fn new_generates_runnable_scenario_for_program() {
+fn new_command_generates_runnable_scenario_for_program() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-program");
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).expect("cannot create the scratch directory");

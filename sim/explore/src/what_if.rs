@@ -5,7 +5,7 @@
 
 use crate::exec::executor::rerun_for_decisions;
 use crate::explain::ablation::{arrival_time, with_delivery_override};
-use crate::explain::reseed::{generate_storm, reseeded_plan};
+use crate::explain::reseed::{generate_faults_for_seed, reseeded_plan};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
 use squall_engine::plan::{NamedDelivery, Plan};
@@ -132,7 +132,7 @@ pub fn reseed_after_event(
         let after = reseed.event;
         return Err(format!("everything after #{after} is random already; go there, or press b"));
     }
-    let faults = planner.map(|planner| generate_storm(planner, attempt));
+    let faults = planner.map(|planner| generate_faults_for_seed(planner, attempt));
     let position = (event.id.0, event.at);
     let plan = reseeded_plan(subject, plan, outcome, position, attempt, faults.as_ref());
     Ok(ModifiedPlan { plan, what: format!("everything after {} is random ({attempt})", event.id) })

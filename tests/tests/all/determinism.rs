@@ -25,7 +25,7 @@ fn deterministic_run_passes_determinism_check() {
 }
 
 #[test]
-fn every_leak_is_detected_at_first_differing_event() {
+fn nondeterminism_is_reported_at_first_differing_event() {
     let leaks =
         ["hash-order", "host-clock", "thread-id", "address", "static-counter", "environment"];
     for leak in leaks {

@@ -18,8 +18,8 @@ pub use packet::Message;
 use super::config::{Applied, Bug, Config, LogWrites, Reads};
 use super::{Raft, monitors};
 use raft::ReadOnlyOption;
-use squall::engine::subject::{ProtocolSubject, Subject};
 use squall::prelude::*;
+use squall::{ProtocolSubject, Subject};
 
 /// The number of library ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: usize = 5;

@@ -21,7 +21,7 @@ fn rolling_update_loses_requests_without_pre_stop_delay() {
 }
 
 #[test]
-fn rolling_update_loses_requests_exceeding_grace_period() {
+fn rolling_update_loses_requests_that_outlast_grace_period() {
     let long = scenario::<Balancing>("rolling-update-pre-stop").set("measures={}");
     let long = long.set(r#"config.backend.service={exponential={mean="2s"}}"#);
     let long = long.set(r#"workload.arrivals={even="4/s"}"#).set("workload.timeout=20s");

@@ -300,7 +300,7 @@ fn consecutive_errors_eject_backend_immediately() {
 }
 
 #[test]
-fn wait_for_ready_holds_request_without_backends() {
+fn wait_for_ready_queues_request_while_no_backend_is_available() {
     let drain = vec![1, 2, 3];
     let mut driver = ProxyDriver::balancer(Config { drain: drain.clone(), ..Config::default() });
     assert_eq!(driver.send_request(GET).len(), 0);

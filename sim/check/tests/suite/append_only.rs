@@ -85,7 +85,7 @@ fn log_violation_describes_conflicting_operations() {
 }
 
 #[test]
-fn long_list_with_repeated_entries_is_decided() {
+fn long_list_with_repeated_entries_gets_definite_verdict() {
     const LONG: u64 = 50_000;
     let verdict_for = |entries: Vec<u64>| {
         let mut list = History::default();
@@ -123,7 +123,7 @@ fn growing_strings_count_against_search_budget() {
 /// Checks a long valid history for each model, then appends one invalid operation and checks it
 /// again.
 #[test]
-fn long_append_only_histories_are_decided() {
+fn long_append_only_histories_get_definite_verdicts() {
     const LONG: u64 = 100_000;
     let budget = Budget::default();
     let mut ids = History::default();

@@ -422,7 +422,7 @@ fn list_isolation_verdicts_match_axioms() {
 /// A history of up to three transactions always gets a definite verdict, even with repeated values
 /// and unknown outcomes.
 #[test]
-fn tiny_histories_are_never_undecided() {
+fn tiny_histories_always_get_definite_verdict() {
     for seed in 0..crate::history_count(2000) {
         let mut rng = SplitMix64::new(seed);
         let generator = TxnGenerator {

@@ -45,7 +45,7 @@ where
 }
 
 #[test]
-fn take_that_skips_queued_value_is_reported() {
+fn dequeue_that_skips_queued_value_is_violation() {
     let steps = [
         (1, Put(5), 1, 2),
         (1, Take(5), 3, 4),
@@ -76,7 +76,7 @@ fn take_that_skips_queued_value_is_reported() {
 }
 
 #[test]
-fn more_takes_than_puts_are_reported() {
+fn removing_value_more_often_than_inserted_is_violation() {
     let steps = [
         (1, Put(5), 1, 2),
         (1, Take(5), 3, 4),

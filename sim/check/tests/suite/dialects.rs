@@ -189,7 +189,7 @@ fn jepsen_set_model_checks_only_final_read() {
 }
 
 #[test]
-fn set_full_model_allows_late_but_not_lost_elements() {
+fn set_full_model_accepts_late_elements_and_rejects_lost_ones() {
     let check = |reads: &[&str], verdict, expected| {
         let history = edn_history(&[&["0 | add | [k 1] | [k 1]"], reads].concat());
         assert_verdict(&history, &check_options("jepsen-set-full", ""), verdict, expected);
@@ -247,7 +247,7 @@ fn elle_model_must_match_transaction_type() {
 }
 
 #[test]
-fn long_fork_reports_only_contradictory_reads() {
+fn long_fork_model_reports_only_contradictory_reads() {
     let writes = ["0 | write | [[:w 0 1]] | [[:w 0 1]]", "1 | write | [[:w 1 1]] | [[:w 1 1]]"];
     let first = "2 | read | [[:r 0 nil] [:r 1 nil]] | [[:r 0 1] [:r 1 nil]]";
     let stale = "3 | read | [[:r 0 nil] [:r 1 nil]] | [[:r 0 nil] [:r 1 nil]]";

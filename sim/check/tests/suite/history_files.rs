@@ -357,7 +357,7 @@ fn key_value_tuples_are_checked_per_key() {
 }
 
 #[test]
-fn nil_read_after_write_defaults_to_unknown() {
+fn nil_read_after_write_is_treated_as_unknown_by_default() {
     let text = edn_history(&["0 write 1 1", "0 read nil nil"]);
     assert_output(
         text.as_bytes(),
@@ -628,7 +628,7 @@ fn parse_errors_report_line_and_field() {
 
 /// Maelstrom sets `:final?` on the reads that must observe all updates.
 #[test]
-fn only_final_reads_are_checked_when_marked() {
+fn final_flag_restricts_check_to_final_reads() {
     let read = |process, value: &str, mark: &str| {
         format!(
             "{{:process {process}, :type :invoke, :f :read{mark}}}\n\

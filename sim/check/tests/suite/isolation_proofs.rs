@@ -178,7 +178,7 @@ fn commit_order_must_match_observed_version_order() {
 }
 
 #[test]
-fn linearizable_keys_force_real_time_version_order() {
+fn assuming_linearizable_keys_orders_versions_by_real_time() {
     let registers = parse_transactions("1 2 w.x.1\n3 4 w.x.2\n5 9 r.x.1");
     let assume = Assumptions { linearizable_keys: true, ..Assumptions::default() };
     let accepted = |assume, commits: &[u32]| {

@@ -203,7 +203,7 @@ fn pending_operation_takes_effect_at_most_once() {
 
 /// Models a timed-out write that is applied twice.
 #[test]
-fn reappearing_value_report_cites_intervening_write() {
+fn report_cites_intervening_write_when_old_value_reappears() {
     let mut history = History::default();
     record_write(&mut history, 3, 5, 3, 139);
     record_read(&mut history, 1, 5, 6, 91);
@@ -229,7 +229,7 @@ fn reappearing_value_report_cites_intervening_write() {
 }
 
 #[test]
-fn alternating_values_report_cites_conflicting_operations() {
+fn report_cites_conflicting_operations_when_values_alternate() {
     let message_for = |between: &dyn Fn(&mut KvHistory)| {
         let mut history = History::default();
         record_write(&mut history, 1, 5, 1, 9000);
@@ -396,7 +396,7 @@ fn checker_handles_hundreds_of_pending_writes() {
 }
 
 #[test]
-fn budget_bounds_search_over_many_pending_operations() {
+fn search_over_many_pending_operations_is_limited_by_budget() {
     let mut history = History::default();
     for client in 0..400 {
         history.add_pending(

@@ -298,7 +298,7 @@ mod tests {
     use squall_engine::ids::EventId;
 
     #[test]
-    fn lists_at_most_ten_needed_operations() {
+    fn explanation_lists_at_most_ten_needed_operations() {
         let ingredient = |kind, event| Ingredient {
             kind,
             what: format!("what #{event} began"),

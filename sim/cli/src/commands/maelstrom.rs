@@ -476,7 +476,7 @@ mod tests {
     }
 
     #[test]
-    fn node_options_set_count_and_first_index() {
+    fn node_options_determine_node_count_and_numbering() {
         for (options, nodes, first) in [
             ("", 5, 1),
             (" --nodes n1,n2,n3", 3, 1),

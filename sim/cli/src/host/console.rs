@@ -275,7 +275,7 @@ pub(crate) fn sanitize(text: &str, paint: OutputStyle) -> Cow<'_, str> {
 }
 
 /// Creates a watchdog that exits the process if a handler hangs, since a thread cannot be killed.
-pub(crate) fn exiting_watchdog(timeout: Duration) -> Watchdog {
+pub(crate) fn create_hang_watchdog(timeout: Duration) -> Watchdog {
     Watchdog::new(timeout, exit_on_stuck_handler)
 }
 
@@ -328,7 +328,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sanitize_keeps_only_own_color_codes() {
+    fn sanitize_removes_escapes_except_squall_colors() {
         let [on, off] = [true, false].map(|colors| OutputStyle { colors, columns: None });
         let painted = on.failure("a\u{1b}]0;title\u{7}b\u{202e}c");
         assert_eq!(sanitize(&painted, on), "\u{1b}[1;31ma ]0;title b c\u{1b}[0m");

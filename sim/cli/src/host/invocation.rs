@@ -61,7 +61,7 @@ mod tests {
     use std::fs;
 
     #[test]
-    fn cargo_run_command_follows_manifest() {
+    fn cargo_run_command_is_derived_from_manifest() {
         let root = std::env::temp_dir().join(format!("squall-program-{}", std::process::id()));
         let package = root.join("mine");
         fs::create_dir_all(package.join("src")).expect("failed to create temp directory");

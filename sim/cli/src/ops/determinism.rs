@@ -48,7 +48,7 @@ pub(crate) enum DeterminismResult {
 }
 
 impl DeterminismResult {
-    fn new_different(
+    fn from_difference(
         headline: &str,
         details: impl IntoIterator<Item = String>,
     ) -> DeterminismResult {
@@ -104,8 +104,10 @@ pub(crate) fn check_determinism(
     {
         let [first, second] = difference.summaries;
         let details = [format!("  first   {first}"), format!("  second  {second}")];
-        in_process =
-            Some(DeterminismResult::new_different("a second run in this process differs", details));
+        in_process = Some(DeterminismResult::from_difference(
+            "a second run in this process differs",
+            details,
+        ));
     }
     let there = match observe_in_subprocess(plan, None, handler_timeout) {
         Ok(there) => there,
@@ -122,7 +124,7 @@ pub(crate) fn check_determinism(
     }
     if !here.has_same_result(&there) {
         let headline = "the events are the same in another process, but";
-        return Ok(DeterminismResult::new_different(
+        return Ok(DeterminismResult::from_difference(
             headline,
             format_both_runs(&here.summary, &there.summary),
         ));
@@ -155,7 +157,7 @@ fn describe_difference(
         details.push(program);
         details.extend(format_both_runs(&here, &there));
     }
-    Ok(DeterminismResult::new_different(
+    Ok(DeterminismResult::from_difference(
         &format!("event {event} differs in another process"),
         details,
     ))

@@ -1,6 +1,6 @@
 //! Time and parallelism limits for commands that run many plans.
 
-use crate::host::console::{Console, exiting_watchdog};
+use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
 use crate::options::SearchArgs;
@@ -40,7 +40,7 @@ impl SearchLimits {
     }
 
     /// Returns a copy whose deadline is halfway between now and the current deadline.
-    pub(super) fn with_half_time(self, console: &Console<'_>) -> SearchLimits {
+    pub(super) fn with_half_remaining_time(self, console: &Console<'_>) -> SearchLimits {
         let now = (console.clock)();
         SearchLimits {
             deadline: self.deadline.map(|end| now + end.saturating_sub(now) / 2),
@@ -63,7 +63,7 @@ impl SearchLimits {
         subject: &'a dyn Subject,
         console: &Console<'c>,
     ) -> Executor<'a> {
-        Executor::new(subject, console.clock, exiting_watchdog(self.handler_timeout))
+        Executor::new(subject, console.clock, create_hang_watchdog(self.handler_timeout))
     }
 
     /// Returns a function that runs plans in parallel, or `None` if there is only one job.
@@ -75,7 +75,8 @@ impl SearchLimits {
         if self.jobs == 1 {
             return None;
         }
-        let watchdogs = (0..self.jobs).map(|_| exiting_watchdog(self.handler_timeout)).collect();
+        let watchdogs =
+            (0..self.jobs).map(|_| create_hang_watchdog(self.handler_timeout)).collect();
         let (pool, stop) =
             (WorkerPool::new(subject, console.clock, watchdogs), self.stop_condition(console));
         Some(Box::new(move |plans| pool.run_until(plans, &stop)))

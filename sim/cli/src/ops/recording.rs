@@ -108,7 +108,7 @@ pub(crate) fn record_run(
 
 /// Creates a watchdog with the default handler timeout.
 pub(super) fn default_watchdog() -> Watchdog {
-    console::exiting_watchdog(DEFAULT_TIMEOUT)
+    console::create_hang_watchdog(DEFAULT_TIMEOUT)
 }
 
 /// Validates the value of `--at` and returns the id of that event.

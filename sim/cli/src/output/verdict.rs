@@ -373,7 +373,7 @@ pub(crate) fn format_heading(scenario_name: &str, plan: &Plan) -> String {
     format!(
         "seed {seed} · {scenario_name} · {} · {}",
         format_participants(&plan.cluster),
-        format_storm_and_calm(plan)
+        format_fault_and_recovery_phases(plan)
     )
 }
 
@@ -391,7 +391,7 @@ pub(crate) fn format_participants(cluster: &Cluster) -> String {
     }
 }
 
-fn format_storm_and_calm(plan: &Plan) -> String {
+fn format_fault_and_recovery_phases(plan: &Plan) -> String {
     let (duration, calm) = (plan.scenario.duration, plan.scenario.calm);
     let end = format_duration(duration.as_nanos());
     if plan.faults.is_empty() {

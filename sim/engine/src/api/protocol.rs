@@ -460,6 +460,9 @@ impl<A> ReplyOf<A> {
 
 impl<A: Debug> Debug for ReplyOf<A> {
     /// Formats the reply with its process and sequence number, as in `c2#24 Value(7)`.
+    ///
+    /// The length of this text is part of a message's default size, so rewording it would change
+    /// stored runs with limited bandwidth.
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "{}#{} ", self.process, self.number)?;
         match &self.status {

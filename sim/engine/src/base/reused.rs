@@ -121,7 +121,7 @@ mod tests {
     reusable!(i8, i16);
 
     #[test]
-    fn new_vec_reuses_allocation_and_is_empty() {
+    fn new_pooled_vec_is_empty_and_reuses_dropped_allocation() {
         drop(PooledVec::from(&[7i8; 1000][..]));
         let next = PooledVec::<i8>::default();
         assert_eq!((next.len(), next.capacity()), (0, 1000));

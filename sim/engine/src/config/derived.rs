@@ -54,6 +54,7 @@ pub const COUNTS: [(&str, &str); 6] = [
 ];
 
 /// The built-in metrics of runs with clients, in addition to `latency`.
+#[doc(hidden)]
 pub const CLIENT_MEASURES: [DerivedMeasure; 3] = [
     DerivedMeasure {
         name: "throughput",
@@ -74,6 +75,7 @@ pub const CLIENT_MEASURES: [DerivedMeasure; 3] = [
 ];
 
 /// The built-in metrics of all runs.
+#[doc(hidden)]
 pub const NODE_MEASURES: [DerivedMeasure; 1] = [DerivedMeasure {
     name: "messages-per-node-per-second",
     about: "messages sent per second and node; a broadcast counts once for each receiver",

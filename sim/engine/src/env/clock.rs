@@ -181,7 +181,7 @@ mod tests {
     proptest! {
         #![proptest_config(crate::proptest_config(512))]
         #[test]
-        fn due_returns_earliest_time_that_reaches_reading(
+        fn due_returns_first_time_at_which_clock_reaches_reading(
             start in 0u64..1 << 50,
             drift in MIN_DRIFT..=MAX_DRIFT,
             wait in 0u64..1 << 45,

@@ -68,6 +68,7 @@ impl LatencyTable {
 
 /// Maps 64 random bits to an exponentially distributed duration with the given mean.
 #[must_use]
+#[doc(hidden)]
 pub fn sample_exponential(mean: Span, bits: u64) -> Span {
     Span::nanos(scale_by_mean(mean.as_nanos(), ExponentialQuantiles::exact_quantile(bits)))
 }

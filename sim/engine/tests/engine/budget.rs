@@ -61,7 +61,7 @@ fn fault_over_budget_is_skipped_with_reason() {
 }
 
 #[test]
-fn permanent_crashes_and_lossy_disks_count_as_wiped() {
+fn permanent_crashes_and_lossy_disks_consume_wiped_node_budget() {
     let outcome = run(r#"set cluster.nodes=5
            set budget.wiped=2
            * start: log 1; sync

@@ -184,7 +184,7 @@ fn wall_clock_jumps_do_not_affect_monotonic_clock() {
 }
 
 #[test]
-fn strobe_offsets_wall_clock_for_half_of_each_period() {
+fn strobe_fault_shifts_wall_clock_for_half_of_each_period() {
     assert_transcript(
         r#"n1 start: set t 3ms
            n1 timer t: note wall; set t 5ms
@@ -209,7 +209,7 @@ fn strobe_offsets_wall_clock_for_half_of_each_period() {
 }
 
 #[test]
-fn clock_faults_end_when_calm_starts() {
+fn clock_faults_end_with_fault_phase() {
     assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 90ms

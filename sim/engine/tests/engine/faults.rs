@@ -123,7 +123,7 @@ fn waiting_fault_is_injected_before_handler_effects() {
 }
 
 #[test]
-fn bind_saves_targets_for_later_faults() {
+fn bind_option_saves_targets_for_later_faults() {
     assert_fault_transcript(
         r#"n2 start: role leader 1; set t 10ms
            n2 timer t: role follower 1
@@ -248,7 +248,7 @@ fn overlapping_partitions_block_union_of_their_links() {
 }
 
 #[test]
-fn calm_phase_ends_all_faults() {
+fn all_faults_end_when_final_phase_starts() {
     assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 150ms
@@ -278,7 +278,7 @@ fn calm_phase_ends_all_faults() {
 }
 
 #[test]
-fn fault_injected_just_before_calm_is_cut_short() {
+fn fault_ends_early_when_final_phase_starts() {
     assert_fault_transcript(
         r#"set scenario.calm=500ms
            fault { name = "die", at = "499999999ns", nodes = "n1", crash = { down = "2s" } }
@@ -295,7 +295,7 @@ fn fault_injected_just_before_calm_is_cut_short() {
 }
 
 #[test]
-fn unbounded_fault_never_ends_without_calm_phase() {
+fn unbounded_fault_lasts_whole_run_if_final_phase_is_disabled() {
     assert_fault_transcript(
         r#"fault { name = "die", at = "999ms", nodes = "n1", crash = {} }"#,
         expect![[r#"
@@ -306,7 +306,7 @@ fn unbounded_fault_never_ends_without_calm_phase() {
 }
 
 #[test]
-fn step_triggered_fault_is_skipped_during_calm() {
+fn step_triggered_fault_is_skipped_in_final_phase() {
     assert_fault_transcript(
         r#"set scenario.calm=500ms
            n1 start: set t 100ms
@@ -326,7 +326,7 @@ fn step_triggered_fault_is_skipped_during_calm() {
 }
 
 #[test]
-fn node_restarted_by_calm_handles_messages() {
+fn node_handles_messages_after_restart_for_final_phase() {
     assert_transcript(
         r#"set scenario.calm=500ms
            n2 start: set t 600ms
@@ -347,7 +347,7 @@ fn node_restarted_by_calm_handles_messages() {
 }
 
 #[test]
-fn liveness_property_is_checked_when_calm_starts() {
+fn liveness_property_is_checked_when_final_phase_starts() {
     let script = "set scenario.calm=500ms\nset checks.eventually=[\"all-ten\"]";
     let holds = run(&format!("{script}\n* start: let 10"));
     assert_eq!(holds.transcript, "500 calm\n");
@@ -364,7 +364,7 @@ fn liveness_property_is_checked_when_calm_starts() {
 }
 
 #[test]
-fn only_faults_with_through_calm_continue_into_calm() {
+fn through_calm_option_extends_fault_into_final_phase() {
     assert_transcript(
         r#"set scenario.calm=500ms
            fault { name = "cut", at = "400ms", for = "200ms", partition = { isolate = "n1" } }
@@ -387,7 +387,7 @@ fn only_faults_with_through_calm_continue_into_calm() {
 }
 
 #[test]
-fn liveness_violation_names_node_stuck_in_sync() {
+fn liveness_violation_reports_node_blocked_on_disk_sync() {
     let report = |expected: Expect, report: &str| expected.assert_eq(&report.replace(": ", ":\n"));
     let script = |extra_script: &str| {
         let script = format!(

@@ -246,7 +246,7 @@ const TRAFFIC_SCRIPT: &str =
                        set network.latency=4ms\n";
 
 #[test]
-fn clogged_messages_are_sent_when_fault_ends() {
+fn clogged_link_sends_queued_messages_when_fault_ends() {
     let fault =
         r#"fault { name = "clog", at = "6ms", for = "12ms", clog = { between = ["n1", "n2"] } }"#;
     assert_transcript(
@@ -287,7 +287,7 @@ fn held_messages_arrive_in_burst_when_fault_ends() {
 }
 
 #[test]
-fn calm_phase_releases_held_messages() {
+fn held_messages_are_released_when_fault_phase_ends() {
     let fault = r#"set scenario.calm=985ms
                    fault { name = "hold", at = "1ms", nodes = "n1", hold = {} }"#;
     assert_transcript(

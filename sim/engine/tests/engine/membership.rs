@@ -4,7 +4,7 @@ use crate::script::{assert_transcript, plan, run};
 use expect_test::expect;
 
 #[test]
-fn spare_is_down_until_it_joins() {
+fn spare_node_is_down_until_it_joins() {
     assert_transcript(
         r#"set cluster.spares=2
            n1 start: note peers; set t 5ms
@@ -36,7 +36,7 @@ fn spare_is_down_until_it_joins() {
 }
 
 #[test]
-fn faults_skip_spares_that_have_not_joined() {
+fn faults_do_not_target_spare_nodes_before_they_join() {
     let script = |join_at: &str| {
         format!(
             "set cluster.spares=1
@@ -206,7 +206,7 @@ fn cluster_size_stays_within_bounds() {
 }
 
 #[test]
-fn calm_phase_cancels_pending_membership_changes() {
+fn pending_membership_changes_are_cancelled_when_fault_phase_ends() {
     assert_transcript(
         r#"set scenario.calm=900ms
            fault { name = "grow", at = "95ms", membership = { remove = "random 1" } }

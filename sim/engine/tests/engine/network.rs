@@ -67,7 +67,7 @@ fn loss_duplication_and_reordering_are_independent_and_match_rates() {
 }
 
 #[test]
-fn zero_and_full_rates_are_exact() {
+fn fault_rates_of_0_and_100_percent_are_exact() {
     let table = tables::Network { loss: Ratio::ONE, ..constant_latency_config() };
     assert!(sample_outcomes(&table).iter().all(|outcome| outcome.arrival == Err(Loss::Dropped)));
     let table = tables::Network { duplication: Ratio::ONE, ..constant_latency_config() };
@@ -201,7 +201,7 @@ fn one_way_partition_allows_reverse_traffic() {
 }
 
 #[test]
-fn others_group_contains_all_unlisted_nodes() {
+fn catch_all_partition_group_contains_unlisted_nodes() {
     assert_transcript(
         r#"set cluster.nodes=4
            * start: all a
@@ -226,7 +226,7 @@ fn others_group_contains_all_unlisted_nodes() {
 }
 
 #[test]
-fn unlisted_node_stays_connected_without_others_group() {
+fn unlisted_node_stays_connected_if_partition_has_no_catch_all_group() {
     assert_transcript(
         r#"set cluster.nodes=4
            n1 start: all a

@@ -254,7 +254,7 @@ fn rolling_partition_isolates_nodes_in_turn() {
 }
 
 #[test]
-fn swizzle_isolates_and_reconnects_nodes_in_different_orders() {
+fn swizzle_partition_isolates_and_reconnects_nodes_in_different_orders() {
     let all = "[\"n1\", \"n2\", \"n3\", \"n4\"]";
     let swizzle = format!("{{ shape = \"swizzle\", period = \"10ms\", among = {all} }}");
     expect![[r#"
@@ -285,7 +285,7 @@ fn flapping_partition_always_isolates_same_node() {
 }
 
 #[test]
-fn rolling_partition_ends_when_calm_starts() {
+fn rolling_partition_ends_with_fault_phase() {
     assert_transcript(
         r#"set scenario.calm=900ms
            n1 start: set t 150ms

@@ -246,7 +246,7 @@ fn reseed_resamples_start_times_of_pending_faults() {
 }
 
 #[test]
-fn converged_is_an_alias_for_convergent() {
+fn converged_keyword_is_alias_for_convergent() {
     let consistency = |name: &str| {
         let text = format!("[cluster]\nnodes = 1\n[checks]\nconsistency = \"{name}\"");
         crate::support::plan::<crate::support::SingleRegister>(&text, 1).0.checks.consistency

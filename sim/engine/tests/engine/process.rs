@@ -125,7 +125,7 @@ fn rolling_restart_reconfigures_nodes_one_at_a_time() {
 }
 
 #[test]
-fn rolling_restart_skips_remaining_nodes_when_calm_starts() {
+fn rolling_restart_skips_remaining_nodes_when_fault_phase_ends() {
     assert_transcript(
         r#"set scenario.calm=970ms
            * restart: note again

@@ -15,7 +15,7 @@ fn assert_verdict(script: &str, want: Expect) {
 }
 
 #[test]
-fn served_within_fails_only_when_outage_exceeds_limit() {
+fn availability_check_fails_only_when_outage_exceeds_limit() {
     let script = |lasts: &str, timeout: &str| {
         format!(
             "set cluster.clients=2\nset checks.served_within=100ms\nset workload.timeout={timeout}
@@ -51,7 +51,7 @@ fn served_within_fails_only_when_outage_exceeds_limit() {
 }
 
 #[test]
-fn served_within_ignores_idle_periods() {
+fn availability_check_ignores_idle_periods() {
     assert_verdict(
         "set cluster.clients=1\nset checks.served_within=50ms\nset workload.timeout=20ms
          set workload.arrivals={ even = \"5/s\" }\nn1 start: set t 1ms",

@@ -174,7 +174,7 @@ fn new_session_closes_half_open_session() {
 }
 
 #[test]
-fn had_session_distinguishes_reconnect_from_first_connect() {
+fn session_notification_distinguishes_reconnect_from_first_connect() {
     assert_stream_transcript(
         &format!("{HALF_OPEN}\nn1 timer t: send n2 new\n* back n1: note back\n* up n1: note new"),
         expect![[r#"

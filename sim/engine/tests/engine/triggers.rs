@@ -55,7 +55,7 @@ fn crash_after_sync_keeps_write_but_prevents_send() {
 }
 
 #[test]
-fn message_survives_crash_after_send_but_not_before() {
+fn message_is_delivered_only_if_crash_follows_send() {
     assert_transcript_until_restart(
         r#"point = "before-send""#,
         expect![[r#"
@@ -101,7 +101,7 @@ fn message_survives_crash_after_send_but_not_before() {
 }
 
 #[test]
-fn nth_counts_only_matching_points_and_nodes() {
+fn nth_occurrence_trigger_counts_only_matching_events() {
     assert_transcript_until_restart(
         r#"nodes = "n2", point = "before-sync", nth = 3"#,
         expect![[r#"
@@ -183,7 +183,7 @@ fn after_sync_trigger_fires_on_async_sync_completion() {
 }
 
 #[test]
-fn role_field_and_mark_triggers_fire_when_handler_returns() {
+fn triggers_on_roles_fields_and_marks_fire_when_handler_returns() {
     let script = r#"n2 start: set t 10ms; role follower 1
         n2 timer t: role leader 2; mark m1; send n1 a; set u 5ms
         n2 timer u: role leader 3; send n1 b; set u 5ms"#;
@@ -267,7 +267,7 @@ fn unfired_trigger_is_reported() {
 }
 
 #[test]
-fn triggers_do_not_fire_in_calm_phase() {
+fn triggers_do_not_fire_in_final_phase() {
     let result = run(r#"set scenario.calm=500ms
            n1 start: set t 600ms
            n1 timer t: mark m1
@@ -277,7 +277,7 @@ fn triggers_do_not_fire_in_calm_phase() {
 }
 
 #[test]
-fn delay_starts_when_trigger_fires() {
+fn fault_delay_is_measured_from_trigger() {
     let fault = r#"fault { name = "die", nodes = "it", when = { point = "after-sync" },
         + delay = "5ms", crash = { down = "1ms" } }"#;
     let transcript = run(&format!("{WRITES}{fault}")).transcript;

@@ -86,7 +86,7 @@ impl Ingredient {
 impl Explainer<'_, '_> {
     /// Reruns the plan without each contributing factor in turn. Returns the factors with their
     /// results, and the modified plans that pass.
-    pub(super) fn test_ingredients(
+    pub(super) fn rerun_without_each_factor(
         &mut self,
         story: &[Step],
         scope: Scope,

@@ -181,7 +181,7 @@ fn build_explanation<'b>(
     };
     let jumps = explainer.find_jumps(&samples);
     let (story, cut) = explainer.build_story(&jumps);
-    let (ingredients, passing) = explainer.test_ingredients(&story, scope);
+    let (ingredients, passing) = explainer.rerun_without_each_factor(&story, scope);
     let nearest = match scope {
         Scope::Story | Scope::Curve => None,
         Scope::Whole => explainer.find_nearest_passing_run(passing),

@@ -58,7 +58,7 @@ impl Explainer<'_, '_> {
         planner: Option<&Planner<'_>>,
     ) -> Vec<FailureRateSample> {
         let last = self.violation.event.0;
-        let storms = generate_storms(planner);
+        let storms = generate_faults_per_seed(planner);
         let cost = self.subject.cost(self.report.outcome.events).max(1);
         let max_samples =
             (EVENTS_MAX / (RESEEDS * cost)).clamp(SAMPLES_INITIAL, SAMPLES_MAX as u64) as usize;
@@ -173,14 +173,14 @@ pub(crate) fn reseeded_plan(
 }
 
 /// Generates the scenario's faults for each of the `RESEEDS` seeds.
-fn generate_storms(planner: Option<&Planner<'_>>) -> Vec<Vec<Fault>> {
+fn generate_faults_per_seed(planner: Option<&Planner<'_>>) -> Vec<Vec<Fault>> {
     planner
-        .map(|planner| (0..RESEEDS).map(|seed| generate_storm(planner, seed)).collect())
+        .map(|planner| (0..RESEEDS).map(|seed| generate_faults_for_seed(planner, seed)).collect())
         .unwrap_or_default()
 }
 
 /// Generates the scenario's faults for one seed.
-pub(crate) fn generate_storm(planner: &Planner<'_>, seed: u64) -> Vec<Fault> {
+pub(crate) fn generate_faults_for_seed(planner: &Planner<'_>, seed: u64) -> Vec<Fault> {
     planner.plan(scramble_seed(seed)).map(|plan| plan.faults).unwrap_or_default()
 }
 

@@ -47,7 +47,7 @@ impl TryFrom<String> for Fingerprint {
 
     fn try_from(text: String) -> Result<Fingerprint, String> {
         let number = u64::from_str_radix(&text, 16);
-        number.map(Fingerprint).map_err(|_| format!("`{text}` is no fingerprint"))
+        number.map(Fingerprint).map_err(|_| format!("`{text}` is not a valid fingerprint"))
     }
 }
 

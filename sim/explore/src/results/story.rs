@@ -380,7 +380,7 @@ mod tests {
     /// When a non-linearizable response has no conflicting witness, the failure excerpt shows the
     /// preceding responses instead.
     #[test]
-    fn story_includes_earlier_responses_without_conflicting_witness() {
+    fn excerpt_shows_earlier_responses_when_violation_has_no_witness() {
         let violation = Violation {
             property: "linearizable".to_string(),
             reason: "no-order".to_string(),

@@ -72,7 +72,7 @@ impl Shrinker<'_, '_> {
         self.current_pass = "duration";
         match self.class {
             ViolationClass::Safety => self.truncate_run(),
-            ViolationClass::Liveness => self.shorten_storm(),
+            ViolationClass::Liveness => self.shorten_fault_phase(),
             ViolationClass::Load => {}
         }
     }
@@ -118,7 +118,7 @@ impl Shrinker<'_, '_> {
         plan
     }
 
-    fn shorten_storm(&mut self) {
+    fn shorten_fault_phase(&mut self) {
         // If the operations are generated rather than listed, shortening the fault phase would cut
         // them off or move them closer to its end.
         if self.best.operations.is_none() && !self.report.history.is_empty() {
@@ -128,7 +128,7 @@ impl Shrinker<'_, '_> {
         for divisor in DIVISORS {
             let end = floor_to_millis(storm_end(&self.best) / divisor);
             if end > min.faults.max(min.operations) {
-                self.try_without_reseeding(self.with_storm_ending_at(end, min));
+                self.try_without_reseeding(self.with_fault_phase_ending_at(end, min));
             }
         }
         let slack = Slack::from_run(&self.best, &self.report);
@@ -136,13 +136,13 @@ impl Shrinker<'_, '_> {
         let spare = spare_after_faults.min(slack.operations.saturating_sub(min.operations));
         let end = floor_to_millis(storm_end(&self.best).saturating_sub(spare)) + Span::millis(1);
         if end < storm_end(&self.best) {
-            self.try_without_reseeding(self.with_storm_ending_at(end, min));
+            self.try_without_reseeding(self.with_fault_phase_ending_at(end, min));
         }
     }
 
     /// Returns the best plan with its fault phase cut short at `end`. The fault-free final phase
     /// follows immediately, and its workload phases and operations move earlier with it.
-    fn with_storm_ending_at(&self, end: Span, min: Slack) -> Plan {
+    fn with_fault_phase_ending_at(&self, end: Span, min: Slack) -> Plan {
         let mut plan = self.best.clone();
         let old_end = storm_end(&plan);
         let moved = |at: Span| if at < old_end { at.min(end) } else { at - old_end + end };

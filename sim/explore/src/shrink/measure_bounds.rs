@@ -12,7 +12,7 @@ impl Shrinker<'_, '_> {
     /// Repeatedly doubles the upper bound on a count while the run still violates it, and returns
     /// the original bound. For example, suppose a run has 160 elections and 3 are allowed. With the
     /// original bound it could shrink to 4 elections, which is a different problem.
-    pub(super) fn raise_violated_bound(&mut self) -> Option<(String, Bound)> {
+    pub(super) fn double_upper_bound_while_violated(&mut self) -> Option<(String, Bound)> {
         let name = self.violation()?.property.clone();
         let Some(Bound::Number(old)) = self.best.measures.get(&name)?.max else { return None };
         let mut max = old;

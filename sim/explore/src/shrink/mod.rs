@@ -128,7 +128,7 @@ pub fn shrink(
     panics::with_context(plan, || {
         let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
         let first = shrinker.fingerprint_and_message()?;
-        let bound = shrinker.raise_violated_bound();
+        let bound = shrinker.double_upper_bound_while_violated();
         shrinker.find_minimal_plan();
         if let Some(bound) = bound {
             shrinker.restore_bound(bound).map_err(ShrinkError::Plan)?;

@@ -134,7 +134,7 @@ fn shortening_removes_faults_after_violation() {
 }
 
 #[test]
-fn rounding_delays_can_remove_unmatched_overrides() {
+fn rounding_pass_removes_overrides_that_match_no_message() {
     let never_sent = |nth| Override {
         from: "n1".to_string(),
         to: "n2".to_string(),

@@ -20,7 +20,7 @@ impl Shrinker<'_, '_> {
     /// start times.
     pub(super) fn compress_timeline(&mut self) {
         self.current_pass = "times";
-        let until = self.move_cutoff_time();
+        let until = self.cutoff_time_for_moves();
         let gaps = start_times(&self.best, until).len();
         let mut at = 0;
         while let Some(from) = start_times(&self.best, until).get(at).copied() {
@@ -43,7 +43,7 @@ impl Shrinker<'_, '_> {
     }
 
     /// Returns the cutoff time. Operations that start at or after it must not be moved.
-    fn move_cutoff_time(&self) -> Span {
+    fn cutoff_time_for_moves(&self) -> Span {
         if self.class == ViolationClass::Safety { Span::MAX } else { storm_end(&self.best) }
     }
 
@@ -111,7 +111,7 @@ impl Shrinker<'_, '_> {
     /// Rounds a time or duration to the coarsest granularity that still reproduces the failure.
     fn round_span(&mut self, get: impl Fn(&Plan) -> Option<Span>, set: impl Fn(&mut Plan, Span)) {
         let Some(exact) = get(&self.best) else { return };
-        if exact >= self.move_cutoff_time() {
+        if exact >= self.cutoff_time_for_moves() {
             return;
         }
         let spans = PlanList::ALL.iter().map(|list| list.len(&self.best)).sum();

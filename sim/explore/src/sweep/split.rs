@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn same_fingerprint_yields_one_group_with_smallest_run() {
+    fn runs_with_same_fingerprint_form_one_group_that_keeps_smallest_run() {
         let all = [30, 20, 40].map(|events| shrink_result(5, events, StopReason::Complete));
         assert_split(all.into(), &[(Some(5), 20, (3, 3), "")]);
     }

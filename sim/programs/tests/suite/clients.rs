@@ -40,7 +40,7 @@ fn targets(report: &Value) -> Vec<&str> {
 }
 
 #[test]
-fn partitions_place_client_programs_like_clients() {
+fn partitions_treat_client_programs_as_clients() {
     for (partition, sides) in [
         ("isolate = 'server1'", "server1 | server2"),
         ("groups = [['server1'], ['others']]", "server1 | server2"),
@@ -57,7 +57,7 @@ fn partitions_place_client_programs_like_clients() {
 }
 
 #[test]
-fn a_client_program_reaches_an_isolated_server_and_reads_stale_values() {
+fn client_program_reads_stale_values_from_isolated_server() {
     let text = scenario("[[faults]]\nat = '0s'\nfor = '4s'\npartition = { isolate = 'server1' }");
     let report = run_ok("isolated", 1, &text);
     assert_eq!(report["outcome"]["ending"]["violated"]["property"], "linearizable");
@@ -68,7 +68,7 @@ fn a_client_program_reaches_an_isolated_server_and_reads_stale_values() {
 }
 
 #[test]
-fn random_faults_spare_client_programs_unless_the_budget_names_them() {
+fn random_faults_target_client_programs_only_if_listed_in_budget() {
     let chaos = "[chaos]
         crash = { every = '300ms', down = '100ms' }
         clock = { every = '300ms', for = '100ms', offset = '1s' }
@@ -108,7 +108,7 @@ fn answering(script: &str, rest: &str) -> String {
 }
 
 #[test]
-fn the_hop_to_a_client_program_is_immediate_and_lossless() {
+fn requests_to_client_program_bypass_network_latency_and_loss() {
     let network = "[network]\nlatency = '2s'\nloss = '100%'";
     let text = answering(r#"printf '{"id":%d,"ok":null}\n' $id"#, network);
     let report = run_ok("hop", 1, &text);
@@ -119,13 +119,13 @@ fn the_hop_to_a_client_program_is_immediate_and_lossless() {
 }
 
 #[test]
-fn a_response_may_be_printed_in_parts() {
+fn response_can_be_split_across_multiple_writes() {
     let text = answering(r#"printf '{"id":%d,' $id; sleep 0.3; echo '"ok":null}'"#, "");
     assert!(successes(&run_ok("parts", 1, &text), "c1") >= 3);
 }
 
 #[test]
-fn a_malformed_response_is_an_error_that_quotes_it() {
+fn malformed_response_is_quoted_in_error() {
     for (response, expected) in [
         (r#"{"id":1,"ok":"2001"}"#, "`ok` to be a whole number from 0, or null"),
         (r#"{"id":1,"value":1}"#, "exactly one of `ok`, `fail` and `unknown`"),

@@ -24,7 +24,7 @@ fn script(name: &str, script: &str) -> Value {
 }
 
 #[test]
-fn any_thread_can_end_the_process() {
+fn any_thread_can_terminate_process() {
     static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/exit.c"));
     for (how, wanted) in [
         ("exit", "ended with status 7"),
@@ -44,7 +44,7 @@ fn any_thread_can_end_the_process() {
 }
 
 #[test]
-fn a_crash_is_quoted_by_its_panic_line_and_has_a_normalized_cause() {
+fn crash_report_quotes_panic_line_and_normalizes_cause() {
     let crash = |message: &str, status: u8| {
         script(
             "panic",
@@ -61,13 +61,13 @@ fn a_crash_is_quoted_by_its_panic_line_and_has_a_normalized_cause() {
 }
 
 #[test]
-fn colour_codes_are_not_quoted() {
+fn ansi_colour_codes_are_stripped_from_quoted_output() {
     let violation = script("colours", r"printf '\033[1;31mERROR\033[0m disk\n'; exit 3");
     assert_eq!(violation["sentence"], "sh on n1 ended with status 3; its last lines: ERROR disk");
 }
 
 #[test]
-fn an_inline_script_may_have_crlf_line_ends() {
+fn inline_script_accepts_crlf_line_endings() {
     let violation = script("crlf", "sleep 1\r\nexit 5\r\n");
     assert_eq!(violation["sentence"], "sh on n1 ended with status 5; it printed nothing");
 }

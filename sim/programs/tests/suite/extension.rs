@@ -64,7 +64,7 @@ fn verdict(outcome: &Value) -> String {
 }
 
 #[test]
-fn final_reads_find_lost_keys_and_elements() {
+fn final_reads_detect_lost_keys_and_set_elements() {
     for workload in ["operations = 10\nmix = { write = 1 }", "mix = { add = 1 }"] {
         let healthy = Case { workload, ..HEALTHY };
         let forgets = Case { flaw: "'forgets'", ..healthy };
@@ -76,13 +76,13 @@ fn final_reads_find_lost_keys_and_elements() {
 }
 
 #[test]
-fn final_reads_that_never_succeed_fail_the_run() {
+fn run_fails_if_final_reads_never_succeed() {
     let case = Case { flaw: "'write-only'", workload: "mix = { write = 1 }", ..HEALTHY };
     assert_eq!(case.verdict("unreadable"), "final-reads/unanswered");
 }
 
 #[test]
-fn cluster_that_only_returns_errors_violates_serves() {
+fn cluster_returning_only_errors_fails_recovery_check() {
     for flaw in ["'errors', '9999'", "'read-only'", "'write-only'"] {
         let broken = Case { flaw, ..HEALTHY };
         for case in [
@@ -101,7 +101,7 @@ fn cluster_that_only_returns_errors_violates_serves() {
 }
 
 #[test]
-fn recovery_after_a_short_calm_passes_unless_progress_is_required() {
+fn late_recovery_passes_unless_progress_within_is_set() {
     let late = Case { flaw: "'errors', '20'", ..HEALTHY };
     for case in [
         late,
@@ -116,7 +116,7 @@ fn recovery_after_a_short_calm_passes_unless_progress_is_required() {
 }
 
 #[test]
-fn writes_that_never_succeeded_have_a_reason_of_their_own() {
+fn always_failing_writes_are_reported_as_never_served() {
     let workload = "mix = { read = 1 }
         phases = [{ name = 'writes', at = '10s', for = '5s', mix = { write = 1 } }]";
     let case = Case { flaw: "'read-only'", workload, ..HEALTHY };
@@ -124,13 +124,13 @@ fn writes_that_never_succeeded_have_a_reason_of_their_own() {
 }
 
 #[test]
-fn workload_without_writes_needs_no_successful_write() {
+fn read_only_store_passes_read_only_workload() {
     let case = Case { flaw: "'read-only'", workload: "mix = { read = 1 }", ..HEALTHY };
     assert_eq!(case.verdict("only-reads"), "passed");
 }
 
 #[test]
-fn server_that_is_down_for_good_gives_a_warning() {
+fn permanently_crashed_server_causes_warning() {
     let fault = "at = '5s'\nnodes = 'n1'\ncrash = { for_good = true }";
     let outcome = Case { fault, ..HEALTHY }.outcome("for-good");
     assert_eq!(verdict(&outcome), "passed");
@@ -138,7 +138,7 @@ fn server_that_is_down_for_good_gives_a_warning() {
 }
 
 #[test]
-fn restarted_server_has_its_whole_readiness_limit() {
+fn restarted_server_gets_full_readiness_timeout() {
     let late_crash = "at = '19900ms'\nnodes = 'n1'\ncrash = { down = '1h', unsynced = 'keep' }";
     for base in [HEALTHY, Case { calm: "0s", fault: late_crash, ..HEALTHY }] {
         assert_eq!(Case { flaw: "'starts-slowly', '29'", ..base }.verdict("restart"), "passed");
@@ -152,7 +152,7 @@ fn restarted_server_has_its_whole_readiness_limit() {
 }
 
 #[test]
-fn time_under_faults_does_not_count_against_readiness() {
+fn readiness_timeout_excludes_time_under_faults() {
     // The program becomes ready only after the disk-full fault ends.
     let scenario = |checks: &str| {
         format!(
@@ -171,7 +171,7 @@ fn time_under_faults_does_not_count_against_readiness() {
 }
 
 #[test]
-fn restarted_maelstrom_node_has_to_answer_init() {
+fn restarted_maelstrom_node_must_respond_to_init() {
     for (seconds, expected) in [(9, "passed"), (11, "runs/not-ready")] {
         let scenario = format!(
             "format = 1
@@ -187,7 +187,7 @@ fn restarted_maelstrom_node_has_to_answer_init() {
 }
 
 #[test]
-fn default_budget_lets_chaos_affect_every_kind() {
+fn default_budget_allows_faults_on_every_node_kind() {
     let affected = |chaos: &str, budget: &str| {
         let scenario = format!(
             "format = 1

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-fn empty_folder(name: &str) -> PathBuf {
+fn create_empty_dir(name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     if folder.exists() {
         fs::remove_dir_all(&folder).expect("it is ours");
@@ -32,8 +32,8 @@ fn scenario(folder: &Path, nodes: u32, script: &str) -> String {
 }
 
 #[test]
-fn a_run_replaces_the_earlier_one_and_nothing_else() {
-    let folder = empty_folder("replaced");
+fn new_run_replaces_previous_output_and_preserves_unrelated_files() {
+    let folder = create_empty_dir("replaced");
     fs::write(folder.join("notes"), "mine").expect("it can be written");
     run_ok("replaced", 1, &scenario(&folder, 2, "touch old; sleep 9"));
     assert!(folder.join("n2/old").exists());
@@ -48,8 +48,8 @@ fn a_run_replaces_the_earlier_one_and_nothing_else() {
 }
 
 #[test]
-fn a_run_that_is_killed_while_it_hangs_is_kept() {
-    let folder = empty_folder("hung");
+fn output_is_preserved_when_hung_run_is_killed() {
+    let folder = create_empty_dir("hung");
     let file = folder.join("hung.toml");
     let text = scenario(&folder, 1, "echo 1 >data; echo began; sleep 1; while :; do :; done");
     fs::write(&file, text).expect("it can be written");

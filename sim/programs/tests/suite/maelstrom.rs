@@ -40,7 +40,7 @@ fn file(name: &str) -> String {
 }
 
 /// Compiles the C test program on first use and returns the path of the executable.
-fn program_in_c() -> &'static str {
+fn compiled_c_program() -> &'static str {
     static BUILT: LazyLock<String> = LazyLock::new(|| super::compiled("maelstrom/node.c"));
     &BUILT
 }
@@ -48,7 +48,7 @@ fn program_in_c() -> &'static str {
 /// Tests a workload with its Python, Rust and C implementations. Each correct version must pass and
 /// give the same digest when rerun. Each buggy version must fail with the reason `bug`.
 fn judged(workload: &str, in_python: &str, bug: &str) {
-    for program in [&*file(in_python), env!("CARGO_BIN_EXE_squall-gossip"), program_in_c()] {
+    for program in [&*file(in_python), env!("CARGO_BIN_EXE_squall-gossip"), compiled_c_program()] {
         let file = program.rsplit('/').next().unwrap_or_default();
         let name = format!("{workload}-{file}");
         let right = scenario(&[program, workload, "right"], workload);
@@ -68,31 +68,31 @@ fn judged(workload: &str, in_python: &str, bug: &str) {
 }
 
 #[test]
-fn answers_by_themselves() {
+fn echo_and_unique_id_workloads_detect_planted_bugs() {
     judged("echo", "echo.py", "another-echo");
     judged("unique-ids", "unique_ids.py", "id-twice");
 }
 
 #[test]
-fn sets_that_agree_in_the_end() {
+fn broadcast_and_set_workloads_detect_lost_elements() {
     judged("broadcast", "broadcast.py", "element-lost");
     judged("g-set", "g_set.py", "element-lost");
 }
 
 #[test]
-fn counters_that_agree_in_the_end() {
+fn counter_workloads_detect_wrong_sums() {
     judged("g-counter", "counter.py", "wrong-sum");
     judged("pn-counter", "counter.py", "wrong-sum");
 }
 
 #[test]
-fn stores_and_logs() {
+fn lin_kv_and_kafka_workloads_detect_planted_bugs() {
     judged("lin-kv", "lin_kv.py", "stale-read");
     judged("kafka", "kafka.py", "inconsistent-offsets");
 }
 
 #[test]
-fn transactions() {
+fn transaction_workloads_detect_isolation_anomalies() {
     judged("txn-list-append", "txn.py", "incompatible-order");
     judged("txn-rw-register", "txn.py", "lost-update");
 }
@@ -116,7 +116,7 @@ for line in sys.stdin:
 }
 
 #[test]
-fn what_is_no_message_is_told_with_its_node_and_line() {
+fn invalid_maelstrom_message_is_reported_with_reason() {
     let told = [
         ("print('hello', flush=True)", "not-json", " printed is `hello`, which is no JSON"),
         ("print('[1]', flush=True)", "not-a-message", "is `[1]`, not an object such as {\"src\""),
@@ -160,7 +160,7 @@ fn what_is_no_message_is_told_with_its_node_and_line() {
 }
 
 #[test]
-fn a_set_is_judged_only_where_nodes_have_had_time_to_agree() {
+fn set_workload_is_rejected_if_final_phase_is_too_short() {
     let hasty = scenario(&[TRIAL, "idle"], "g-set").replace("calm = '12s'", "calm = '2s'");
     let Some(told) = super::printed("hasty", 1, &hasty) else { return };
     let wanted = "`g-set` is judged by what is read 10s after the last fault";
@@ -168,7 +168,7 @@ fn a_set_is_judged_only_where_nodes_have_had_time_to_agree() {
 }
 
 #[test]
-fn one_at_a_time_keeps_one_request_of_each_client_in_flight() {
+fn one_at_a_time_option_limits_each_client_to_one_pending_request() {
     // The program responds to `init` and ignores all other requests.
     let reply = r#"{"src":"n0","dest":"c0","body":{"type":"init_ok","in_reply_to":1}}"#;
     let text = scenario(&["sh", "-c", &format!("read init; echo '{reply}'; sleep 999")], "echo");

@@ -44,10 +44,14 @@ pub(super) fn collect_diagnostics(
     run: &FinishedRun,
     origin: Origin,
 ) -> Diagnostics {
-    panics::with_context(&run.plan, || collect_in_context(subject, run, origin))
+    panics::with_context(&run.plan, || shrink_and_write_diagnostics(subject, run, origin))
 }
 
-fn collect_in_context(subject: &dyn Subject, run: &FinishedRun, origin: Origin) -> Diagnostics {
+fn shrink_and_write_diagnostics(
+    subject: &dyn Subject,
+    run: &FinishedRun,
+    origin: Origin,
+) -> Diagnostics {
     let mut collector = DiagnosticsCollector {
         executor: runs::new_executor(subject),
         diagnostics: Diagnostics::default(),

@@ -20,7 +20,7 @@ pub(super) fn run_seeds(
     jobs: usize,
     mut on_run: impl FnMut(FinishedRun) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
-    let watchdogs = std::iter::repeat_with(aborting_watchdog).take(jobs).collect();
+    let watchdogs = std::iter::repeat_with(create_abort_on_hang_watchdog).take(jobs).collect();
     let pool = WorkerPool::new(planner.subject(), &|| Duration::ZERO, watchdogs);
     for batch in seeds.chunks(if jobs == 1 { 1 } else { jobs * SEEDS_PER_JOB }) {
         let plans = batch.iter().map(|seed| planner.plan(*seed).map_err(Failure::invalid_scenario));
@@ -55,12 +55,12 @@ fn plan_failure(seed: u64, error: &PlanError) -> Failure {
 }
 
 pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {
-    Executor::untimed(subject, aborting_watchdog())
+    Executor::untimed(subject, create_abort_on_hang_watchdog())
 }
 
 /// Creates a watchdog that aborts the process, which is the only way to stop a handler that never
 /// returns.
-fn aborting_watchdog() -> Watchdog {
+fn create_abort_on_hang_watchdog() -> Watchdog {
     Watchdog::new(DEFAULT_TIMEOUT, |stuck| {
         eprintln!("squall: {stuck}");
         squall_explore::watchdog::cleanup::run();

@@ -60,7 +60,7 @@ fn progress_violation_lists_down_nodes() {
 }
 
 #[test]
-fn planted_bug_with_different_symptom_is_still_expected() {
+fn planted_bug_counts_as_found_despite_different_symptom() {
     let output = run_squall("run raft/bugs/commit-index-regress --seed 220");
     assert!(
         output.exit == 0 && output.out.contains("as expected: state-machine"),

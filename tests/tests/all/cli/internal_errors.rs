@@ -17,7 +17,7 @@ fn assert_internal_error(command: &str) {
 }
 
 #[test]
-fn every_command_reports_scenario_and_seed() {
+fn internal_error_names_scenario_and_seed_in_every_command() {
     let dir = TempDir::new("internal");
     let path = dir.path().display();
     for bug in ["engine-in-handler", "engine-in-monitor"] {
@@ -61,7 +61,7 @@ fn check_failure_message(check: squall::Check, bug: &str) -> String {
 }
 
 #[test]
-fn test_harness_reports_scenario_and_seed() {
+fn internal_error_in_test_names_scenario_and_seed() {
     for bug in ["engine-in-handler", "overflow-and-engine"] {
         let message = check_failure_message(squall::check::<MirrorProtocol>(), bug);
         assert!(

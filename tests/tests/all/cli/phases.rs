@@ -41,7 +41,7 @@ fn json_phase_and_window_counts_sum_to_totals() {
 }
 
 #[test]
-fn describe_lists_bound_type_of_each_measure() {
+fn describe_lists_bound_type_of_each_metric() {
     let shipped = squall_scenarios::catalogue();
     for page in ["describe balancing", "describe checks"] {
         let output = run_cli(&shipped, page);

@@ -115,7 +115,7 @@ with_code! {
 }
 
 #[test]
-fn what_if_branch_diverges_and_back_restores_original() {
+fn leaving_what_if_branch_restores_original_run() {
     let lines = |keys: &str| {
         let run = "replay office/bugs/stale --seed 4 --headless --size 200x200";
         let output = run_squall(&format!("{run} --keys {keys}"));

@@ -160,7 +160,7 @@ fn rare_bug_shrinks_from_thousands_of_operations_to_five() {
 }
 
 #[test]
-fn pinned_run_shrinks_like_original_seed_unless_edited() {
+fn unedited_pinned_run_and_its_seed_shrink_identically() {
     let dir = TempDir::new("shrink-pinned");
     let run = "raft/bugs/no-fsync-before-ack --seed 3";
     let path = dir.path().join("pinned.json").display().to_string();

@@ -444,7 +444,7 @@ fn run_sweep_into(out: &std::path::Path, arguments: &str) -> CommandOutput {
 }
 
 #[test]
-fn unshrunk_sweep_preserves_earlier_shrunk_repro() {
+fn sweep_without_shrinking_keeps_existing_shrunk_repro() {
     let dir = TempDir::new("earlier");
     assert_eq!(run_sweep(&dir, "office/bugs/stale --seeds 9").exit, 0);
     let name =

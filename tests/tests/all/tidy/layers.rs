@@ -52,7 +52,7 @@ fn engine_layers_import_only_from_lower_layers() {
 }
 
 #[test]
-fn cli_commands_are_not_used_as_libraries() {
+fn cli_modules_do_not_import_other_commands() {
     check_files(".rs", |path, text| {
         let Some(file) = path.strip_prefix("sim/cli/src/") else { return Vec::new() };
         if !file.contains('/') {

@@ -38,8 +38,8 @@ use values::ValueTable;
 ///
 /// let mut history = History::default();
 /// history.complete(1, RegisterOp::Read, RegisterAnswer::Value(7), 1, 2);
-/// let judge = Linearizability::<Register> { first: 7, ..Linearizability::default() };
-/// assert_eq!(judge.holds(&history), Some(true));
+/// let checker = Linearizability::<Register> { first: 7, ..Linearizability::default() };
+/// assert_eq!(checker.holds(&history), Some(true));
 /// ```
 pub struct Linearizability<M: Model> {
     /// The state before the first operation. Defaults to the model's initial state.

@@ -1,5 +1,7 @@
 //! A depth-first search over configurations for a linearization of one partition.
 //!
+//! This is the Wing and Gong search with memoisation (WGL), with Lowe's just-in-time linearization.
+//!
 //! A configuration consists of the next return (the due return), the model state, and the set of
 //! open operations that have taken effect. Operations are linearized just in time: only when an
 //! operation returns without having taken effect does the search choose a sequence of open

@@ -1,7 +1,7 @@
 //! `squall bench search`: measures how quickly each search strategy finds known bugs.
 
 use crate::catalogue::Catalogue;
-use crate::host::console::{Console, exiting_watchdog};
+use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
 use crate::ops::limits::available_cores;
@@ -68,7 +68,7 @@ impl SweepEnvironment for BenchHost<'_> {
     }
 
     fn watchdog(&self, _: usize) -> Watchdog {
-        exiting_watchdog(DEFAULT_TIMEOUT)
+        create_hang_watchdog(DEFAULT_TIMEOUT)
     }
 
     fn found(&self, _: &Finding, _: &Repro) -> Result<(), String> {
@@ -161,7 +161,7 @@ fn scenarios_with_known_bugs<'a>(
 }
 
 impl ResultRow {
-    fn count_censored(&self) -> usize {
+    fn count_campaigns_without_hit(&self) -> usize {
         self.measured.campaigns.iter().filter(|hits| hits.first.is_none()).count()
     }
 
@@ -176,7 +176,7 @@ impl ResultRow {
             Some(first) => format_number(first),
             None => format!("over {}", format_number(options.cap)),
         };
-        let censored = match self.count_censored() {
+        let censored = match self.count_campaigns_without_hit() {
             0 => String::new(),
             censored => format!(", {censored} censored"),
         };
@@ -197,7 +197,7 @@ impl ResultRow {
             "high": high,
             "first_hit_median": median_first_hit(&self.measured.campaigns),
             "first_hits": self.measured.campaigns.iter().map(|hits| hits.first).collect::<Vec<_>>(),
-            "censored": self.count_censored(),
+            "censored": self.count_campaigns_without_hit(),
         })
     }
 }

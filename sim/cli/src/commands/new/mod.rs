@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn source_parses_git_url_or_directory() {
+    fn dependency_source_is_parsed_from_git_url_or_directory() {
         let git =
             |arg: &str| DependencySource::parse(arg).ok().map(|source| source.to_manifest_entry());
         let want = |address: &str| Some(format!("squall = {{ git = \"{address}\" }}"));

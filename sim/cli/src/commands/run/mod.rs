@@ -10,7 +10,7 @@ mod stale_repro;
 pub(crate) use args::RunArgs;
 
 use crate::catalogue::Catalogue;
-use crate::host::console::{Console, exiting_watchdog, ignore_broken_pipe};
+use crate::host::console::{Console, create_hang_watchdog, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::{determinism, inputs, repro_file};
@@ -44,7 +44,7 @@ pub(crate) fn run(
     if let Some(path) = &options.pin {
         repro_file::check_path("--pin", path)?;
     }
-    let mut watchdog = exiting_watchdog(options.handler_timeout()?);
+    let mut watchdog = create_hang_watchdog(options.handler_timeout()?);
     let is_repro = |path: &String| path.ends_with(repro_file::EXTENSION);
     if let Some(path) = options.scenarios.iter().find(|path| is_repro(path)) {
         reject_repro_overrides(path, options)?;
@@ -70,7 +70,7 @@ pub(crate) fn run(
     let selected = inputs::select_scenarios(catalogue, &options.scenarios, &sets)?;
     let several = selected.len() > 1;
     if !matches!(seeds, SeedSelection::Many(_)) {
-        selected.iter().for_each(|selected| warn_if_chaos_is_blocked(selected, console));
+        selected.iter().for_each(|selected| warn_if_chaos_faults_cannot_occur(selected, console));
     }
     let single_seed = match &seeds {
         SeedSelection::Many(_) => None,
@@ -109,7 +109,7 @@ pub(crate) fn run(
 
 /// Warns if the scenario has `[chaos]` faults that no seed can inject. It is not an error, because
 /// the vacuity rules do not apply to a single run.
-fn warn_if_chaos_is_blocked(selected: &SelectedScenario<'_>, console: &mut Console<'_>) {
+fn warn_if_chaos_faults_cannot_occur(selected: &SelectedScenario<'_>, console: &mut Console<'_>) {
     for gap in Tally::for_planner(&selected.planner).coverage.gaps(true) {
         console.eprint_line(&format!("squall: warning: {}: {}", selected.name, gap.message()));
     }

@@ -6,7 +6,7 @@ use super::{
     RunArgs, format_repro_command, format_rerun_command, format_rerun_range_command, print_heading,
 };
 use crate::catalogue::Catalogue;
-use crate::host::console::{Console, OutputStyle, exiting_watchdog};
+use crate::host::console::{Console, OutputStyle, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
 use crate::output::formatting::{format_count, to_single_line, truncate_middle};
@@ -238,7 +238,7 @@ impl SweepEnvironment for SequentialHost<'_> {
     }
 
     fn watchdog(&self, _: usize) -> Watchdog {
-        exiting_watchdog(self.handler_timeout)
+        create_hang_watchdog(self.handler_timeout)
     }
 
     fn run(

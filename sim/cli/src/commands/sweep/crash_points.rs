@@ -139,7 +139,7 @@ mod tests {
     use super::remove_duplicates;
 
     #[test]
-    fn repeated_nodes_are_kept_once_in_order_of_first_mention() {
+    fn remove_duplicates_preserves_node_order() {
         let mut nodes = ["n2", "n1", "n2", "n3", "n3", "n1"].map(String::from).to_vec();
         remove_duplicates(&mut nodes);
         assert_eq!(nodes, ["n2", "n1", "n3"]);

@@ -1,7 +1,7 @@
 //! Provides the host services that a sweep needs: a clock, a stop condition, watchdogs and an
 //! output directory.
 
-use crate::host::console::exiting_watchdog;
+use crate::host::console::create_hang_watchdog;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, OutputDir, SweepEnvironment};
 use squall_explore::watchdog::Watchdog;
@@ -29,7 +29,7 @@ impl SweepEnvironment for SweepHost<'_> {
     }
 
     fn watchdog(&self, thread: usize) -> Watchdog {
-        exiting_watchdog(self.handler_timeout).with_seed_file(self.dir.seed_file_path(thread))
+        create_hang_watchdog(self.handler_timeout).with_seed_file(self.dir.seed_file_path(thread))
     }
 
     fn found(&self, finding: &Finding, repro: &Repro) -> Result<(), String> {

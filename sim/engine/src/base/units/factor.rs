@@ -16,6 +16,7 @@ pub struct FactorRange {
 }
 
 /// The factor `1x` (no slowdown), in thousandths.
+#[doc(hidden)]
 pub const FACTOR_ONE: u32 = 1_000;
 
 /// The largest factor, in thousandths.
@@ -31,6 +32,7 @@ impl FactorRange {
 
 /// Multiplies `span` by `factor`, given in thousandths.
 #[must_use]
+#[doc(hidden)]
 pub fn scale_span(span: Span, factor: u32) -> Span {
     if factor == FACTOR_ONE {
         return span;

@@ -67,6 +67,7 @@ impl BudgetCategory {
 
 /// Returns the budget limits that a kind of fault counts against.
 #[must_use]
+#[doc(hidden)]
 pub fn budget_categories(kind: FaultKind<'_>) -> &'static [BudgetCategory] {
     kind.behaviour().budget_claims()
 }

@@ -105,7 +105,7 @@ impl DeserializeError {
 const LIST_NOT_TABLE: &str = "expected a list, found a table";
 
 /// Returns the fault kind if `path` points to the kind-specific table of a fault.
-fn fault_kind_at(path: &[PathSegment]) -> Option<&str> {
+fn fault_kind_at_path(path: &[PathSegment]) -> Option<&str> {
     match path {
         [PathSegment::Key(faults), PathSegment::Index(_), PathSegment::Key(kind)]
             if faults == "faults" =>
@@ -118,7 +118,7 @@ fn fault_kind_at(path: &[PathSegment]) -> Option<&str> {
 
 /// Returns a suggestion for an unknown key that belongs elsewhere in a fault.
 fn suggest_fault_key_fix(key: &str, path: &[PathSegment]) -> Option<String> {
-    match (path, fault_kind_at(path)) {
+    match (path, fault_kind_at_path(path)) {
         ([PathSegment::Key(faults), PathSegment::Index(_)], _)
             if faults == "faults" && key == "kind" =>
         {
@@ -133,7 +133,7 @@ fn suggest_fault_key_fix(key: &str, path: &[PathSegment]) -> Option<String> {
 
 /// Suggests the `nodes` key if node names were given instead of a fault's table.
 fn suggest_nodes_key(message: &str, path: &[PathSegment]) -> Option<String> {
-    let kind = fault_kind_at(path)?;
+    let kind = fault_kind_at_path(path)?;
     let found = message.strip_prefix("expected a table, found the text `")?;
     let nodes = found.strip_suffix('`').filter(|text| text.starts_with(char::is_alphabetic))?;
     Some(format!("write `{kind} = {{}}` with a separate `nodes = \"{nodes}\"`"))

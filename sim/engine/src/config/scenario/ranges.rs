@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_apply_in_options_lists_and_nested_tables() {
+    fn range_check_covers_optional_values_lists_and_nested_tables() {
         let cases = [
             (json!({ "size": 1 }), "`size` must be at least 2, not 1"),
             (json!({ "weights": [1, 6] }), "`weights` must be at most 5, not 6"),

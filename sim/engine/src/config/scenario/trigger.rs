@@ -85,6 +85,7 @@ impl Point {
 }
 
 /// The names of the handler events that `event` accepts.
+#[doc(hidden)]
 pub const HANDLER_EVENTS: [&str; 6] = ["start", "message", "timer", "synced", "up", "down"];
 
 impl Trigger {

@@ -66,7 +66,7 @@ impl Flavor for PayloadWriter<'_> {
 ///
 /// # Panics
 /// Panics if the value cannot be serialised, which is a bug in its type.
-pub(super) fn encode_unsealed(value: &impl Serialize) -> Bytes {
+pub(super) fn encode_with_empty_header(value: &impl Serialize) -> Bytes {
     let mut bytes = new_record_buffer();
     let written = postcard::serialize_with_flavor(value, PayloadWriter(&mut bytes));
     blame_protocol(|| written.expect("what is kept on disk serialises"));

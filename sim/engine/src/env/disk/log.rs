@@ -104,7 +104,7 @@ impl<T: Serialize> Log<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised.
     pub fn try_append(&mut self, value: &T) -> Result<(), DiskError> {
-        self.disk.append_record(self.file.into(), frame::encode_unsealed(value))
+        self.disk.append_record(self.file.into(), frame::encode_with_empty_header(value))
     }
 }
 

@@ -106,7 +106,7 @@ impl<T: Serialize> Slot<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised.
     pub fn try_write(&mut self, value: &T) -> Result<(), DiskError> {
-        self.disk.write_copy(self.file, frame::encode_unsealed(value))
+        self.disk.write_copy(self.file, frame::encode_with_empty_header(value))
     }
 }
 

@@ -25,9 +25,11 @@ enum CutRule {
 }
 
 /// The side bitmask of a participant that is on every side.
+#[doc(hidden)]
 pub const ALL_SIDES: u32 = u32::MAX;
 
 /// The position of a participant that can reach all others.
+#[doc(hidden)]
 pub const EVERYWHERE: u32 = u32::MAX;
 
 /// The maximum number of groups in a cut. Each group is labelled with a letter from A to Z.

@@ -64,7 +64,10 @@ impl ChaosContext<'_> {
     }
 
     /// Returns the node kinds for which the default budget in the category `claim` is zero nodes.
-    pub(crate) fn exempt_kinds(&self, claim: BudgetCategory) -> impl Iterator<Item = usize> {
+    pub(crate) fn node_kinds_without_budget(
+        &self,
+        claim: BudgetCategory,
+    ) -> impl Iterator<Item = usize> {
         let by_default = self.budget.limit(claim).is_none();
         let is_exempt = move |(kind_index, kind): &(usize, &str)| {
             by_default

@@ -199,7 +199,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn jump_persists_but_offset_is_undone_at_end() {
+    fn ending_clock_fault_undoes_offset_but_keeps_jump() {
         let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'

@@ -189,7 +189,7 @@ impl FaultGenerator for ChaosCrash {
             faults.push(fault);
         }
         let mut faults = context.limit_to_wipe_budget("crash", faults);
-        faults.extend(self.crashes_for_exempt_kinds(context));
+        faults.extend(self.crashes_for_node_kinds_without_budget(context));
         faults
     }
 
@@ -204,7 +204,7 @@ impl ChaosCrash {
     /// Generates one crash for each node kind that has too few nodes for the budget to allow a
     /// crash. The run skips these crashes and reports the reason, which explains why no node of
     /// that kind went down.
-    fn crashes_for_exempt_kinds(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
+    fn crashes_for_node_kinds_without_budget(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let node_of = |kind: usize| context.roster.members(kind).next();
         let crash = |node: NodeId| {
             let name = context.roster.name(node);
@@ -221,7 +221,11 @@ impl ChaosCrash {
                 ..Fault::default()
             }
         };
-        context.exempt_kinds(BudgetCategory::Down).filter_map(node_of).map(crash).collect()
+        context
+            .node_kinds_without_budget(BudgetCategory::Down)
+            .filter_map(node_of)
+            .map(crash)
+            .collect()
     }
 
     /// Chooses the scope of a crash. Consumes no randomness if there is only one option.

@@ -263,6 +263,7 @@ impl Fault {
 
 /// Names each unnamed fault after its kind and position (`crash-1`). A fault without a kind gets a
 /// name like `fault-1`, and is later rejected by validation.
+#[doc(hidden)]
 pub fn assign_default_names(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         if fault.name.is_empty() {

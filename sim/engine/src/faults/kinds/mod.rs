@@ -2,7 +2,8 @@
 //! budget limits that it counts against, how `[chaos]` generates it, and how it is injected and
 //! undone.
 //!
-//! To add a kind, create a file here and add a line to each of the two lists below.
+//! To add a kind, create a file here and add a line to each of the two lists below. ARCHITECTURE.md
+//! has the full recipe.
 
 mod chance;
 mod clock;

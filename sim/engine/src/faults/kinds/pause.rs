@@ -68,7 +68,7 @@ mod tests {
     use expect_test::expect;
 
     #[test]
-    fn pause_skips_crashed_nodes() {
+    fn pause_fault_skips_crashed_nodes() {
         let transcript = run_faults_on_mock(
             "[[faults]]
             at = '1s'

@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn stopped_nodes_restart_when_calm_begins() {
+    fn stopped_nodes_restart_when_fault_phase_ends() {
         let transcript = run_faults_on_mock(
             "[[faults]]
             at = '18s'

@@ -65,7 +65,7 @@ fn check_derived_measure(run: &Core, name: &str, formula: Formula, bounds: &Boun
         Time::ZERO => String::new(),
         _ => format!(" from {} on", window_start.since(Time::ZERO)),
     };
-    violated_bound(value, bounds).map_or(BoundResult::Satisfied, |bound| {
+    describe_violated_bound(value, bounds).map_or(BoundResult::Satisfied, |bound| {
         BoundResult::Violated(format!("{name}{from} is {value}; it must be {bound}"))
     })
 }
@@ -80,7 +80,7 @@ fn is_idle_client_rate(run: &Core, formula: Formula, totals: &Totals) -> bool {
         && operations == 0
 }
 
-fn violated_bound(value: Quantity, bounds: &Bounds) -> Option<String> {
+fn describe_violated_bound(value: Quantity, bounds: &Bounds) -> Option<String> {
     let raw = i128::from(value.raw);
     let low = bounds.min.filter(|bound| raw < bound.raw());
     let high = bounds.max.filter(|bound| raw > bound.raw());

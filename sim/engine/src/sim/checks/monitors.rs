@@ -200,7 +200,7 @@ impl Core {
 
     /// Finds the first `eventually` property that never became true, marks it as failed and returns
     /// its index.
-    fn fail_first_unmet_eventually(&mut self) -> Option<usize> {
+    fn fail_first_unmet_eventually_property(&mut self) -> Option<usize> {
         let overdue = |tracked: &TrackedProperty| {
             tracked.form == PropertyKind::Eventually && tracked.reached.is_none()
         };
@@ -508,7 +508,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             return;
         }
         self.poll_eventually_properties();
-        let Some(index) = self.core.fail_first_unmet_eventually() else { return };
+        let Some(index) = self.core.fail_first_unmet_eventually_property() else { return };
         let Property { info: fact, explain: hindrance, .. } = &self.monitors.properties[index];
         let world = seen!(self, self.core.last_event);
         // Monitors only observe idle nodes. If a node was never idle, that explains the failure

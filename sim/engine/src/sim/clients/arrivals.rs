@@ -130,7 +130,7 @@ impl Core {
     /// is either open-loop or listed in the plan. Returns `None` if the operation is deferred, or
     /// reserved for the fault-free final phase.
     pub(in crate::sim) fn admit_arrival(&mut self, client: u32) -> Option<u32> {
-        if self.must_wait_for_calm(client) {
+        if self.must_wait_for_final_phase(client) {
             self.schedule_arrival(client, self.storm_end());
             return None;
         }

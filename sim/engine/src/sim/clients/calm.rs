@@ -42,7 +42,7 @@ impl Clients {
 impl Core {
     /// Returns true if the client has only one operation left and must reserve it for the
     /// fault-free final phase.
-    pub(super) fn must_wait_for_calm(&self, client: u32) -> bool {
+    pub(super) fn must_wait_for_final_phase(&self, client: u32) -> bool {
         let state = &self.clients.clients[client as usize];
         self.progress.within.is_some()
             && state.listed.is_none()

@@ -339,7 +339,7 @@ impl Core {
         let state = self.clients.lane(client, lane);
         if state.start_entry == entry {
             state.start_entry = 0;
-            if self.must_wait_for_calm(client) {
+            if self.must_wait_for_final_phase(client) {
                 self.schedule_operation(client, lane, self.storm_end());
                 return WakeResult::Nothing;
             }
@@ -676,7 +676,7 @@ mod tests {
     }
 
     #[test]
-    fn client_delays_hintless_redirects_and_stops_redirect_loops() {
+    fn client_delays_redirects_without_target_and_stops_redirect_loops() {
         let workload = "operations = 1\ntimeout = '100ms'
                         retry = { attempts = 1, backoff = '40ms..40ms' }";
         let without_hint = run_client_without_responses(workload, Some(None));

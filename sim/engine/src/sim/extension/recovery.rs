@@ -90,7 +90,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         // The workload's clients may have been stuck on a permanently failed node. Probes try other
         // nodes.
         let any_lost = self.core.nodes.iter().any(|node| node.lost);
-        for (name, class) in self.summarise_classes(&probes, since) {
+        for (name, class) in self.summarise_operation_classes(&probes, since) {
             if !self.can_continue() {
                 return;
             }
@@ -121,7 +121,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         faults.map(|fault| fault.until.unwrap_or(fault.at)).fold(calm, Time::max)
     }
 
-    fn summarise_classes(
+    fn summarise_operation_classes(
         &self,
         probes: &RecoveryProbes<P>,
         since: Time,

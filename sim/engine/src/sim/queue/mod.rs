@@ -322,7 +322,7 @@ mod tests {
     }
 
     #[test]
-    fn near_list_stays_short_with_many_simultaneous_entries() {
+    fn sorted_list_stays_short_when_many_entries_are_due_at_once() {
         let mut checked = CheckedQueue::new(Time::ZERO);
         (0..10_000).for_each(|_| checked.push(0));
         assert!(

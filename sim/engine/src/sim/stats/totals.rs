@@ -95,7 +95,7 @@ mod tests {
     use crate::config::derived::COUNTS;
 
     #[test]
-    fn every_built_in_count_has_a_value() {
+    fn count_by_name_finds_every_built_in_counter() {
         for (name, _) in COUNTS {
             assert_eq!(Totals::default().count_by_name(name, &[]), Some(0), "{name}");
         }

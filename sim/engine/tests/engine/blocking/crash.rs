@@ -296,7 +296,7 @@ fn node_paused_before_boot_starts_on_resume() {
 }
 
 #[test]
-fn crash_ends_pause() {
+fn crashing_paused_node_ends_its_pause() {
     assert_transcript(
         r#"n1 start: set t 5ms
            n1 restart: set t 1ms

@@ -192,7 +192,7 @@ fn random_values_do_not_depend_on_work_time() {
 }
 
 #[test]
-fn timer_set_after_work_starts_after_work() {
+fn timer_starts_only_after_preceding_handler_work() {
     assert_transcript(
         "n1 start: set t 5ms; work 2ms; set u 5ms",
         expect![[r#"
@@ -321,7 +321,7 @@ fn work_without_effects_keeps_node_busy() {
 }
 
 #[test]
-fn notes_affect_digest_equally_with_and_without_observer() {
+fn digest_of_run_with_notes_does_not_depend_on_observer() {
     let script = "n1 start: work 1ms; note here; work 1ms; send n2 a";
     let observed = run(script).outcome.digest;
     let unobserved = super::unobserved_digest(script);

@@ -51,7 +51,7 @@ fn failed_write_has_no_effect_and_halts_if_unhandled() {
 }
 
 #[test]
-fn full_disk_rejects_file_growth_until_calm() {
+fn full_disk_rejects_file_growth_until_faults_end() {
     assert_transcript(
         r#"set scenario.calm=500ms
            n1 start: append f abc; set t 10ms; set u 600ms
@@ -69,7 +69,7 @@ fn full_disk_rejects_file_growth_until_calm() {
 }
 
 #[test]
-fn writes_of_failed_sync_are_readable_but_not_durable() {
+fn failed_sync_leaves_writes_readable_but_not_durable() {
     assert_transcript(
         r#"n1 start: append f a; sync; set t 10ms
            n1 timer t: append f b; append g c; try sync g; try sync; append f d; note read f; set u 20ms
@@ -114,7 +114,7 @@ fn writes_of_failed_sync_are_readable_but_not_durable() {
 }
 
 #[test]
-fn lying_sync_loses_data_on_crash() {
+fn falsely_acknowledged_sync_loses_data_on_crash() {
     assert_transcript(
         r#"n1 start: set t 10ms
            n1 timer t: append f a; sync; begin
@@ -288,7 +288,7 @@ fn reordering_crash_persists_only_last_modified_file() {
 }
 
 #[test]
-fn chaos_disk_faults_halt_nodes_only_before_calm() {
+fn random_disk_faults_halt_nodes_only_during_fault_phase() {
     let script = "set scenario.duration=9s\nset scenario.calm=3s
         set chaos.disk={ every = \"300ms\", for = \"50ms..900ms\", ways = [
         + { write_error = \"20%\" }, { full = true }, { read_error = \"50%\" },
@@ -340,7 +340,7 @@ fn log_after_failed_sync(commands: &str) -> String {
 }
 
 #[test]
-fn writes_are_lost_until_sync_failure_is_reported() {
+fn writes_between_sync_failure_and_notification_are_lost() {
     let first = "log [1]";
     assert_eq!(log_after_failed_sync("log 3"), first);
     assert_eq!(log_after_failed_sync("log 3; sync"), first);
@@ -380,7 +380,7 @@ fn verified_disk_reports_lost_writes_as_corruption() {
 }
 
 #[test]
-fn verified_disk_fails_only_misdirected_reads() {
+fn verified_disk_detects_misdirected_reads_and_then_recovers() {
     assert_transcript(
         r#"set disk.verified=true
            n1 start: slot 4; log 3; sync; set t 10ms; set u 20ms

@@ -165,7 +165,7 @@ fn bounds_apply_per_node_or_per_kind() {
 }
 
 #[test]
-fn monitors_record_measures_during_and_after_run() {
+fn monitors_record_metrics_during_and_after_run() {
     // Every node becomes idle once after starting and once after each tick.
     assert_bound_violated("rests = { max = 690 }", "rests is 695; it must be at most 690");
     assert_bounds_hold("last-ticks = { min = 30, max = 300 }");

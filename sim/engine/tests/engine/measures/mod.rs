@@ -52,7 +52,7 @@ fn bound_without_samples_is_reported_as_unsampled() {
 }
 
 #[test]
-fn report_only_measure_never_fails() {
+fn report_only_metric_never_fails_run() {
     let (ending, _) = run_with_measures(r#"latency = { report = true }"#);
     assert_eq!(ending, Ending::Passed);
 }

@@ -191,7 +191,7 @@ fn lost_operation_does_not_violate_progress() {
 }
 
 #[test]
-fn each_client_reserves_one_operation_for_calm_phase() {
+fn each_client_reserves_one_operation_for_final_phase() {
     let script = "set scenario.calm=500ms\nset cluster.clients=2\n* ask: reply
                   set workload.operations=5\nset checks.progress_within=100ms";
     let transcript = script::run(script).transcript;

@@ -219,7 +219,7 @@ fn random_scenarios_run_or_are_rejected() {
 }
 
 #[test]
-fn bound_client_is_not_confused_with_same_numbered_node() {
+fn saved_fault_targets_distinguish_client_ids_from_node_ids() {
     let script = r#"
         set cluster.clients=1
         fault { at = "1ms", bind = "ends", lag = { from = ["c1", "n2"], by = "1ms" } }

@@ -145,7 +145,7 @@ fn is_over_budget_crash(scenario: &Scenario, roster: &Roster, fault: &Fault) -> 
     fault.crash.is_some() && excess.is_some()
 }
 
-fn assert_valid_storm(nodes: &str, seed: u64) {
+fn assert_valid_fault_schedule(nodes: &str, seed: u64) {
     let (scenario, roster, faults) = generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
     let end = scenario.scenario.duration - scenario.scenario.calm;
     // A single crash can exceed the fault budget. Such a crash is still generated, so that the run
@@ -172,10 +172,10 @@ proptest! {
 
     #[test]
     fn chaos_affects_only_a_minority_of_each_node_kind(seed: u64, nodes in 1..9_u32, proxies in 0..4_u32) {
-        assert_valid_storm(&nodes.to_string(), seed);
-        assert_valid_storm(&format!("{{ proxy = {proxies}, backend = {nodes} }}"), seed);
+        assert_valid_fault_schedule(&nodes.to_string(), seed);
+        assert_valid_fault_schedule(&format!("{{ proxy = {proxies}, backend = {nodes} }}"), seed);
         if nodes >= 3 {
-            assert_valid_storm(&format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]"), seed);
+            assert_valid_fault_schedule(&format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]"), seed);
         }
     }
 
@@ -219,7 +219,7 @@ proptest! {
 }
 
 #[test]
-fn step_crashes_target_one_node_at_increasing_steps() {
+fn step_triggered_crashes_target_one_node_at_increasing_steps() {
     let mut with_steps = 0;
     for seed in 0..100 {
         let (_, _, faults) = generate_chaos_faults("5", CRASH, seed);
@@ -430,7 +430,7 @@ fn generated_clock_fault_uses_exactly_one_configured_mode() {
 }
 
 #[test]
-fn no_faults_are_generated_when_calm_covers_run() {
+fn no_faults_are_generated_when_fault_phase_is_empty() {
     let text = scenario_text("5", CRASH).replace("\"10s\"", "\"30s\"");
     assert_file_validation(&text, "fine");
     let scenario = parse_valid_scenario(&text);

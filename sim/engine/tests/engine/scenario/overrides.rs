@@ -41,7 +41,7 @@ fn assert_set_result(sets: &[&str], want: &str) {
 }
 
 #[test]
-fn set_overrides_scenario_values() {
+fn set_option_overrides_scenario_values() {
     let mut document = parse_document("");
     for set in [
         "network.loss=5%",
@@ -137,14 +137,14 @@ fn invalid_set_option_is_named_in_error() {
 }
 
 #[test]
-fn set_on_missing_fault_is_rejected() {
+fn set_option_for_nonexistent_fault_is_rejected() {
     let mut document = Document::parse("s.toml", MINIMAL).expect("it is TOML");
     let error = document.set("faults.cut.at=1s").expect_err("there is no such fault").to_string();
     assert_eq!(error, "--set faults.cut.at: no fault named `cut`; there are none");
 }
 
 #[test]
-fn set_overrides_vary_for_same_key() {
+fn set_option_takes_precedence_over_vary_table() {
     let vary =
         "[vary]\n\"network.loss\" = [\"1%\"]\ncluster.nodes = [3]\nfaults.cut.at = \"1s..2s\"";
     let mut document = parse_document(vary);
@@ -250,7 +250,7 @@ fn sampled_values_match_golden_values() {
 }
 
 #[test]
-fn parse_in_test_supplies_default_duration_and_calm() {
+fn inline_test_scenario_gets_default_phase_durations() {
     let load = |text: &str| {
         let document = Document::parse_in_test("t.rs", text, "raft").expect("it is TOML");
         let scenario = document.scenario().unwrap_or_else(|error| panic!("{error}"));

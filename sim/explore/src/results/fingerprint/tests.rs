@@ -201,7 +201,7 @@ fn legacy_fingerprint_matches_after_rewording() {
 }
 
 #[test]
-fn legacy_fingerprint_requires_observed_last_step() {
+fn legacy_fingerprint_matches_only_last_steps_seen_while_shrinking() {
     assert!(!default_run().matches_legacy_fingerprint(&[], &with_last_message("Append")));
     assert!(
         default_run().matches_legacy_fingerprint(

@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn state_reflects_roles_value_order_and_crashes() {
+    fn abstract_state_depends_on_roles_value_order_and_crashes() {
         let base = [view_with_role("leader", 3), view_with_role("follower", 3)];
         for other in [
             [view_with_role("leader", 3), view_with_role("leader", 3)],

@@ -15,7 +15,7 @@ const PROGRESS_PERIODS_MAX: u64 = 10_000_000;
 
 impl Validator<'_> {
     /// Returns the names that `expect` may use: properties, and metrics that have bounds.
-    pub(super) fn expectable_violations(&self) -> Vec<&str> {
+    pub(super) fn names_allowed_in_expect(&self) -> Vec<&str> {
         let own =
             self.info.properties.iter().filter(|property| property.form != PropertyKind::Sometimes);
         let own = own.map(|property| property.name);

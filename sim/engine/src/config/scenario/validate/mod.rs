@@ -146,7 +146,7 @@ impl Validator<'_> {
             return self.value_error(&steps!["scenario", "calm"], message);
         }
         let Some(expect) = &heading.expect else { return Ok(()) };
-        let known = self.expectable_violations();
+        let known = self.names_allowed_in_expect();
         for (index, name) in expect.properties().enumerate() {
             if known.contains(&name) {
                 continue;

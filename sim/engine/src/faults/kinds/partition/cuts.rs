@@ -64,7 +64,7 @@ impl Partition {
         parents: Vec<u32>,
     ) -> ResolvedTargets {
         let graph = Graph {
-            places: anchor_nodes(system, self.clients),
+            places: map_participants_to_nodes(system, self.clients),
             key,
             share: self.share.unwrap_or(Partition::SHARE),
             parents: if self.connected.unwrap_or(true) { parents } else { Vec::new() },
@@ -140,7 +140,7 @@ fn majorities_ring_cut(
     for (position, node) in order.iter().enumerate() {
         ring[node.index()] = position as u32;
     }
-    let positions = anchor_nodes(system, clients).into_iter();
+    let positions = map_participants_to_nodes(system, clients).into_iter();
     let positions = positions.map(|node| ring.get(node as usize).copied().unwrap_or(EVERYWHERE));
     let ring = Ring { places: positions.collect(), size: order.len() as u32 };
     ResolvedTargets::Cut { cut: Cut::ring(ring), chosen: Vec::new(), pool: Vec::new() }
@@ -160,7 +160,7 @@ fn random_spanning_tree(rng: &mut Stream, order: &[NodeId], nodes: u32) -> Vec<u
 /// Maps each participant to the node whose connectivity it shares in a ring or graph partition. If
 /// the partition applies to clients, each client maps to the node that it last contacted. Before
 /// its first request, it maps to the first server.
-fn anchor_nodes(system: &dyn System, clients: ClientSide) -> Vec<u32> {
+fn map_participants_to_nodes(system: &dyn System, clients: ClientSide) -> Vec<u32> {
     let roster = system.roster();
     let client_anchor = |client: NodeId| match clients {
         ClientSide::Both => EVERYWHERE,

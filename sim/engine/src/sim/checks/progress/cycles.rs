@@ -97,7 +97,7 @@ fn find_cycle(sequence: &[u32]) -> Option<Cycle> {
         for stride in 1..=MAX_STRIDE {
             for from in 0..stride {
                 let cuts: Vec<usize> = starts.iter().skip(from).step_by(stride).copied().collect();
-                found.extend(find_cycle_between(sequence, &cuts));
+                found.extend(find_cycle_in_segments(sequence, &cuts));
             }
         }
     }
@@ -109,7 +109,7 @@ fn find_cycle(sequence: &[u32]) -> Option<Cycle> {
 
 /// Splits `sequence` at `positions` and looks for a cycle among the pieces. Order within a piece is
 /// ignored, because messages can be reordered.
-fn find_cycle_between(sequence: &[u32], positions: &[usize]) -> Option<Cycle> {
+fn find_cycle_in_segments(sequence: &[u32], positions: &[usize]) -> Option<Cycle> {
     let pieces: Vec<&[u32]> =
         positions.windows(2).map(|pair| &sequence[pair[0]..pair[1]]).collect();
     let sorted = |cycle: &&[u32]| {
