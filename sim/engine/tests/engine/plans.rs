@@ -127,7 +127,7 @@ fn invalid_overrides_and_operations_are_rejected() {
     );
     check(
         |plan| plan.operations = Some(vec![Vec::new(), Vec::new(), Vec::new()]),
-        "operations: no client named `c3`; there are c1..c2",
+        "operations: no client is called `c3`; there are c1..c2",
     );
 }
 

@@ -47,7 +47,7 @@ fn zero_latency_message_loop_hits_event_limit() {
          n1 a: send n2 a
          n2 a: send n1 a",
     );
-    assert_eq!((reason.as_str(), events), ("5000 events, the limit, were reached", 5000));
+    assert_eq!((reason.as_str(), events), ("the limit of 5000 events was reached", 5000));
 }
 
 #[test]

@@ -95,7 +95,7 @@ proptest! {
         let first = |nodes, clients| -> Vec<String> {
             let transcript = run_recorded(plan(&script(nodes, clients), seed)).transcript;
             let is_relevant = |line: &&str| {
-                ["n1 starts", "n2 starts", "n1 is told", "n2 is told", "c1 invokes"]
+                ["n1 starts", "n2 starts", "n1 completes", "n2 completes", "c1 invokes"]
                     .iter().any(|pattern| line.contains(pattern)) || line.contains("gets a from")
             };
             // Of the client invocations, keep only the first one by c1. It is the only client that

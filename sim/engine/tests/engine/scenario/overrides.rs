@@ -91,7 +91,7 @@ fn invalid_set_option_is_named_in_error() {
     );
     assert_set_result(
         &["netwrok.loss=1%"],
-        "--set netwrok.loss: unknown key `netwrok` at the top; did you mean `network`?",
+        "--set netwrok.loss: unknown key `netwrok` at the top level; did you mean `network`?",
     );
     assert_set_result(
         &["network.loss=1"],
@@ -103,15 +103,15 @@ fn invalid_set_option_is_named_in_error() {
     );
     assert_set_result(
         &["faults.cat.at=1s"],
-        "--set faults.cat.at: no fault named `cat`; did you mean `cut`?",
+        "--set faults.cat.at: unknown fault `cat`; did you mean `cut`?",
     );
     assert_set_result(
         &["faults.crash-1.at=1s"],
-        "--set faults.crash-1.at: no fault named `crash-1`; did you mean `crash-2`?",
+        "--set faults.crash-1.at: unknown fault `crash-1`; did you mean `crash-2`?",
     );
     assert_set_result(
         &["workload.phases.lull.at=1s"],
-        "--set workload.phases.lull.at: no phase named `lull`; expected `surge`",
+        "--set workload.phases.lull.at: unknown phase `lull`; expected `surge`",
     );
     assert_set_result(
         &["cluster.nodes.proxy=1"],
@@ -119,7 +119,7 @@ fn invalid_set_option_is_named_in_error() {
     );
     assert_set_result(
         &["cluster.nodes=[1"],
-        "--set cluster.nodes: not TOML: unclosed array, expected `]`",
+        "--set cluster.nodes: invalid TOML: unclosed array, expected `]`",
     );
     assert_set_result(
         &["vary.x=[1]"],
@@ -140,7 +140,7 @@ fn invalid_set_option_is_named_in_error() {
 fn set_option_for_nonexistent_fault_is_rejected() {
     let mut document = Document::parse("s.toml", MINIMAL).expect("it is TOML");
     let error = document.set("faults.cut.at=1s").expect_err("there is no such fault").to_string();
-    assert_eq!(error, "--set faults.cut.at: no fault named `cut`; there are none");
+    assert_eq!(error, "--set faults.cut.at: unknown fault `cut`; there are none");
 }
 
 #[test]
@@ -203,7 +203,7 @@ fn invalid_sampled_value_points_to_vary_entry() {
     );
     assert_eq!(
         error_for("\"faults.cat.at\" = [\"1s\"]"),
-        "s.toml:24:1: no fault named `cat`; did you mean `cut`?"
+        "s.toml:24:1: unknown fault `cat`; did you mean `cut`?"
     );
     assert_eq!(
         error_for("\"faults.cut.at\" = [\"31s\"]"),

@@ -270,7 +270,7 @@ fn misplaced_fault_keys_produce_hints() {
     );
     crash(
         "crash = \"n3\"",
-        "s.toml:11:9: expected a table, found the text `n3`; write `crash = {}` and beside it \
+        "s.toml:11:9: expected a table, found the text `n3`; write `crash = {}` with a separate \
          `nodes = \"n3\"`",
     );
     crash("crash = \"2s\"", "s.toml:11:9: expected a table, found the text `2s`");

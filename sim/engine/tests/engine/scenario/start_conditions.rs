@@ -27,7 +27,10 @@ fn trigger_keys_are_validated() {
         "event = \"tmier\"",
         "s.toml:12:18: `tmier` is neither an event nor a mark; did you mean `timer`?",
     );
-    when("nodes = \"n9\", event = \"timer\"", "s.toml:12:18: no node named `n9`; there are n1..n5");
+    when(
+        "nodes = \"n9\", event = \"timer\"",
+        "s.toml:12:18: no node is called `n9`; there are n1..n5",
+    );
     when(
         "nodes = \"random 2\", event = \"timer\"",
         "s.toml:12:18: `random 2` cannot be watched; name nodes, a kind or a role",
@@ -69,6 +72,6 @@ fn pinned_start_conditions_are_validated() {
     with("step = 12\nof = \"n2\"", "fine");
     with("handler = 1\npast = 12", "s.toml:13:1: `past` needs `at`");
     with("after_step = 0", "s.toml:12:14: `after_step` must be at least 1");
-    with("step = 3\nof = \"n9\"", "s.toml:13:6: unknown node `n9`");
+    with("step = 3\nof = \"n9\"", "s.toml:13:6: no node is called `n9`");
     with("at = \"1s\"\nof = \"n2\"", "s.toml:13:1: `of` needs `step` or `after_step`");
 }

@@ -8,7 +8,7 @@ use squall_engine::scenario::Document;
 fn toml_syntax_errors_report_location() {
     assert_validation(
         "[network\nloss = \"1%\"",
-        "s.toml:7:9: not TOML: unclosed table, expected `]`",
+        "s.toml:7:9: invalid TOML: unclosed table, expected `]`",
     );
     assert_validation(
         "[network]\nloss = \"1%\"\nloss = \"2%\"",
@@ -25,9 +25,9 @@ fn toml_syntax_errors_report_location() {
     );
     assert_validation(
         "[network]\nloss = \"1%",
-        r#"s.toml:8:11: not TOML: invalid basic string, expected `"`"#,
+        r#"s.toml:8:11: invalid TOML: invalid basic string, expected `"`"#,
     );
-    assert_validation("\u{feff}x", "s.toml:7:3: not TOML: key with no value, expected `=`");
+    assert_validation("\u{feff}x", "s.toml:7:3: invalid TOML: key with no value, expected `=`");
 }
 
 #[test]
@@ -36,7 +36,7 @@ fn leading_byte_order_mark_is_ignored() {
     assert_file_validation(&marked, "fine");
     assert_file_validation(
         &format!("\u{feff}formt = 1\n{MINIMAL}"),
-        "s.toml:1:1: unknown key `formt` at the top; did you mean `format`?",
+        "s.toml:1:1: unknown key `formt` at the top level; did you mean `format`?",
     );
 }
 
@@ -65,7 +65,7 @@ fn unknown_protocol_error_reports_location() {
     let text = MINIMAL.replace("raft", "rift");
     let document = Document::parse("s.toml", &text).expect("it is TOML");
     let message = document.unknown_protocol(&["raft", "relay"]).to_string();
-    assert_eq!(message, "s.toml:3:12: no protocol named `rift`; did you mean `raft`?");
+    assert_eq!(message, "s.toml:3:12: unknown protocol `rift`; did you mean `raft`?");
 }
 
 #[test]

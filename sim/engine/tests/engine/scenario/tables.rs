@@ -12,15 +12,15 @@ fn top_level_parse_errors() {
     );
     assert_validation(
         "[netwrok]",
-        "s.toml:7:2: unknown key `netwrok` at the top; did you mean `network`?",
+        "s.toml:7:2: unknown key `netwrok` at the top level; did you mean `network`?",
     );
     assert_validation(
         "[confg]",
-        "s.toml:7:2: unknown key `confg` at the top; did you mean `config`?",
+        "s.toml:7:2: unknown key `confg` at the top level; did you mean `config`?",
     );
     assert_validation(
         "[elsewhere]",
-        "s.toml:7:2: unknown key `elsewhere` at the top; expected `format`, `scenario`, \
+        "s.toml:7:2: unknown key `elsewhere` at the top level; expected `format`, `scenario`, \
          `cluster`, `network`, `clocks`, `disk`, `faults`, `chaos`, `workload`, `checks`, \
          `measures`, `limits`, `budget`, `config` or `vary`",
     );
@@ -30,7 +30,7 @@ fn top_level_parse_errors() {
     );
     assert_file_validation(
         &MINIMAL.replace("format = 1", ""),
-        "s.toml:1:1: missing key `format` at the top; add `format = 1`",
+        "s.toml:1:1: missing key `format` at the top level; add `format = 1`",
     );
     assert_file_validation(
         &MINIMAL.replace("format = 1", "format = 2"),
@@ -313,7 +313,7 @@ fn faults_table_parse_errors() {
     );
     assert_validation(
         "[faults]\nnodes = \"n1\"",
-        "s.toml:7:1: expected a list, found a table; write [[faults]] above each",
+        "s.toml:7:1: expected a list, found a table; write [[faults]] above each entry",
     );
     assert_validation(
         "faults = [5]",
