@@ -105,7 +105,9 @@ fn long_list_with_repeated_entries_gets_definite_verdict() {
     let mut entries: Vec<u64> = (0..LONG).map(|at| (at ^ 1) % 7).collect();
     assert_eq!(verdict_for(entries.clone()), "ok");
     entries.swap(40_000, 40_004);
-    assert!(verdict_for(entries).starts_with("no-order: what c4 saw"));
+    assert!(
+        verdict_for(entries).starts_with("no-order: no order of the appends explains what c4 saw")
+    );
 }
 
 #[test]

@@ -88,10 +88,13 @@ fn timestamp_ordering_handles_time_zones_and_fractions() {
 fn invalid_or_incomparable_timestamps_are_rejected() {
     let zoned = "\"2026-01-01T10:00:00Z\"";
     for (other, expected) in [
-        ("\"2026-01-01T10:00:00\"", "line 3: field `at`: it is a timestamp without a time zone"),
-        ("17", "line 3: field `at`: it is a number, but line 1 has a timestamp with a time zone"),
+        ("\"2026-01-01T10:00:00\"", "line 3: field `at`: found a timestamp without a time zone"),
+        ("17", "line 3: field `at`: found a number, but line 1 has a timestamp with a time zone"),
         ("\"01/02/2026 10:00\"", "line 3: field `at`: \"01/02/2026 10:00\" is not a time"),
-        ("\"2026-01-01T10:00:02Z\"", "line 4: field `at`: it is 2 s before when writer asked"),
+        (
+            "\"2026-01-01T10:00:02Z\"",
+            "line 4: field `at`: it is 2 s before when writer invoked the call",
+        ),
     ] {
         assert_rejected(
             &write_then_read_history(other, zoned, zoned, zoned),

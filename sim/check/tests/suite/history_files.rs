@@ -210,11 +210,11 @@ fn entries_are_ordered_by_timestamp_when_all_have_one() {
     for (text, want) in [
         (
             at(["5", "2", "7", "8", "3", "4"]),
-            "line 2: field `at`: 2 is before 5, when c1 asked (line 1)",
+            "line 2: field `at`: 2 is before 5, when c1 invoked the call (line 1)",
         ),
         (
             at(["1", "2", "1.5", "8", "3", "4"]),
-            "line 3: field `at`: 1.5 is before 2, when c1 was answered (line 2)",
+            "line 3: field `at`: 1.5 is before 2, when c1 completed a call (line 2)",
         ),
         (
             at(["\"noon\"", "2", "7", "8", "3", "4"]),
@@ -405,7 +405,7 @@ fn history_without_successful_operations_is_undecided() {
         &CheckOptions::default(),
         &[
             (failed, "4", "nothing was checked: none of 1 was committed (1 failed, 0 unknown)"),
-            (&unknown, "4", "nothing was checked: none of 2 was answered (0 failed, 2 unknown)"),
+            (&unknown, "4", "nothing was checked: none of 2 was completed (0 failed, 2 unknown)"),
         ],
     );
     let nothing = "exit the file has no operations, so there is nothing to check";
@@ -559,7 +559,7 @@ fn parse_errors_report_line_and_field() {
     for (text, want) in [
         (
             "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :okay, :f :read}",
-            "line 2: field expected invoke, ok, fail or info, found `type`: `okay`",
+            "line 2: field `type`: expected invoke, ok, fail or info, found `okay`",
         ),
         (
             "{:process 0, :type :ok, :f :read, :value 1}",
@@ -603,7 +603,7 @@ fn parse_errors_report_line_and_field() {
         ("{\"at\":\"\\ud800\"}", "line 1: `\\ud800` is an unpaired surrogate"),
         (
             "{:process 0, :type \"\u{1b}[1m\"}",
-            "line 1: field expected invoke, ok, fail or info, found `type`: `\\u001b[1m`",
+            "line 1: field `type`: expected invoke, ok, fail or info, found `\\u001b[1m`",
         ),
         ("r 1\n", "line 1: expected `r key value` or `w key value`"),
         ("w(1,2)\n", "line 1: expected `w(key,value,session,transaction)`, or the same with r"),
@@ -712,8 +712,8 @@ fn ambiguous_queue_history_requires_explicit_model() {
         keyed("3"),
     ] {
         let output = run_check(greatest_first.as_bytes(), &options);
-        let question = "not linearizable as queue, but they are as priority-queue; say what it \
-                        is, with --model queue or --model priority-queue";
+        let question = "not linearizable as queue, but they are as priority-queue; choose one \
+                        with --model queue or --model priority-queue";
         assert!(output.ends_with(question), "{output}");
     }
     assert_verdicts(
@@ -1017,7 +1017,7 @@ fn html_report_without_diagram_shows_verdict() {
     let keys = edn_history(&["0 add [x_1] [x_1]", "0 add [y_1] [y_1]", "0 read [y_nil] [y_#{1}]"]);
     for (text, expected) in [
         (keys, "linearizable as growing-set, each of 2 keys checked separately"),
-        (edn_history(&["0 read nil info"]), "nothing was checked: none of 1 was answered"),
+        (edn_history(&["0 read nil info"]), "nothing was checked: none of 1 was completed"),
     ] {
         let (mut page, mut out, mut notes) = (Vec::new(), Vec::new(), Vec::new());
         let options = CheckOptions::default();

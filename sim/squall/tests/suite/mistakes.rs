@@ -142,7 +142,7 @@ fn message_to_unknown_node_is_reported() {
         "nobody",
         &[
             "mistakes: message-to-nobody at #",
-            " in seed 4\n  n1 sends Hello to n4, but are n1 to n3 (#",
+            " in seed 4\n  n1 sends Hello to n4, but only n1 to n3 exist (#",
             "and 2 more times",
             "if this is intended, add `.allow(\"message-to-nobody\")`",
             "again   SQUALL_SEED=4 cargo test -p squall",
@@ -201,6 +201,6 @@ fn handler_panic_is_reported_with_location() {
 fn handler_exceeding_effect_limit_is_reported() {
     assert_failure_contains(
         "endless",
-        &["mistakes: out of steps in seed 4\n  one handler of n", " said more than "],
+        &["mistakes: out of steps in seed 4\n  one handler of n", " produced more than "],
     );
 }

@@ -225,7 +225,7 @@ fn warnings_are_printed_although_output_is_captured() {
         "all operations ended before the first fault",
         "all faults ended before the first operation succeeded",
         "no client called a read",
-        "nothing is checked but",
+        "only panics and assertions in handlers are checked",
         "the protocol has clients, but none ran",
     ] {
         assert!(printed.contains(warning), "{printed}");
