@@ -197,7 +197,7 @@ fn process_crash_is_a_violation_and_other_seeds_continue() {
         assert_eq!((matching.len(), code), (3, Some(1)), "{lines:#?}");
         assert!(lines.iter().any(|line| line.contains("process/ended in 3 seeds (such as 7)")));
         let rerun = lines.last().expect("a rerun command");
-        let set = format!("--seed 7 --set config.leak={leak} --isolate");
+        let set = format!("--seed 7 --set config.leak={leak} --isolate --handler-timeout 300ms");
         assert!(rerun.contains("again ") && rerun.ends_with(&set), "{rerun}");
         let (lines, code) = run_isolated(leak, &["--seed", "7"]);
         assert_eq!(code, Some(1), "{lines:#?}");

@@ -226,7 +226,7 @@ fn reports_missing_arguments_and_files() {
     let message = output.err.strip_prefix(&format!("squall: {path}"));
     assert_eq!(
         message,
-        Some(":2: field expected invoke, ok, fail or info, found `type`: `okay`\n")
+        Some(":2: field `type`: expected invoke, ok, fail or info, found `okay`\n")
     );
 }
 

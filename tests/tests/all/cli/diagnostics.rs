@@ -37,7 +37,7 @@ fn skipped_fault_reason_is_reported() {
     assert!(single_run.contains(&format!(" crashes, 1 skipped {reason}")), "{single_run}");
     let multiple_runs = collapse_whitespace(&run_squall(&format!("run {path} --seeds 3")));
     assert!(
-        multiple_runs.contains(&format!("chaos-crash-redis1 struck {reason}")),
+        multiple_runs.contains(&format!("chaos-crash-redis1 injected {reason}")),
         "{multiple_runs}"
     );
 }

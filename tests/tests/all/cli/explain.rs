@@ -21,7 +21,7 @@ fn explanation_contains_all_sections() {
         assert!(output.out.contains(&format!("\n\n{title}\n")), "{title}: {}", output.out);
     }
     assert!(
-        output.out.contains("asks Write") && output.out.contains("asks Read"),
+        output.out.contains("invokes Write") && output.out.contains("invokes Read"),
         "{}",
         output.out
     );

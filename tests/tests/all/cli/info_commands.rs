@@ -82,7 +82,7 @@ fn kernel_bench_reports_kernel_and_bare_loop_rates() {
     assert!(rate("deliveries_per_second") > 1000.0, "{value}");
     assert!(rate("bare_deliveries_per_second") > 1000.0, "{value}");
     let output = run_cli(&shipped, "bench kernel pong");
-    let want = "squall: no workload named `pong`; there are pingpong, flood-5, flood-100, \
+    let want = "squall: no workload named `pong`; the workloads are pingpong, flood-5, flood-100, \
          flood-1000, flood-10000, timers-1000\n";
     assert_eq!((output.exit, output.err.as_str()), (2, want));
 }

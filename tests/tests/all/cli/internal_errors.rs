@@ -90,10 +90,18 @@ fn failing_test_lists_settings_changed_by_shrinking() {
 #[test]
 fn api_misuse_is_reported_as_violation_with_location() {
     for (bug, message, file) in [
-        ("undeclared-mark", "does not declare `nowhere` in MARKS", "engine/src/sim/watch.rs"),
-        ("undeclared-chance", "does not declare `nowhere` in CHANCES", "engine/src/chance.rs"),
+        (
+            "undeclared-mark",
+            "does not declare `nowhere` in MARKS",
+            "engine/src/sim/checks/monitors.rs",
+        ),
+        (
+            "undeclared-chance",
+            "does not declare `nowhere` in CHANCES",
+            "engine/src/api/fault_points.rs",
+        ),
         ("undeclared-measure", "`nowhere` in MEASURES", "engine/src/sim/stats/mod.rs"),
-        ("division", "attempt to divide by zero", "engine/src/units/mod.rs"),
+        ("division", "attempt to divide by zero", "engine/src/base/units/mod.rs"),
         ("no-runtime", "works in the tasks of a node alone", "squall/src/tasks/runtime.rs"),
     ] {
         let output =

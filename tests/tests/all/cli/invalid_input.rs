@@ -131,7 +131,7 @@ fn unreadable_files_are_rejected() {
         "squall: cannot read ./missing.toml: no such file; \
          `squall describe NAME --toml > ./missing.toml` writes one",
     );
-    assert_usage_error("run /", "squall: cannot read /: it is a directory");
+    assert_usage_error("run /", "squall: cannot read /: is a directory");
     assert_usage_error(
         "run failure.json",
         "squall: cannot read failure.json: no such file; \
@@ -173,13 +173,13 @@ fn scenario_errors_report_line_and_column() {
         "protocol",
         "\"office\"",
         "\"ofice\"",
-        ":4:12: no protocol named `ofice`; did you mean `office`?",
+        ":4:12: unknown protocol `ofice`; did you mean `office`?",
     );
     assert_scenario_error(
         "elsewhere",
         "\"office\"",
         "\"leaselock\"",
-        ":4:12: no protocol named `leaselock`; in the crate of that protocol, use `cargo run \
+        ":4:12: unknown protocol `leaselock`; in the crate of that protocol, use `cargo run \
          --features cli --` instead of `squall`",
     );
     assert_scenario_error(
@@ -194,13 +194,18 @@ fn scenario_errors_report_line_and_column() {
 fn fault_errors_report_line_and_column() {
     let fault = |rest: &str| format!("[[faults]]\n{rest}\n[checks]");
     let node = fault("at = \"1s\"\nnodes = \"n9\"\npause = {}");
-    assert_scenario_error("node", "[checks]", &node, ":14:9: no node named `n9`; there are n1..n3");
+    assert_scenario_error(
+        "node",
+        "[checks]",
+        &node,
+        ":14:9: no node is called `n9`; there are n1..n3",
+    );
     let role = fault("at = \"1s\"\nnodes = \"boss\"\npause = {}");
     assert_scenario_error(
         "role",
         "[checks]",
         &role,
-        ":14:9: no node, kind or role named `boss`; expected n1..n3, chief, clerk, `all` or \
+        ":14:9: no node, kind or role is called `boss`; expected n1..n3, chief, clerk, `all` or \
          `random N`",
     );
     let late = fault("at = \"3s\"\nnodes = \"n1\"\npause = {}");

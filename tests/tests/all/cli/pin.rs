@@ -67,7 +67,7 @@ fn invalid_repro_is_rejected() {
     check("{\"version\": true}", "FILE:1:12: not a repro: `version` is not a number");
     check("{\"version\": 9}", "FILE:1:12: unsupported version 9; this squall reads 2");
     check("{\"version\": 2}", "FILE:1:14: not a repro: missing field `squall`");
-    check_plan(&text.replace("\"n2\"", "\"n9\""), ": no node named `n9`; there are n1..n3");
+    check_plan(&text.replace("\"n2\"", "\"n9\""), ": no node is called `n9`; there are n1..n3");
     check_plan(
         &text.replace("\"office\"", "\"zoo\""),
         ": this program has no protocol `zoo`; in the crate of that protocol, use \

@@ -100,7 +100,8 @@ fn repro_accepts_flat_operation_list() {
     });
     let output = run_squall(&format!("run {path} --events"));
     assert_eq!(output.exit, 0, "{}", output.err);
-    let requests: Vec<&str> = output.out.lines().filter(|line| line.contains(" asks ")).collect();
+    let requests: Vec<&str> =
+        output.out.lines().filter(|line| line.contains(" invokes ")).collect();
     assert_eq!(requests.len(), 2, "{}", output.out);
     assert!(
         requests[0].contains("c1") && requests[1].contains("c2") && requests[1].contains("10.000")

@@ -227,7 +227,7 @@ fn sweep_writes_github_step_summary() {
     let arguments = format!("sweep office/panics --seeds 9 --out {}", dir.path().display());
     let output = run_cli_with_env(&catalogue(), &arguments, &env);
     let start =
-        "::error file=tests/tests/all/cli/fixture_protocol.rs,line=81,title=panic/panicked::";
+        "::error file=tests/tests/all/cli/fixture_protocol.rs,line=82,title=panic/panicked::";
     assert!(output.err.starts_with(start), "{}", output.err);
     let text = fs::read_to_string(steps).expect("the summary is written");
     assert!(text.contains("| `panic/panicked` | office/panics |"), "{text}");

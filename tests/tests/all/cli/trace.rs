@@ -54,7 +54,7 @@ fn failed_trace_write_leaves_no_files() {
     let output = run_squall(&format!("run office/quiet --seed 4 --trace {dir_path}"));
     assert_eq!(
         (output.exit, output.err),
-        (2, format!("squall: cannot write {dir_path}: it is a directory\n"))
+        (2, format!("squall: cannot write {dir_path}: is a directory\n"))
     );
     assert_eq!(dir.file_names(), Vec::<String>::new());
 }
