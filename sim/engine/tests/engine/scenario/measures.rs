@@ -33,7 +33,7 @@ fn measure_bounds_are_validated() {
     );
     assert_validation(
         "[measures]\ngoodput = { min = \"9/s\", after = \"surge\" }",
-        "s.toml:8:34: no phase or fault named `surge`; there are none",
+        "s.toml:8:34: no phase or fault is called `surge`; there are none",
     );
     assert_validation(
         "[measures]\nfree = { min = 1, max = \"8s\" }",

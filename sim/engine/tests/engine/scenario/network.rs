@@ -27,7 +27,7 @@ fn link_overrides_are_validated() {
     );
     link(
         "from = \"n1\"\nto = [\"n2\", \"n8\"]",
-        "s.toml:11:13: no node named `n8`; there are n1..n5",
+        "s.toml:11:13: no node is called `n8`; there are n1..n5",
     );
     link("from = \"leader\"\nto = \"n2\"", "s.toml:10:8: `leader` is not fixed for the whole run");
     link(
@@ -121,7 +121,7 @@ fn link_faults_are_validated() {
     );
     fault(
         "hold = { from = [\"n1\", \"n9\"] }",
-        "s.toml:9:24: no node named `n9`; there are n1..n5",
+        "s.toml:9:24: no node is called `n9`; there are n1..n5",
     );
     fault(
         "hold = { from = \"others\" }",

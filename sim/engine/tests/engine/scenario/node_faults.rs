@@ -71,7 +71,7 @@ fn spares_and_membership_faults_are_validated() {
     );
     assert_validation(
         &fault("nodes = \"n7\"\ncrash = {}"),
-        "s.toml:10:9: no node named `n7`; there are n1..n5, the spare n6",
+        "s.toml:10:9: no node is called `n7`; there are n1..n5, the spare n6",
     );
     assert_validation(
         &fault("membership = { ad = \"n6\" }"),
@@ -82,7 +82,7 @@ fn spares_and_membership_faults_are_validated() {
     assert_result("{ add = \"n6\" }", "fine");
     assert_result(
         "{ add = \"n8\" }",
-        "s.toml:10:22: no node named `n8`; there are n1..n5, the spare n6",
+        "s.toml:10:22: no node is called `n8`; there are n1..n5, the spare n6",
     );
     assert_result("{ remove = [\"leader\", \"random 1\"], stop = true, least = 3 }", "fine");
     assert_result("{ stop = true }", "s.toml:10:14: expected exactly one of `add` and `remove`");

@@ -178,11 +178,11 @@ fn fault_dependencies_are_validated() {
     assert_validation_with_calm(&then("cut"), "fine");
     assert_validation_with_calm(
         &then("cat"),
-        "s.toml:15:9: no fault named `cat`; did you mean `cut`?",
+        "s.toml:15:9: no fault is called `cat`; did you mean `cut`?",
     );
     assert_validation_with_calm(
         &then("elsewhere"),
-        "s.toml:15:9: no fault named `elsewhere`; expected `cut` or `crash-2`",
+        "s.toml:15:9: no fault is called `elsewhere`; expected `cut` or `crash-2`",
     );
     assert_validation_with_calm(
         &then("crash-2"),
@@ -214,15 +214,18 @@ fn fault_targets_are_validated() {
     let nodes = |nodes: &str, want: &str| {
         assert_fault_validation(&format!("at = \"1s\"\npause = {{}}\nnodes = {nodes}"), want)
     };
-    nodes("\"n9\"", "s.toml:12:9: no node named `n9`; there are n1..n5");
-    nodes("\"n05\"", "s.toml:12:9: no node named `n05`; there are n1..n5");
-    nodes("\"leadr\"", "s.toml:12:9: no node, kind or role named `leadr`; did you mean `leader`?");
+    nodes("\"n9\"", "s.toml:12:9: no node is called `n9`; there are n1..n5");
+    nodes("\"n05\"", "s.toml:12:9: no node is called `n05`; there are n1..n5");
+    nodes(
+        "\"leadr\"",
+        "s.toml:12:9: no node, kind or role is called `leadr`; did you mean `leader`?",
+    );
     nodes(
         "\"king\"",
-        "s.toml:12:9: no node, kind or role named `king`; expected n1..n5, leader, candidate, \
+        "s.toml:12:9: no node, kind or role is called `king`; expected n1..n5, leader, candidate, \
          follower, `all` or `random N`",
     );
-    nodes("[\"n1\", \"n6\"]", "s.toml:12:16: no node named `n6`; there are n1..n5");
+    nodes("[\"n1\", \"n6\"]", "s.toml:12:16: no node is called `n6`; there are n1..n5");
     nodes("[]", "s.toml:12:9: name at least one node");
     nodes("\"c1\"", "s.toml:12:9: `c1` is a client, but this fault can only target nodes");
     // Clock faults may target clients. However, a client cannot fire a trigger, and `bind` cannot
@@ -246,7 +249,7 @@ fn fault_targets_are_validated() {
     nodes("\"random 0\"", "s.toml:12:9: the number after `random` must be at least 1");
     nodes(
         "\"random two\"",
-        "s.toml:12:9: no node, kind or role named `random two`; did you mean `random 2`?",
+        "s.toml:12:9: no node, kind or role is called `random two`; did you mean `random 2`?",
     );
     nodes("\"random 2\"", "fine");
     nodes(
@@ -255,7 +258,7 @@ fn fault_targets_are_validated() {
     );
     nodes(
         "\"\"",
-        "s.toml:12:9: no node, kind or role named ``; expected n1..n5, leader, candidate, \
+        "s.toml:12:9: no node, kind or role is called ``; expected n1..n5, leader, candidate, \
          follower, `all` or `random N`",
     );
     let relay = MINIMAL.replace("raft", "relay").replace("= 5", "= { proxy = 1, backend = 4 }");
@@ -265,16 +268,16 @@ fn fault_targets_are_validated() {
     assert_file_validation(&crash("backend"), "fine");
     assert_file_validation(
         &crash("backend5"),
-        "s.toml:9:9: no node named `backend5`; there are proxy1, backend1..backend4",
+        "s.toml:9:9: no node is called `backend5`; there are proxy1, backend1..backend4",
     );
     assert_file_validation(
         &crash("n1"),
-        "s.toml:9:9: no node, kind or role named `n1`; expected proxy1, backend1..backend4, \
+        "s.toml:9:9: no node, kind or role is called `n1`; expected proxy1, backend1..backend4, \
          `all` or `random N`",
     );
     assert_file_validation(
         &crash("bakend"),
-        "s.toml:9:9: no node, kind or role named `bakend`; did you mean `backend`?",
+        "s.toml:9:9: no node, kind or role is called `bakend`; did you mean `backend`?",
     );
 }
 
@@ -331,12 +334,12 @@ fn partition_groups_are_validated() {
     cut(&format!("groups = [{many}]"), "s.toml:11:24: expected at most 26 groups, found 27");
     cut(
         "groups = [[\"n1\", \"c4\"], [\"others\"]]",
-        "s.toml:11:32: no client named `c4`; there are c1..c3",
+        "s.toml:11:32: no client is called `c4`; there are c1..c3",
     );
     cut("one_way = [[\"n1\"]]", "s.toml:11:25: `one_way` needs two groups (from and to), found 1");
     cut("one_way = [[\"n1\"], [\"others\"]]", "fine");
     cut("isolate = \"c1\"", "s.toml:11:25: `c1` is a client, but this fault can only target nodes");
-    cut("isolate = [\"n1\", \"n9\"]", "s.toml:11:32: no node named `n9`; there are n1..n5");
+    cut("isolate = [\"n1\", \"n9\"]", "s.toml:11:32: no node is called `n9`; there are n1..n5");
 }
 
 #[test]
@@ -356,7 +359,7 @@ fn partition_shapes_are_validated() {
     cut("shape = \"rolling\", among = [\"n1\", \"n2\"]", "fine");
     cut(
         "shape = \"rolling\", among = [\"n1\", \"n7\"]",
-        "s.toml:11:49: no node named `n7`; there are n1..n5",
+        "s.toml:11:49: no node is called `n7`; there are n1..n5",
     );
     cut(
         "shape = \"halves\", among = \"n1\"",
@@ -399,7 +402,10 @@ fn cluster_zones_are_validated() {
     assert_zones("[\"\"]", "s.toml:8:10: a zone name must not be empty");
     assert_zones("[\"a\",\"b\",\"c\",\"d\",\"e\",\"f\"]", "s.toml:8:9: the zone `f` has no node");
     assert_zones("{ a = [\"n1\", \"n2\"], b = [\"n3\"] }", "s.toml:8:9: `n4` is in no zone");
-    assert_zones("{ a = [\"n1\", \"n9\"] }", "s.toml:8:22: no node named `n9`; there are n1..n5");
+    assert_zones(
+        "{ a = [\"n1\", \"n9\"] }",
+        "s.toml:8:22: no node is called `n9`; there are n1..n5",
+    );
     assert_zones(
         "{ a = [\"n1\"], b = [\"n2\", \"n1\"] }",
         "s.toml:8:34: `n1` is listed in the zones twice",
