@@ -553,9 +553,15 @@ fn plume_format_allows_interleaved_transactions() {
     );
 }
 
+#[track_caller]
+fn assert_parse_error(text: &str, want: &str) {
+    let options = CheckOptions::default();
+    let error = check(text.as_bytes(), &options, &mut Vec::new(), &mut Vec::new(), None);
+    assert_eq!(error.expect_err(text).to_string(), want);
+}
+
 #[test]
 fn parse_errors_report_line_and_field() {
-    let options = CheckOptions::default();
     for (text, want) in [
         (
             "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :okay, :f :read}",
@@ -621,8 +627,7 @@ fn parse_errors_report_line_and_field() {
              found \"starting\"",
         ),
     ] {
-        let error = check(text.as_bytes(), &options, &mut Vec::new(), &mut Vec::new(), None);
-        assert_eq!(error.expect_err(text).to_string(), want);
+        assert_parse_error(text, want);
     }
 }
 
