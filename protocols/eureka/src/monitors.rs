@@ -91,7 +91,10 @@ impl CancellationMonitor {
 }
 
 fn registries_agree(world: Cluster<'_>) -> bool {
-    let is_running_instance = |node: &Participant| matches!(node, Participant::Instance(instance) if instance.is_running());
+    let is_running_instance = |node: &Participant| match node {
+        Participant::Instance(instance) => instance.is_running(),
+        _ => false,
+    };
     let running: Vec<NodeId> =
         at_rest(world).filter(|(_, node)| is_running_instance(node)).map(|(id, _)| id).collect();
     at_rest(world).all(|(_, node)| match node {

@@ -79,7 +79,7 @@ impl Default for Config {
 }
 
 impl Config {
-    fn library_config(&self, size: u32) -> ::foca::Config {
+    fn foca_config(&self, size: u32) -> ::foca::Config {
         let size = NonZeroU32::new(size).expect("a cluster has a node");
         let mut settings = ::foca::Config::new_lan(size);
         settings.probe_period = to_duration(self.probe_period);
@@ -344,7 +344,7 @@ impl Node for Host {
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         let generator = ChaCha8Rng::seed_from_u64(cx.random().next_u64());
-        let settings = self.config.library_config(self.size);
+        let settings = self.config.foca_config(self.size);
         self.member = Some(Library::new(self.name, settings, generator, PostcardCodec));
         self.join(cx);
     }

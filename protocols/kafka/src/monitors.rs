@@ -36,20 +36,11 @@ pub(super) fn properties() -> Properties<Kafka> {
             "records-kept",
             "An acknowledged record stays in its partition.",
             move |world, history| {
-                check_findings(
-                    history,
-                    kept_reports.partitions_report(world, history),
-                    is_lost_write,
-                    |finding| {
-                        (
-                            "lost",
-                            format!(
-                                "{}, but is missing from its partition",
-                                describe_acknowledged_send(history, finding)
-                            ),
-                        )
-                    },
-                )
+                let report = kept_reports.partitions_report(world, history);
+                check_findings(history, report, is_lost_write, |finding| {
+                    let send = describe_acknowledged_send(history, finding);
+                    ("lost", format!("{send}, but is missing from its partition"))
+                })
             },
         )
         .always_at_end(
@@ -57,28 +48,10 @@ pub(super) fn properties() -> Properties<Kafka> {
             "The group skips no acknowledged record.",
             move |world, history| {
                 let first_offsets = first_processed_offsets(world);
-                check_findings(
-                    history,
-                    processed_reports.polls_report(world, history),
-                    is_lost_write,
-                    |finding| {
-                        let is_older =
-                            acknowledged_offset(history, finding).is_some_and(|(key, offset)| {
-                                first_offsets.get(&key).is_none_or(|first| offset < *first)
-                            });
-                        let (reason, explanation) = match is_older {
-                            true => ("older-than-the-group", "the group started at a later offset"),
-                            false => ("passed-over", "the group skipped it"),
-                        };
-                        (
-                            reason,
-                            format!(
-                                "{}, and {explanation}",
-                                describe_acknowledged_send(history, finding)
-                            ),
-                        )
-                    },
-                )
+                let report = processed_reports.polls_report(world, history);
+                check_findings(history, report, is_lost_write, |finding| {
+                    describe_skipped_record(history, finding, &first_offsets)
+                })
             },
         )
         .always_at_end("records-once", "No record is written twice.", move |world, history| {
@@ -99,10 +72,7 @@ pub(super) fn properties() -> Properties<Kafka> {
         .sometimes(
             "not-enough-replicas",
             "A leader refuses a record because fewer than `min_insync_replicas` are in sync.",
-            |world, moment| match moment.node_at_rest(world) {
-                Some((_, Member::Broker(broker))) => broker.has_refused_record,
-                _ => false,
-            },
+            has_refused_record,
         )
         .eventually("caught-up", "The group has processed every committed record.", |world, _| {
             describe_group_lag(world).is_none()
@@ -110,9 +80,28 @@ pub(super) fn properties() -> Properties<Kafka> {
         .explain_failure(|world| {
             describe_group_lag(world).unwrap_or_else(|| "the group never caught up".to_string())
         })
-        .measure_at_end(move |world, history, gauge| {
-            record_measures(&reports, world, history, gauge)
-        })
+        .measure_at_end(move |world, ops, gauge| record_measures(&reports, world, ops, gauge))
+}
+
+fn has_refused_record(world: Cluster<'_>, moment: Moment) -> bool {
+    let node = moment.node_at_rest(world);
+    matches!(node, Some((_, Member::Broker(broker))) if broker.has_refused_record)
+}
+
+/// Returns the reason code and the message for an acknowledged record that the group never polled.
+fn describe_skipped_record(
+    history: &SendHistory,
+    finding: &KafkaFinding,
+    first_offsets: &BTreeMap<u32, u64>,
+) -> (&'static str, String) {
+    let is_older = acknowledged_offset(history, finding)
+        .is_some_and(|(key, offset)| first_offsets.get(&key).is_none_or(|first| offset < *first));
+    let (reason, explanation) = if is_older {
+        ("older-than-the-group", "the group started at a later offset")
+    } else {
+        ("passed-over", "the group skipped it")
+    };
+    (reason, format!("{}, and {explanation}", describe_acknowledged_send(history, finding)))
 }
 
 /// Checker reports for the end of a run. Each report is computed once and shared by several

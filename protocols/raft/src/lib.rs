@@ -7,7 +7,8 @@
 mod compat;
 mod config;
 mod election;
-mod follower;
+// Stored baselines name this file as the location of a panic, so it must keep its name.
+mod following;
 mod leadership;
 mod log;
 mod membership;

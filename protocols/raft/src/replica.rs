@@ -6,7 +6,7 @@
 
 use super::config::{Bug, Config, Reads};
 use super::election::Votes;
-use super::follower::PendingAck;
+use super::following::PendingAck;
 use super::leadership::LeaderState;
 use super::log::{Index, Log, Term};
 use super::message::Message;

@@ -37,6 +37,7 @@ pub(crate) mod command {
     };
 }
 
+#[allow(clippy::unsafe_removed_from_name, reason = "the name is about text, not `unsafe` code")]
 pub(crate) mod markup {
     #[doc(hidden)]
     pub use crate::markup::{escape_markup as escaped, is_unsafe_char as is_command};

@@ -29,7 +29,9 @@ use std::marker::PhantomData;
 ///         vec![None]
 ///     }
 ///
-///     fn step(cached: &Option<u32>, op: &CacheOp, result: Option<&Option<u32>>) -> Vec<Option<u32>> {
+///     fn step(cached: &Option<u32>, op: &CacheOp, result: Option<&Option<u32>>)
+///         -> Vec<Option<u32>>
+///     {
 ///         match (op, result) {
 ///             (CacheOp::Put(value), _) => vec![Some(*value), None],
 ///             (CacheOp::Get, Some(result)) if result != cached => Vec::new(), // impossible result

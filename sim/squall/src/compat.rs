@@ -27,6 +27,7 @@ pub(crate) mod prelude {
     };
 }
 
+#[cfg(feature = "proptest")]
 pub(crate) mod strategies {
     #[doc(hidden)]
     pub use crate::strategies::PlanTree as Tree;

@@ -176,7 +176,8 @@ pub use squall_engine::protocol::Protocol;
 ///             terms.sort_unstable();
 ///             match terms.windows(2).find(|pair| pair[0] == pair[1]) {
 ///                 Some(pair) => {
-///                     Err(PropertyFailure::new("two-leaders", format!("two nodes lead term {}.", pair[0])))
+///                     let message = format!("two nodes lead term {}.", pair[0]);
+///                     Err(PropertyFailure::new("two-leaders", message))
 ///                 }
 ///                 None => Ok(()),
 ///             }

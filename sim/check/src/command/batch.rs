@@ -101,8 +101,9 @@ pub fn check_table(
         "{total} verdicts: {agreed} as expected, {failures} not ({undecided} undecided), \
          {unreadable} unreadable, in {elapsed:.1?}"
     );
-    let data = json!({ "kind": "summary", "all": total, "as_expected": agreed, "mismatches": failures,
-        "undecided": undecided, "unreadable": unreadable, "seconds": elapsed.as_secs_f64() });
+    let data = json!({ "kind": "summary", "all": total, "as_expected": agreed,
+        "mismatches": failures, "undecided": undecided, "unreadable": unreadable,
+        "seconds": elapsed.as_secs_f64() });
     totals.print_record(&text, data)?;
     Ok(match (failures, unreadable) {
         (0, 0) => 0,

@@ -47,7 +47,7 @@ pub fn write_edn(recording: &Recording, out: &mut dyn Write) -> io::Result<()> {
 /// |---|---|
 /// | `:squall/check` | the check settings (first entry only) |
 /// | `:squall/client` | the client, if it differs from the process number |
-/// | `:squall/answer` | marks a `:fail` that returned `false`, such as a failed CAS or lock attempt |
+/// | `:squall/answer` | marks a `:fail` that returned `false`, such as a failed CAS |
 ///
 /// # Errors
 /// Returns an error if writing to `out` fails.

@@ -54,7 +54,7 @@ const PAGES: &[GuidePage] = pages! {
     "maelstrom": "programs written for Maelstrom"
     "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, \
          stateright and Porcupine"
-    "upgrading": "changed defaults, and how to get the old behaviour"
+    "upgrading": "changed defaults and renamed items"
     "limits": "what squall cannot find"
     "glossary": "what squall's terms mean"
 };

@@ -170,7 +170,8 @@ proptest! {
     #![proptest_config(fixed_seed_config(40))]
     #[test]
     fn pinning_operations_preserves_digest(seed in any::<u64>(), arrivals_index in 0..3) {
-        let arrivals = ["closed", "{ poisson = \"200/s\" }", "{ even = \"100/s\" }"][arrivals_index as usize];
+        let arrivals =
+            ["closed", "{ poisson = \"200/s\" }", "{ even = \"100/s\" }"][arrivals_index as usize];
         let script = format!("{CLIENTS}\nset workload.arrivals={arrivals}");
         let original = plan(&script, seed);
         let listed = pin_decisions(&original, false);
@@ -206,7 +207,8 @@ proptest! {
             let transcript = run_recorded(plan).transcript;
             transcript.lines().map(String::from).collect::<Vec<String>>()
         };
-        let (first, other, third) = (lines(original.clone()), lines(reseeded(7)), lines(reseeded(8)));
+        let (first, other, third) =
+            (lines(original.clone()), lines(reseeded(7)), lines(reseeded(8)));
         // The transcript omits the initial boot events.
         let prefix_len = event as usize - 5;
         prop_assert_eq!(&first[..prefix_len], &other[..prefix_len]);

@@ -341,16 +341,6 @@ impl<'t> AnomalyVerifier<'t> {
     fn exhibits_anomaly(&self, found: &Anomaly) -> bool {
         let first = self.txn(found.txns[0]);
         let second = self.txn(found.txns.last().copied().unwrap_or(found.txns[0]));
-        let observed_values = |txn: &'t Txn| {
-            let listed = txn.ops.iter().flat_map(|op| match op {
-                TxnOp::List { key, values: Some(values) } => {
-                    values.iter().map(|value| (*key, *value)).collect()
-                }
-                TxnOp::Read { key, value: Some(Some(value)) } => vec![(*key, *value)],
-                _ => Vec::new(),
-            });
-            listed.collect::<Vec<(u32, u32)>>()
-        };
         let from_second = || {
             observed_values(first)
                 .into_iter()
@@ -411,6 +401,18 @@ impl<'t> AnomalyVerifier<'t> {
             _ => false,
         }
     }
+}
+
+/// Returns the key and value of everything that a transaction read.
+fn observed_values(txn: &Txn) -> Vec<(u32, u32)> {
+    let listed = txn.ops.iter().flat_map(|op| match op {
+        TxnOp::List { key, values: Some(values) } => {
+            values.iter().map(|value| (*key, *value)).collect()
+        }
+        TxnOp::Read { key, value: Some(Some(value)) } => vec![(*key, *value)],
+        _ => Vec::new(),
+    });
+    listed.collect()
 }
 
 /// Returns the list reads that precede the transaction's first append to the same key.

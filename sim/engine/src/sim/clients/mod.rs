@@ -671,7 +671,7 @@ mod tests {
         assert_eq!(
             run_client_without_responses(workload, None),
             "0 invokes , 100 times out, 100 retries, 200 times out, \
-             200 asks , 300 times out, 300 retries, 400 times out, "
+             200 invokes , 300 times out, 300 retries, 400 times out, "
         );
     }
 

@@ -16,7 +16,7 @@ proptest! {
     #[test]
     fn digest_is_independent_of_thread(seed in any::<u64>()) {
         let here = unobserved_digest(busy_plan(seed));
-        #[allow(clippy::disallowed_methods, reason = "the test shows that the thread does not affect a run")]
+        #[allow(clippy::disallowed_methods, reason = "shows that threads do not affect a run")]
         let there = std::thread::spawn(move || {
             unobserved_digest(busy_plan(seed.wrapping_add(1)));
             unobserved_digest(busy_plan(seed))

@@ -79,7 +79,8 @@ proptest! {
         for removed in deletable.split(' ') {
             let mut reduced = plan(FAULT_SCRIPT, seed);
             reduced.faults.retain(|fault| fault.name != removed);
-            let expected: Vec<_> = all.iter().filter(|injection| injection.0 != removed).cloned().collect();
+            let expected: Vec<_> =
+                all.iter().filter(|injection| injection.0 != removed).cloned().collect();
             prop_assert_eq!(collect_injections(reduced), expected);
         }
     }
@@ -134,7 +135,8 @@ proptest! {
         if let Some(lists) = &mut reduced.operations {
             lists[1].remove(removed);
         }
-        let (full, reduced) = (run_recorded(full(seed)).transcript, run_recorded(reduced).transcript);
+        let (full, reduced) =
+            (run_recorded(full(seed)).transcript, run_recorded(reduced).transcript);
         let at = |line: &str| line.split(' ').next().and_then(|at| at.parse::<f64>().ok());
         let before = |text: &str| -> Vec<String> {
             let cutoff = (40 * removed + 10) as f64;

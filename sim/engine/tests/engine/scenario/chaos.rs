@@ -171,11 +171,14 @@ proptest! {
     #![proptest_config(super::proptest_config())]
 
     #[test]
-    fn chaos_affects_only_a_minority_of_each_node_kind(seed: u64, nodes in 1..9_u32, proxies in 0..4_u32) {
+    fn chaos_affects_only_a_minority_of_each_node_kind(
+        seed: u64, nodes in 1..9_u32, proxies in 0..4_u32
+    ) {
         assert_valid_fault_schedule(&nodes.to_string(), seed);
         assert_valid_fault_schedule(&format!("{{ proxy = {proxies}, backend = {nodes} }}"), seed);
         if nodes >= 3 {
-            assert_valid_fault_schedule(&format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]"), seed);
+            let cluster = format!("{nodes}\nclients = 2\nzones = [\"a\", \"b\", \"c\"]");
+            assert_valid_fault_schedule(&cluster, seed);
         }
     }
 
@@ -194,7 +197,8 @@ proptest! {
     #[test]
     fn generated_faults_round_trip_through_toml(seed: u64) {
         for nodes in ["5", "{ proxy = 3, backend = 4 }", "5\nzones = [\"a\", \"b\", \"c\"]"] {
-            let (mut scenario, _, mut faults) = generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
+            let (mut scenario, _, mut faults) =
+                generate_chaos_faults(nodes, &chaos_with_all_kinds(), seed);
             for fault in &mut faults {
                 fault.name = fault.name.replace("chaos", "written");
             }

@@ -275,9 +275,12 @@ proptest! {
     fn varied_key_is_sampled_independently_of_other_keys(seed: u64) {
         let one = "\"config.batch\" = \"1..1000000\"\n";
         let other = "\"network.loss\" = [\"0%\", \"1%\"]\n";
-        let alone = parse_document(&format!("[vary]\n{one}")).vary(seed).expect("sampling succeeds");
-        let first = parse_document(&format!("[vary]\n{one}{other}")).vary(seed).expect("sampling succeeds");
-        let second = parse_document(&format!("[vary]\n{other}{one}")).vary(seed).expect("sampling succeeds");
+        let alone =
+            parse_document(&format!("[vary]\n{one}")).vary(seed).expect("sampling succeeds");
+        let first =
+            parse_document(&format!("[vary]\n{one}{other}")).vary(seed).expect("sampling succeeds");
+        let second =
+            parse_document(&format!("[vary]\n{other}{one}")).vary(seed).expect("sampling succeeds");
         prop_assert_eq!(&alone[0], &first[0]);
         prop_assert_eq!(&alone[0], &second[1]);
     }

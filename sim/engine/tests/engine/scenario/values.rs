@@ -154,7 +154,8 @@ proptest! {
         assert_display_round_trip(&SpanRange::new(Span::nanos(low), Span::nanos(high)));
         assert_display_round_trip(&OffsetRange { low: c.min(d).max(-i64::MAX), high: c.max(d) });
         let drift = |offset: i64| offset % 900_000_001;
-        assert_display_round_trip(&DriftRange { low: drift(c).min(drift(d)), high: drift(c).max(drift(d)) });
+        let (low, high) = (drift(c).min(drift(d)), drift(c).max(drift(d)));
+        assert_display_round_trip(&DriftRange { low, high });
         let factor = |number: u64| 1_000 + (number % 999_999_001) as u32;
         let (one, other) = (factor(a), factor(b));
         assert_display_round_trip(&FactorRange { low: one.min(other), high: one.max(other) });
@@ -170,7 +171,9 @@ proptest! {
     }
 
     #[test]
-    fn numeric_bounds_round_trip_through_json(count in -4_000_000_000_000_000_i64..4_000_000_000_000_000) {
+    fn numeric_bounds_round_trip_through_json(
+        count in -4_000_000_000_000_000_i64..4_000_000_000_000_000
+    ) {
         let bound = Bound::Number(Number::millionths(count));
         let json = serde_json::to_string(&bound).expect("the bound serializes");
         let read: Bound = serde_json::from_str(&json).expect("the bound deserializes");
@@ -190,7 +193,9 @@ proptest! {
     }
 
     #[test]
-    fn roster_resolves_every_name_to_its_id(a in 0..30_u32, b in 0..30_u32, clients in 0..30_u32, kinds: bool) {
+    fn roster_resolves_every_name_to_its_id(
+        a in 0..30_u32, b in 0..30_u32, clients in 0..30_u32, kinds: bool
+    ) {
         let counts = [("proxy".to_string(), a), ("backend".to_string(), b)];
         let nodes =
             if kinds { Nodes::Kinds(counts.into_iter().collect()) } else { Nodes::Count(a) };

@@ -213,7 +213,7 @@ mod tests {
         let (done, panicked) = catch_silently(|| panic!("no {}", 7));
         let CaughtPanic { place: location, words: message } = panicked.expect("it panicked");
         assert_eq!((done, message.as_str()), (None::<()>, "no 7"));
-        assert!(location.starts_with("sim/explore/src/panics/mod.rs:"), "{location}");
+        assert!(location.starts_with("sim/explore/src/exec/panics/mod.rs:"), "{location}");
         assert_eq!((catch_silently(|| 3), last_run_panic()), ((Some(3), None), None));
     }
 }

@@ -50,7 +50,7 @@ pub(crate) fn draw_diagram(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, a
             }
             DiagramLine::Hidden(count, next) => {
                 draw_lane_lines(canvas, recording, &columns, y, *next, Some('⋮'));
-                let text = format!("{} hidden", format_count(*count as u64, "event"));
+                let text = format!("{} hidden", format_count(*count, "event"));
                 canvas.draw_text(columns.text, y, &text, TextStyle::Dim);
             }
             DiagramLine::TimeGap(next) => {

@@ -15,7 +15,8 @@ use std::panic::Location;
 pub(super) type CallSite = &'static Location<'static>;
 
 thread_local! {
-    static STATS_BY_SITE: RefCell<BTreeMap<CallSite, CaseStats>> = const { RefCell::new(BTreeMap::new()) };
+    static STATS_BY_SITE: RefCell<BTreeMap<CallSite, CaseStats>> =
+        const { RefCell::new(BTreeMap::new()) };
 }
 
 #[derive(Default)]

@@ -435,9 +435,8 @@ fn describe_conflict(
     kind: &ConflictKind,
     record: &dyn Fn(usize) -> OperationTiming,
 ) -> (&'static str, String) {
-    let (one, two) = (record(0), record(1));
-    let (process, from, to) = (one.process, one.format_start(), one.format_end());
-    let (other, began, ended) = (two.process, two.format_start(), two.format_end());
+    let timing = |op: OperationTiming| (op.process, op.format_start(), op.format_end());
+    let ((process, from, to), (other, began, ended)) = (timing(record(0)), timing(record(1)));
     match *kind {
         ConflictKind::Unwritten(value) => (
             "unwritten-value",
