@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
 
-/// Starts building a test of a scenario with [real programs](crate::print_guide::programs). The
+/// Starts building a test of a scenario with [real programs](crate::guide::programs). The
 /// test invokes the `squall` executable, which must be installed.
 ///
 /// ```no_run

@@ -237,7 +237,7 @@ fn make_durable(durable: &mut DiskImage, history: &mut Option<DiskHistory>, chan
 
 impl Disk {
     /// Creates an empty disk that uses `stream` for randomness. For `verified`, see
-    /// [`table_docs::Disk`](crate::scenario::table_docs::Disk).
+    /// [`tables::Disk`](crate::scenario::tables::Disk).
     pub(crate) fn new(stream: Stream, verified: bool) -> Disk {
         Disk {
             stream,
