@@ -39,7 +39,7 @@ fn external_crate_builds_and_passes_its_tests() {
     let stale = "if its lock file is out of date: cargo update --workspace --manifest-path \
                  tests/outside/Cargo.toml";
     assert!(!printed.contains("cargo did not succeed"), "{printed}\n{stale}");
-    for test in ["no_number_is_given_out_twice", "a_careless_desk_gives_a_number_out_twice"] {
+    for test in ["issued_numbers_are_unique", "unsynced_counter_issues_duplicate_number"] {
         assert!(printed.contains(&format!("{test} ... ok")), "{test} was not run:\n{printed}");
     }
 }
