@@ -3,6 +3,7 @@
 //! Invariant: run-specific numbers and participant names never affect a symptom. Baselines store
 //! symptoms, so a symptom must not contain squall's own user-facing messages.
 
+use crate::exec::panics::sources::is_squall_source;
 use crate::text::{to_single_line, truncate_end};
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::sim::Violation;
@@ -94,6 +95,18 @@ pub fn strip_line_and_column(cause: &str) -> &str {
     rest
 }
 
+/// Returns true if two causes describe the same failure. Lines and columns are ignored. So is the
+/// file, if both are in squall, because squall's own files move between versions.
+pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
+    fn message_raised_in_squall(cause: &str) -> Option<&str> {
+        let (message, location) = cause.rsplit_once(" at ")?;
+        is_squall_source(location).then_some(message)
+    }
+    strip_line_and_column(stored) == strip_line_and_column(current)
+        || message_raised_in_squall(stored)
+            .is_some_and(|message| message_raised_in_squall(current) == Some(message))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -161,6 +174,16 @@ mod tests {
         };
         let want = "a/b, seed … the handler of … for … has not returned for … s";
         assert_eq!(normalize_message(&stuck.to_string()), want);
+    }
+
+    #[test]
+    fn cause_still_matches_after_a_file_of_squall_moves() {
+        let stored = "divide by zero at sim/engine/src/units/mod.rs";
+        assert!(is_same_cause(stored, "divide by zero at sim/engine/src/base/units/mod.rs:7:5"));
+        assert!(!is_same_cause(stored, "overflow at sim/engine/src/base/units/mod.rs:7:5"));
+        assert!(!is_same_cause(stored, "divide by zero at src/lib.rs:7:5"));
+        assert!(is_same_cause("full at src/a.rs", "full at src/a.rs:4:9"));
+        assert!(!is_same_cause("full at src/a.rs", "full at src/b.rs:4:9"));
     }
 
     #[test]

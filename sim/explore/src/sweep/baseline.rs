@@ -2,7 +2,7 @@
 
 use super::Finding;
 use crate::results::fingerprint::Fingerprint;
-use crate::results::symptom::strip_line_and_column;
+use crate::results::symptom::{is_same_cause, strip_line_and_column};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -46,11 +46,12 @@ impl KnownFailures {
     }
 
     fn entries_matching_symptom(&self, finding: &Finding) -> impl Iterator<Item = &KnownGroup> {
-        let cause = finding.cause.as_deref().map(strip_line_and_column);
+        let is_same =
+            |stored: &str| finding.cause.as_deref().is_some_and(|own| is_same_cause(stored, own));
         self.0.iter().filter(move |known| {
             known.scenario == finding.scenario
                 && known.signature == finding.signature
-                && (known.cause.is_none() || known.cause.as_deref() == cause)
+                && known.cause.as_deref().is_none_or(is_same)
         })
     }
 

@@ -5,7 +5,7 @@
 
 use super::KnownFailures;
 use crate::results::fingerprint::Fingerprint;
-use crate::results::symptom::strip_line_and_column;
+use crate::results::symptom::is_same_cause;
 use crate::shrink::{SettingChange, Size};
 use crate::store::repro::Repro;
 use crate::{FinishedRun, RunVerdict, Symptom};
@@ -126,9 +126,7 @@ impl Finding {
     #[must_use]
     pub fn is_reproduced_by(&self, run: &FinishedRun) -> bool {
         let Some(Symptom { signature, cause }) = run.symptom() else { return false };
-        let is_same = |own: &str| {
-            cause.as_deref().map(strip_line_and_column) == Some(strip_line_and_column(own))
-        };
+        let is_same = |own: &str| cause.as_deref().is_some_and(|cause| is_same_cause(own, cause));
         signature == self.signature && self.cause.as_deref().is_none_or(is_same)
     }
 

@@ -5,7 +5,7 @@
 //! misuse of squall's API. A panic outside a run is printed as usual.
 
 mod internal;
-mod sources;
+pub(crate) mod sources;
 
 pub use internal::{InternalError, catch_internal, with_context};
 

@@ -7,7 +7,7 @@ const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "rep
 
 /// Returns true if a source location (with or without line and column) is in one of squall's
 /// crates.
-pub(super) fn is_squall_source(location: &str) -> bool {
+pub(crate) fn is_squall_source(location: &str) -> bool {
     // In a workspace, rustc normally records relative paths. It records absolute paths for generic
     // code that another crate instantiates.
     let relative = Path::new(file!()).ancestors().find(|path| path.ends_with("src"));
