@@ -82,7 +82,7 @@ fn exported_diagrams_end_at_violation() {
 
 #[test]
 fn html_report_is_self_contained() {
-    let dir = TempDir::new("page");
+    let dir = TempDir::new("export-page");
     let path = dir.path().join("page.html").display().to_string();
     let output = run_squall(&format!("report {STALE_RUN} --html {path}"));
     assert_eq!(output.exit, 0);
