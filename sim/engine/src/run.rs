@@ -9,6 +9,7 @@ use crate::api::protocol::Protocol;
 use crate::base::digest::Digest;
 use crate::base::ids::Time;
 use crate::config::plan::Plan;
+use crate::config::scenario::protocol_info::{FINAL_READS, PROGRESS, ROLES, SERVES, SERVICE};
 use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -81,6 +82,32 @@ pub struct Outcome {
     pub oversights: Vec<ProtocolWarning>,
     /// Whether rerunning the plan produces the same result.
     pub reproducible: bool,
+    /// Whether the violation is that of an `always_at_end` property.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub failed_at_end: bool,
+}
+
+impl Outcome {
+    /// Returns the violation that ended the run, if any.
+    #[must_use]
+    pub fn violation(&self) -> Option<&Violation> {
+        match &self.ending {
+            Ending::Violated(violation) => Some(violation),
+            Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => None,
+        }
+    }
+
+    /// Returns true if the violation was detected at a deadline or at the end of the run. Its event
+    /// is then merely the latest one at that time, and the evidence is in the witnesses.
+    #[must_use]
+    pub fn is_detected_late(&self) -> bool {
+        let deadlines = [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
+        self.violation().is_some_and(|violation| {
+            self.failed_at_end
+                || ["never", "out-of-bounds"].contains(&violation.reason.as_str())
+                || deadlines.contains(&violation.property.as_str())
+        })
+    }
 }
 
 /// Runs a simulation until its plan ends, a property is violated or a limit is reached.

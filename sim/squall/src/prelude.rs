@@ -17,7 +17,9 @@ pub use squall_engine::derived::{DerivedMeasure, Formula};
 pub use squall_engine::disk::{Disk, DiskAccess, DiskError, Ticket};
 pub use squall_engine::ids::{EventId, LocalTime, NodeId, Time, WallTime};
 pub use squall_engine::latency::LatencyTable;
-pub use squall_engine::monitor::{Gauge, HistoryOf, Moment, PropertyFailure, World, at_rest};
+pub use squall_engine::monitor::{
+    Gauge, HistoryOf, Moment, PropertyFailure, WitnessLog, World, at_rest,
+};
 pub use squall_engine::network::{DeliveryDecision, Envelope, Loss, NetworkModel};
 pub use squall_engine::node::{Never, Session};
 pub use squall_engine::protocol::{

@@ -13,3 +13,4 @@ pub(crate) mod node_env;
 #[doc(hidden)]
 pub mod processes;
 pub mod protocol;
+mod witness_log;

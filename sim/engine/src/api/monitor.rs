@@ -12,6 +12,7 @@ use crate::env::disk::Disk;
 use squall_check::{History, Model};
 use std::fmt::Display;
 
+pub use super::witness_log::WitnessLog;
 pub use crate::config::scenario::protocol_info::PropertyKind;
 
 #[doc(hidden)]
@@ -59,7 +60,8 @@ impl PropertyFailure {
     }
 
     /// Attaches the earlier events that the message refers to. Failure excerpts and the replay link
-    /// to these events.
+    /// to these events. In an end-of-run check, list the event that did the damage last: the
+    /// replay and the report open there.
     #[must_use]
     pub fn with_witnesses(self, witnesses: impl IntoIterator<Item = EventId>) -> PropertyFailure {
         PropertyFailure { witnesses: witnesses.into_iter().collect(), ..self }
@@ -95,7 +97,7 @@ pub fn at_rest<P: Protocol>(world: &dyn World<P>) -> impl Iterator<Item = (NodeI
 type AlwaysFn<P> = dyn FnMut(&dyn World<P>, Moment) -> Result<(), PropertyFailure>;
 type PredicateFn<P> = dyn FnMut(&dyn World<P>, Moment) -> bool;
 type FinalCheckFn<P> = dyn Fn(&dyn World<P>, &HistoryOf<P>) -> Result<(), PropertyFailure>;
-type ExplainFn<P> = dyn Fn(&dyn World<P>) -> String;
+type ExplainFn<P> = dyn Fn(&dyn World<P>) -> (String, Vec<EventId>);
 
 pub(crate) enum PropertyMonitor<P: Protocol> {
     Always(Box<AlwaysFn<P>>),
@@ -312,14 +314,37 @@ impl<P: Protocol> Properties<P> {
     /// Panics if no property has been added.
     #[must_use]
     pub fn explain_failure(
-        mut self,
+        self,
         explain: impl Fn(&dyn World<P>) -> String + 'static,
+    ) -> Properties<P> {
+        self.explain_with_witnesses(move |world| (explain(world), Vec::new()))
+    }
+
+    /// Like [`explain_failure`](Properties::explain_failure), but `explain` also returns the events
+    /// that the reason refers to. List the event that did the damage last.
+    ///
+    /// # Panics
+    /// Panics if no property has been added.
+    #[must_use]
+    pub fn explain_with_witnesses(
+        mut self,
+        explain: impl Fn(&dyn World<P>) -> (String, Vec<EventId>) + 'static,
     ) -> Properties<P> {
         let last = self.list.last_mut();
         let last =
             blame_protocol(|| last.expect("a property must be added before its explanation"));
         last.explain = Some(Box::new(explain));
         self
+    }
+
+    /// Adds a monitor that checks nothing, and is called for every [`Moment`]. Use it to record
+    /// events in a [`WitnessLog`] for a later check.
+    #[must_use]
+    pub fn observe(
+        self,
+        mut monitor: impl FnMut(&dyn World<P>, Moment) + 'static,
+    ) -> Properties<P> {
+        self.measure(move |world, moment, _| monitor(world, moment))
     }
 
     /// Adds a monitor that records metrics instead of checking a property. The protocol must

@@ -149,6 +149,7 @@ impl Core {
             unsampled,
             oversights: self.collect_warnings(),
             reproducible,
+            failed_at_end: self.failed_at_end,
         }
     }
 

@@ -42,6 +42,7 @@ impl FinishedRun {
             unsampled: Vec::new(),
             oversights: Vec::new(),
             reproducible: false,
+            failed_at_end: false,
         };
         let verdict = RunVerdict::from_outcome(&outcome, &plan);
         let (history, faults, unapplied) = (Vec::new(), Vec::new(), Vec::new());

@@ -144,6 +144,9 @@ pub const FINAL_READS: PropertyInfo = PropertyInfo {
     about: "with `final_reads`, everything that was written can be read at the end of the run",
 };
 
+/// Name of the property that a cluster of real programs violates if it does not recover.
+pub(crate) const SERVES: &str = "serves";
+
 /// The property that the number of nodes in each role is within the bounds of `[checks.roles]`.
 pub const ROLES: PropertyInfo = PropertyInfo {
     name: "roles",

@@ -90,7 +90,20 @@ struct TrackedProperty {
     /// Number of end-of-run checks, or `None` if the property is monitored throughout the run.
     end_checks: Option<u64>,
     reached: Option<EventId>,
+    /// Whether an `eventually` property was true when it was last evaluated.
+    was_true: bool,
+    /// The latest event at which an `eventually` property went from true to false.
+    became_false: Option<EventId>,
     failed: bool,
+}
+
+impl TrackedProperty {
+    fn record_evaluation(&mut self, is_true: bool, event: EventId) {
+        if self.was_true && !is_true {
+            self.became_false = Some(event);
+        }
+        self.was_true = is_true;
+    }
 }
 
 impl PropertyTracker {
@@ -162,6 +175,8 @@ impl Core {
                 form,
                 end_checks: at_end.then_some(0),
                 reached: None,
+                was_true: false,
+                became_false: None,
                 failed: false,
             };
             self.watch.properties.push(tracked);
@@ -440,7 +455,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             } else if tracked.reached.is_none() {
                 let reached = match &mut property.monitor {
                     PropertyMonitor::Sometimes(monitor) => changed && monitor(&world, moment),
-                    PropertyMonitor::Eventually(monitor) => monitor(&world, moment) && calm,
+                    PropertyMonitor::Eventually(monitor) => {
+                        let is_true = monitor(&world, moment);
+                        tracked.record_evaluation(is_true, event);
+                        is_true && calm
+                    }
                     PropertyMonitor::Always(_)
                     | PropertyMonitor::AtEnd(_)
                     | PropertyMonitor::History(_) => false,
@@ -495,6 +514,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             if let Err(property_failure) = check(&world, &self.operations.history) {
                 tracked.failed = true;
                 let name = tracked.name;
+                self.core.failed_at_end = true;
                 return self.core.record_violation(name, property_failure, event);
             }
         }
@@ -509,19 +529,27 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         }
         self.poll_eventually_properties();
         let Some(index) = self.core.fail_first_unmet_eventually_property() else { return };
-        let Property { info: fact, explain: hindrance, .. } = &self.monitors.properties[index];
+        let Property { info, explain, .. } = &self.monitors.properties[index];
         let world = seen!(self, self.core.last_event);
         // Monitors only observe idle nodes. If a node was never idle, that explains the failure
         // better than the property's own message does.
-        let held_up = self.core.blocked_nodes(self.core.storm_end());
-        let (reason, witnesses) = match held_up {
-            Some(BlockedNodes { nodes, events }) => (Some(nodes), events),
-            None => (hindrance.as_ref().map(|hindrance| hindrance(&world)), Vec::new()),
+        let explanation = match self.core.blocked_nodes(self.core.storm_end()) {
+            Some(BlockedNodes { nodes, events }) => Some((nodes, events)),
+            None => explain.as_ref().map(|explain| explain(&world)),
         };
-        let reason = reason.map(|reason| format!(": {reason}"));
-        let message =
-            format!("never became true during the {calm} calm{}", reason.unwrap_or_default());
+        let mut message = format!("never became true during the {calm} calm");
+        let mut witnesses = Vec::new();
+        if let Some((reason, events)) = explanation {
+            message = format!("{message}: {reason}");
+            witnesses = events;
+        }
+        if witnesses.is_empty()
+            && let Some(event) = self.core.watch.properties[index].became_false
+        {
+            message = format!("{message}; it has been false since {event}");
+            witnesses.push(event);
+        }
         let property_failure = PropertyFailure::new("never", message).with_witnesses(witnesses);
-        self.core.record_violation(fact.name, property_failure, self.core.last_event);
+        self.core.record_violation(info.name, property_failure, self.core.last_event);
     }
 }

@@ -13,15 +13,13 @@ use crate::api::processes::RecoveryProbes;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
 use crate::base::units::Span;
+use crate::config::scenario::protocol_info::SERVES;
 use crate::config::scenario::tables::Consistency;
 use crate::sim::Sim;
 use crate::sim::clients::CallRecord;
 use crate::sim::core::Core;
 use squall_check::Generate;
 use std::collections::BTreeMap;
-
-/// Name of the property that a cluster of real programs violates if it does not recover.
-const SERVES: &str = "serves";
 
 /// Minimum number of failed operations that counts as an outage. Fewer failures may be due to
 /// chance, regardless of their duration.
