@@ -22,6 +22,7 @@ use squall_explore::explain::{
     Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, RemovalResult,
     Scope,
 };
+use squall_explore::text::wrap_words;
 
 /// Arguments of `squall explain`.
 #[derive(Clone, Debug, clap::Args)]
@@ -132,31 +133,36 @@ fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     if explanation.cut > 0 {
         lines.push(paint.dim(&format!("  ({} less important steps left out)", explanation.cut)));
     }
-    let is_unneeded = |step: &Step| {
-        explanation
-            .ingredients
-            .iter()
-            .any(|ingredient| ingredient.event == Some(step.event) && !ingredient.is_needed())
-    };
+    let is_unneeded = |step: &Step| explanation.is_spare(step);
     if explanation.story.iter().any(is_unneeded) {
         lines.push(paint.dim("  (- marks steps that the violation does not need)"));
     }
     let is_redundant =
         |step: &Step| explanation.story.iter().any(|fault| fault.implies_crash(step));
     for (index, step) in explanation.story.iter().filter(|step| !is_redundant(step)).enumerate() {
-        let mark = match (step.event == explanation.violation.event, is_unneeded(step)) {
-            (true, _) => ">",
-            (false, true) => "-",
-            (false, false) => " ",
+        let mark = match step.event {
+            event if event == explanation.focus => ">",
+            event if explanation.violation.witnesses.contains(&event) => "*",
+            _ if is_unneeded(step) => "-",
+            _ => " ",
         };
-        let prefix = format!("{mark}{:>3}. {:>12}  ", index + 1, step.at.to_string());
-        let max_width = paint.max_width().saturating_sub(prefix.chars().count());
-        let text = truncate_middle(&format!("{} ({})", step.describe(), step.event), max_width);
-        let line = format!("{prefix}{text}");
-        lines.push(if mark == ">" { paint.bold(&line) } else { line });
+        let mut prefix = format!("{mark}{:>3}. {:>12}  ", index + 1, step.at.to_string());
+        let indent = prefix.chars().count();
+        let text = format!("{} ({})", step.describe(), step.event);
+        for part in wrap_words(&text, paint.max_width().saturating_sub(indent).max(20)) {
+            let line = format!("{prefix:<indent$}{part}");
+            lines.push(if mark == ">" { paint.bold(&line) } else { line });
+            prefix.clear();
+        }
     }
+    lines.extend(
+        explanation.aftermath.iter().flat_map(|text| paint.wrap_message(&format!("… {text}"), 4)),
+    );
     lines
 }
+
+/// The maximum number of deliveries listed as needed for the failure.
+const MAX_DELIVERIES_LISTED: usize = 5;
 
 /// The maximum number of operations listed as not needed for the failure. A longer list is
 /// summarised in one line.
@@ -192,7 +198,12 @@ fn format_ingredients(
         .iter()
         .copied()
         .filter(|ingredient| unneeded <= MAX_UNNEEDED_LISTED || !is_unneeded(ingredient));
-    let listed = listed.filter(|ingredient| !collapsed.contains(ingredient));
+    let deliveries = ingredients.iter().copied().filter(|it| it.kind == IngredientKind::Delivery);
+    let (mut needed, spare): (Vec<&Ingredient>, Vec<&Ingredient>) =
+        deliveries.partition(|it| it.is_needed());
+    needed.truncate(needed.len().saturating_sub(MAX_DELIVERIES_LISTED));
+    let listed =
+        listed.filter(|it| !collapsed.contains(it) && !needed.contains(it) && !spare.contains(it));
     let text_width = max_width.saturating_sub(30).max(20);
     let line = |ingredient: &Ingredient| {
         let event = ingredient.event.map(|event| format!(" ({event})")).unwrap_or_default();
@@ -201,6 +212,15 @@ fn format_ingredients(
         format!("  {kind:<10} {text:<width$} {}", describe_removal_outcome(&ingredient.without))
     };
     let mut lines: Vec<String> = listed.map(line).collect();
+    if !needed.is_empty() {
+        lines.push(format!("  deliveries {} earlier in the story, needed", needed.len()));
+    }
+    if !spare.is_empty() {
+        let count = spare.len();
+        lines.push(format!(
+            "  deliveries {count} in the story can be lost, and the run still fails"
+        ));
+    }
     if !collapsed.is_empty() {
         lines.push(format!(
             "  operations {} more, needed (perhaps only for the timing)",

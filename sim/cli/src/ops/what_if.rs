@@ -15,8 +15,9 @@ use squall_engine::run::Ending;
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::trace::Reader;
 use squall_engine::units::Span;
+use squall_explore::causal_history::Step;
 use squall_explore::explain::{
-    Explanation, FailureRateSample, Ingredient, RemovalResult, Scope, explain,
+    Explanation, FailureRateSample, Ingredient, IngredientKind, RemovalResult, Scope, explain,
 };
 use squall_explore::repro::Origin;
 use squall_explore::shrink::ShrinkError;
@@ -182,21 +183,29 @@ pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
             .iter()
             .filter(|ingredient| ingredient.without != RemovalResult::Untried)
     };
-    let need = |event: EventId| {
-        let mut of_event = tried().filter(|ingredient| ingredient.event == Some(event)).peekable();
-        match (of_event.peek().is_some(), of_event.any(Ingredient::is_needed)) {
-            (false, _) => Necessity::Untried,
-            (true, true) => Necessity::Needed,
-            (true, false) => Necessity::Spare,
+    let need = |step: &Step| {
+        let is_evidence = step.event == explanation.focus
+            || explanation.violation.witnesses.contains(&step.event);
+        let is_needed = |part: &Ingredient| part.event == Some(step.event) && part.is_needed();
+        if explanation.is_spare(step) {
+            Necessity::Spare
+        } else if is_evidence || tried().any(is_needed) {
+            Necessity::Needed
+        } else {
+            Necessity::Untried
         }
     };
-    let is_witness = |event| {
-        event == explanation.violation.event || explanation.violation.witnesses.contains(&event)
+    // A lost message may be sent again, so its loss does not show that its effect is unnecessary.
+    let is_replaceable = |part: &Ingredient| {
+        let is_kept = |step: &Step| Some(step.event) == part.event && !explanation.is_spare(step);
+        part.kind == IngredientKind::Delivery
+            && !part.is_needed()
+            && explanation.story.iter().any(is_kept)
     };
     let steps = explanation.story.iter().map(|step| StoryStep {
         event: step.event,
         sentence: step.describe(),
-        need: if is_witness(step.event) { Necessity::Needed } else { need(step.event) },
+        need: need(step),
     });
     let part = |ingredient: &Ingredient| RemovalTrial {
         kind: ingredient_kind_name(ingredient.kind),
@@ -222,7 +231,7 @@ pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
     Findings {
         steps: steps.collect(),
         cut: explanation.cut,
-        parts: explanation.ingredients.iter().map(part).collect(),
+        parts: explanation.ingredients.iter().filter(|it| !is_replaceable(it)).map(part).collect(),
         curve: explanation.moments.iter().map(share).collect(),
         jumps: jumps.collect(),
     }

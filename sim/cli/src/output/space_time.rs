@@ -55,7 +55,7 @@ pub(crate) fn render_diagram(explanation: &Explanation, paint: OutputStyle) -> V
             _ => {}
         }
         let (event, at) = (step.event.to_string(), step.at.to_string());
-        let is_violation = step.event == explanation.violation.event;
+        let is_violation = step.event == explanation.focus;
         let mark = if is_violation { ">" } else { " " };
         let prefix = format!(" {mark}{event:>7} {at:>12}  {row}  ");
         let label_width = paint.max_width().saturating_sub(prefix.chars().count());
@@ -76,9 +76,8 @@ fn step_label(step: &Step) -> String {
         (_, StepKind::Call | StepKind::Fault | StepKind::FaultEnd | StepKind::Other) => {
             step.text.clone()
         }
-        (_, StepKind::Crash | StepKind::Boot | StepKind::Pause | StepKind::Resume) => {
-            step.describe()
-        }
+        (_, StepKind::Boot) => step.first_word().to_string(),
+        (_, StepKind::Crash | StepKind::Pause | StepKind::Resume) => step.describe(),
         (_, StepKind::Loss) => format!("{} lost", step.first_word()),
         _ => step.first_word().to_string(),
     }

@@ -5,7 +5,7 @@
 use crate::host::console::OutputStyle;
 use crate::output::formatting::{
     format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
-    truncate_middle, wrap_list,
+    wrap_list,
 };
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
@@ -53,10 +53,7 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     lines.extend(input.note.iter().flat_map(|note| paint.wrap_message(note, 2)));
     if let Some(story) = input.story {
         lines.push(String::new());
-        for line in story.lines(usize::MAX, str::to_string) {
-            let line = truncate_middle(&line, paint.max_width());
-            lines.push(if line.starts_with("  >") { paint.bold(&line) } else { line });
-        }
+        lines.extend(story.lines(paint.max_width(), |line| paint.bold(line)));
         lines.push(String::new());
     }
     if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
@@ -74,7 +71,8 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
 fn format_next_commands(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> {
     let at = match &input.run.report.outcome.ending {
         Ending::Violated(violation) => {
-            format!("{} --at {}", input.replay_command, violation.event.0)
+            let focus = input.story.map_or(violation.event, Story::focus);
+            format!("{} --at {}", input.replay_command, focus.0)
         }
         Ending::Passed | Ending::Undecided(_) | Ending::OutOfSteps(_) => {
             input.replay_command.to_string()

@@ -30,6 +30,19 @@ const FIELD_CAPACITY: usize = 12;
 const TEXT_CAPACITY: usize = 96;
 
 impl View {
+    /// Rebuilds a view from a recorded role and fields.
+    #[must_use]
+    pub fn from_fields<'a>(
+        role: &str,
+        fields: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> View {
+        let mut view = View { role: Cow::Owned(role.to_string()), ..View::default() };
+        for (name, value) in fields {
+            view.push_field(Cow::Owned(name.to_string()), value);
+        }
+        view
+    }
+
     /// Sets the node's role, such as `leader`.
     pub fn role(&mut self, role: &'static str) {
         self.role = Cow::Borrowed(role);

@@ -12,10 +12,12 @@ pub use reseed::{FailureRateJump, FailureRateSample};
 #[doc(hidden)]
 pub use crate::compat::explain::*;
 
+use crate::exec::capture::Capture;
 use crate::exec::executor::rerun_for_decisions;
 use crate::exec::panics;
-use crate::results::causal_history::{CausalHistoryReader, Step, StepKind};
+use crate::results::causal_history::{CausalHistoryReader, Step};
 use crate::results::fingerprint::Fingerprint;
+use crate::results::story::{Selection, StoryBuilder};
 use crate::shrink::{Run, RunMany, ShrinkError};
 use crate::{FinishedRun, Symptom};
 use serde::{Deserialize, Serialize};
@@ -26,13 +28,11 @@ use squall_engine::scenario::Roster;
 use squall_engine::sim::Violation;
 use squall_engine::subject::{Decisions, Planner, Report, Subject};
 use std::cell::OnceCell;
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
 
 /// The version of the explanation format.
 pub const EXPLANATION_VERSION: u32 = 1;
-/// Maximum number of steps in a failure excerpt.
-const STEPS_MAX: usize = 30;
+/// Maximum number of delayed messages that are added to a failure excerpt.
+const DELAYED_MAX: usize = 10;
 
 /// An analysis of why a run violated a property.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -49,6 +49,12 @@ pub struct Explanation {
     pub participants: Vec<String>,
     /// The most relevant steps in the causal history of the violation.
     pub story: Vec<Step>,
+    /// The step to look at first. See [`Selection::focus`](crate::story::Selection::focus).
+    #[serde(default)]
+    pub focus: EventId,
+    /// A summary of the events between the last step and a late detection of the violation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub aftermath: Option<String>,
     /// Number of less relevant steps omitted from the failure excerpt.
     pub cut: u64,
     /// Faults, operations and deliveries, each with the result of rerunning without it.
@@ -59,6 +65,23 @@ pub struct Explanation {
     pub jumps: Vec<FailureRateJump>,
     /// A passing run that differs from the failing run in one decision.
     pub nearest: Option<NearestPassingRun>,
+}
+
+impl Explanation {
+    /// Returns true if the violation does not need `step`. Evidence is always needed. So is a
+    /// delivery that changes a node's state: if the run still fails when that message is lost, a
+    /// later message may have made the same change.
+    #[must_use]
+    pub fn is_spare(&self, step: &Step) -> bool {
+        let is_evidence =
+            step.event == self.focus || self.violation.witnesses.contains(&step.event);
+        let has_effect =
+            step.role.is_some() || !step.changes.is_empty() || step.text.contains(" · ");
+        let mut trials =
+            self.ingredients.iter().filter(|part| part.event == Some(step.event)).peekable();
+        let was_tried = trials.peek().is_some();
+        !is_evidence && !has_effect && was_tried && !trials.any(Ingredient::is_needed)
+    }
 }
 
 /// How much analysis an explanation includes.
@@ -152,16 +175,21 @@ fn build_explanation<'b>(
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
     let scope = options.scope;
-    let mut causal_history = CausalHistoryReader::default();
-    let finished = run(plan, Some(&mut causal_history)).map_err(ShrinkError::Plan)?;
+    let mut capture = Capture::new();
+    let finished = run(plan, Some(&mut capture)).map_err(ShrinkError::Plan)?;
     let (symptom, report) = (finished.symptom(), finished.report);
     let (Ending::Violated(violation), Some(symptom)) = (report.outcome.ending.clone(), symptom)
     else {
         let ending = crate::results::verdict::ending_name(&report.outcome.ending);
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
-    let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
+    let mut causal_history = CausalHistoryReader::default();
+    let mut excerpt = StoryBuilder::new(&violation).detailed();
+    capture.replay(roster.clone(), &mut causal_history);
+    capture.replay(roster.clone(), &mut excerpt);
+    drop(capture);
+    let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);
     let participants = roster.nodes().chain(roster.clients()).map(|id| roster.name(id)).collect();
     let mut explainer = Explainer {
         subject,
@@ -180,7 +208,10 @@ fn build_explanation<'b>(
         Scope::Curve | Scope::Whole => explainer.sample_failure_rates(planner),
     };
     let jumps = explainer.find_jumps(&samples);
-    let (story, cut) = explainer.build_story(&jumps);
+    let selection = explainer.select_story(&excerpt, &jumps);
+    let story = explainer.causal_history.selected_steps(&selection);
+    let mut omitted = explainer.causal_history.causal_history(&explainer.violation);
+    omitted.retain(|step| !selection.events.contains(&step.event));
     let (ingredients, passing) = explainer.rerun_without_each_factor(&story, scope);
     let nearest = match scope {
         Scope::Story | Scope::Curve => None,
@@ -194,7 +225,9 @@ fn build_explanation<'b>(
         fingerprint,
         participants,
         story,
-        cut,
+        focus: selection.focus,
+        aftermath: selection.aftermath,
+        cut: omitted.len() as u64,
         ingredients,
         moments: samples,
         jumps,
@@ -230,34 +263,17 @@ impl Explainer<'_, '_> {
         self.decisions.get_or_init(record).as_ref()
     }
 
-    /// Returns the most relevant steps and the number of steps omitted. In order of priority:
-    ///
-    /// 1. The violation, its witnesses, events that made it likely, and messages that the plan
-    ///    delays.
-    /// 2. Faults, operations mentioned in the violation, and lasting role changes.
-    /// 3. Transient role changes, fault ends and lost messages.
-    /// 4. All other steps.
-    fn build_story(&self, jumps: &[FailureRateJump]) -> (Vec<Step>, u64) {
-        let violation = &self.violation;
-        let is_consecutive =
-            |jump: &&FailureRateJump| jump.after.event.0 == jump.before.event.0 + 1;
-        let mut key_events: Vec<EventId> =
-            jumps.iter().filter(is_consecutive).map(|jump| jump.after.event).collect();
-        key_events.extend(self.delayed_deliveries());
-        let mut steps = self.causal_history.causal_history_with(violation, &key_events);
-        let mut required: BTreeSet<EventId> = key_events.into_iter().collect();
-        required.extend(violation.witnesses.iter().chain([&violation.event]));
-        let ranks: Vec<u32> = (0..steps.len())
-            .map(|index| step_priority(&steps, index, &required, &violation.sentence))
-            .collect();
-        let mut order: Vec<(u32, Reverse<EventId>)> =
-            steps.iter().zip(ranks).map(|(step, rank)| (rank, Reverse(step.event))).collect();
-        order.sort_unstable();
-        let kept: BTreeSet<EventId> =
-            order.into_iter().take(STEPS_MAX).map(|(_, id)| id.0).collect();
-        let cut = steps.len().saturating_sub(kept.len()) as u64;
-        steps.retain(|step| kept.contains(&step.event));
-        (steps, cut)
+    /// Selects the excerpt, adding the events that made the violation likely and the messages that
+    /// the plan delays.
+    fn select_story(&self, excerpt: &StoryBuilder, jumps: &[FailureRateJump]) -> Selection {
+        let is_decisive = |jump: &&FailureRateJump| {
+            jump.after.event.0 == jump.before.event.0 + 1
+                && jump.after.failing > jump.before.failing
+        };
+        let mut required: Vec<EventId> =
+            jumps.iter().filter(is_decisive).map(|jump| jump.after.event).collect();
+        required.extend(self.delayed_deliveries().into_iter().rev().take(DELAYED_MAX));
+        excerpt.select(&self.report.outcome, &self.report.history, &required)
     }
 
     /// Returns the delivery events, before the violation, of messages whose latency the plan
@@ -279,29 +295,5 @@ impl Explainer<'_, '_> {
             self.causal_history.find_delivery(sent.event, sent.from, sent.to)
         };
         named.filter_map(arrival).filter(|event| *event < self.violation.event).collect()
-    }
-}
-
-/// Returns the priority of a step in the failure excerpt, where 0 is the highest.
-fn step_priority(steps: &[Step], index: usize, required: &BTreeSet<EventId>, message: &str) -> u32 {
-    let step = &steps[index];
-    let same_node = |other: &&Step| other.place == step.place;
-    // A role is transient if the node changes to another role before it next crashes.
-    let later = steps[index + 1..].iter().filter(same_node);
-    let mut later = later.filter(|other| other.role.is_some() || other.kind == StepKind::Crash);
-    let is_transient =
-        later.next().is_some_and(|other| other.role.is_some() && other.kind != StepKind::Boot);
-    match step.kind {
-        _ if required.contains(&step.event) => 0,
-        StepKind::Fault | StepKind::Crash => 1,
-        StepKind::Call if message.contains(&step.text) => 1,
-        _ if step.role.is_some() => 1 + u32::from(is_transient),
-        StepKind::Boot | StepKind::Pause | StepKind::Resume => 1,
-        StepKind::FaultEnd | StepKind::Loss => 2,
-        StepKind::Call
-        | StepKind::Answer
-        | StepKind::Delivery
-        | StepKind::Timer
-        | StepKind::Other => 3,
     }
 }

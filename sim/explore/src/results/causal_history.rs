@@ -3,7 +3,8 @@
 //!
 //! Every step is an event from the run, and is listed after all of its causes.
 
-use crate::text::to_single_line;
+use crate::results::story::{Selection, format_change, is_deferred_effect, is_routine_effect};
+use crate::text::{to_single_line, truncate_middle};
 use serde::{Deserialize, Serialize};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
@@ -85,6 +86,9 @@ pub struct Step {
     pub causes: Vec<EventId>,
     /// For a delivered or lost message, the event that sent it.
     pub sent_by: Option<EventId>,
+    /// The result of the step's operation, its repetitions and its log records.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub remarks: Vec<String>,
 }
 
 /// A reader that records a run's events in order to compute the causal history of a violation.
@@ -109,6 +113,10 @@ struct EventRecord {
 
 /// Maximum number of causes listed for a step.
 const CAUSES_MAX: usize = 8;
+/// Maximum number of view changes in the description of a step.
+const CHANGES_MAX: usize = 4;
+/// Maximum length of a message or timer in the description of a step.
+const INPUT_WIDTH: usize = 90;
 
 impl Reader for CausalHistoryReader {
     fn event(&mut self, event: &Event, state: &dyn RunState) {
@@ -144,7 +152,7 @@ impl Reader for CausalHistoryReader {
     }
 }
 
-fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
+pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
     let before: BTreeMap<&str, &str> = old.fields().collect();
     // Skip fields that hold program output, since the event's own text already includes it.
     let is_output = |name: &str| name.starts_with("print") || name == "said so far";
@@ -183,6 +191,40 @@ impl CausalHistoryReader {
         let nearest = self.nearest_kept_ancestors(&kept);
         let kept = (0..last).filter(|index| kept[*index]);
         kept.map(|index| self.build_step(index, &nearest[index])).collect()
+    }
+
+    /// Returns one step for each selected event. The notes and view changes of a handler's deferred
+    /// effects go to the step that ran the handler.
+    pub(crate) fn selected_steps(&self, selection: &Selection) -> Vec<Step> {
+        let indices: Vec<usize> =
+            selection.events.iter().filter_map(|id| self.event_index(*id)).collect();
+        let mut kept = vec![false; indices.last().map_or(0, |last| last + 1)];
+        indices.iter().for_each(|index| kept[*index] = true);
+        let nearest = self.nearest_kept_ancestors(&kept);
+        let build = |index: &usize| {
+            (self.records[*index].event.id, self.build_step(*index, &nearest[*index]))
+        };
+        let mut steps: BTreeMap<EventId, Step> = indices.iter().map(build).collect();
+        for (index, EventRecord { event, .. }) in self.records.iter().enumerate() {
+            let handler = steps.get_mut(&event.cause).filter(|_| is_deferred_effect(event.kind));
+            let Some(handler) = handler else { continue };
+            let effect = self.build_step(index, &[]);
+            if event.kind == EventKind::Effect && !is_routine_effect(&effect.text) {
+                handler.text = format!("{} · {}", handler.text, effect.text);
+            }
+            if effect.role.is_some() {
+                (handler.role, handler.term, handler.with) =
+                    (effect.role, effect.term, effect.with);
+            }
+            handler.changes.extend(effect.changes);
+            if let Some(step) = steps.get_mut(&event.id) {
+                (step.role, step.with, step.changes) = (None, None, Vec::new());
+            }
+        }
+        for (id, step) in &mut steps {
+            step.remarks = selection.remarks.get(id).cloned().unwrap_or_default();
+        }
+        steps.into_values().collect()
     }
 
     /// For each node named in the violation message, returns the index of the last event that
@@ -333,7 +375,10 @@ impl CausalHistoryReader {
                 EventKind::TimedOut => "times out".to_string(),
                 EventKind::Retry => "again".to_string(),
                 EventKind::Start { restarts: 0 } => "boots".to_string(),
-                EventKind::Start { .. } => "restarts".to_string(),
+                EventKind::Start { .. } => match &event.text {
+                    Some(notes) => format!("restarts · {}", to_single_line(notes)),
+                    None => "restarts".to_string(),
+                },
                 _ => to_single_line(event.text.as_deref().unwrap_or_default()),
             },
             role: role.clone(),
@@ -342,6 +387,7 @@ impl CausalHistoryReader {
             changes: changes.clone(),
             causes,
             sent_by: is_message.then_some(event.cause),
+            remarks: Vec::new(),
         }
     }
 
@@ -421,37 +467,51 @@ impl Step {
     /// Describes the step, for example `n4 becomes leader, term 4 after Vote from n3, n5`.
     #[must_use]
     pub fn describe(&self) -> String {
+        let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
+        let mut text = self.describe_action(&truncate_middle(input, INPUT_WIDTH));
+        if !notes.is_empty() {
+            text = format!("{text} · {notes}");
+        }
+        let is_shown = |change: &&ViewChange| {
+            self.new_role().is_none() || !matches!(change.field.as_str(), "term" | "epoch")
+        };
+        let changes = self.changes.iter().filter(is_shown).take(CHANGES_MAX).map(format_change);
+        let consequences: Vec<String> = changes.chain(self.remarks.iter().cloned()).collect();
+        if consequences.is_empty() { text } else { format!("{text}: {}", consequences.join("; ")) }
+    }
+
+    fn new_role(&self) -> Option<&str> {
+        self.role.as_deref().filter(|role| !role.is_empty() && self.kind != StepKind::Boot)
+    }
+
+    fn describe_action(&self, input: &str) -> String {
         let participant = self.place.as_deref().unwrap_or("the storm");
         let peer = self.peer.as_deref().unwrap_or("nobody");
-        let name = self.first_word();
-        let because = match (&self.with, self.kind) {
-            (Some((message, senders)), _) => {
-                format!(" after {message} from {}", senders.join(", "))
-            }
-            (None, StepKind::Timer) => format!(" when its {name} timer fires"),
-            (None, _) => String::new(),
-        };
-        let role = self.role.as_ref().filter(|_| self.kind != StepKind::Boot);
-        if let Some(role) = role.filter(|role| !role.is_empty()) {
+        if let Some(role) = self.new_role() {
             let term = if self.term > 0 { format!(", term {}", self.term) } else { String::new() };
+            let because = match (&self.with, self.kind) {
+                (Some((kind, senders)), _) if senders.len() > 1 => {
+                    format!(" after {kind} from {}", senders.join(", "))
+                }
+                (_, StepKind::Delivery) => format!(" after {input} from {peer}"),
+                (_, StepKind::Timer) => format!(" when its {input} timer fires"),
+                _ => String::new(),
+            };
             return format!("{participant} becomes {role}{term}{because}");
         }
-        let changed = self.format_changes();
         match self.kind {
-            StepKind::Fault | StepKind::FaultEnd => self.text.clone(),
-            StepKind::Delivery => format!("{participant} receives {name} from {peer}{changed}"),
-            StepKind::Loss => format!("{name} from {participant} to {peer} is lost"),
-            StepKind::Timer => format!("{participant}'s {name} timer fires{changed}"),
-            StepKind::Call => format!("{participant} invokes {}", self.text),
-            StepKind::Answer => format!("{peer} replies to {participant}: {}", self.text),
-            StepKind::Boot => format!("{participant} {}{changed}", self.text),
-            StepKind::Crash => format!("{participant} crashes"),
+            StepKind::Fault | StepKind::FaultEnd => input.to_string(),
+            StepKind::Delivery => format!("{participant} receives {input} from {peer}"),
+            StepKind::Loss => format!("{input} from {participant} to {peer} is lost"),
+            StepKind::Timer => format!("{participant}'s {input} timer fires"),
+            StepKind::Call => format!("{participant} invokes {input}"),
+            StepKind::Answer => format!("{peer} replies to {participant} with {input}"),
+            StepKind::Crash if input.is_empty() => format!("{participant} crashes"),
+            StepKind::Crash => format!("{participant} crashes · {input}"),
             StepKind::Pause => format!("{participant} pauses"),
             StepKind::Resume => format!("{participant} resumes"),
-            StepKind::Other if self.text.is_empty() => {
-                format!("{participant} updates its state{changed}")
-            }
-            StepKind::Other => format!("{participant} {}{changed}", self.text),
+            StepKind::Other if input.is_empty() => format!("{participant} finishes its handler"),
+            StepKind::Boot | StepKind::Other => format!("{participant} {input}"),
         }
     }
 
@@ -459,7 +519,10 @@ impl Step {
     /// `other`.
     #[must_use]
     pub fn implies_crash(&self, other: &Step) -> bool {
-        if (self.kind, other.kind) != (StepKind::Fault, StepKind::Crash) || self.at != other.at {
+        if (self.kind, other.kind) != (StepKind::Fault, StepKind::Crash)
+            || self.at != other.at
+            || !other.text.is_empty()
+        {
             return false;
         }
         let mut words = self.text.split(|c: char| !c.is_alphanumeric());
@@ -470,16 +533,6 @@ impl Step {
     #[must_use]
     pub fn first_word(&self) -> &str {
         first_word(&self.text)
-    }
-
-    /// Formats up to four view changes, for example `: term 3 -> 4, vote n1 -> n4`.
-    fn format_changes(&self) -> String {
-        let format_change = |change: &ViewChange| match change.before.as_str() {
-            "" => format!("{} {}", change.field, change.after),
-            before => format!("{} {before} -> {}", change.field, change.after),
-        };
-        let all: Vec<String> = self.changes.iter().take(4).map(format_change).collect();
-        if all.is_empty() { String::new() } else { format!(": {}", all.join(", ")) }
     }
 }
 

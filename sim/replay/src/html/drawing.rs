@@ -75,7 +75,7 @@ fn render_event_row(
     (text, width): (usize, usize),
     is_cursor: bool,
 ) -> String {
-    let violation = recording.violation().is_some_and(|violation| violation.event == event.id);
+    let violation = recording.focus() == Some(event.id);
     let class = match (is_cursor, violation) {
         (true, true) => "event here violation",
         (true, false) => "event here",

@@ -189,12 +189,12 @@ fn render_story_table(
     if story_events.is_empty() {
         return "<p>no property was violated</p>\n".to_string();
     }
-    let violation = recording.violation().map(|violation| violation.event);
+    let focus = recording.focus();
     let mut table = String::from("<div class=\"wide\"><table class=\"story\">\n");
     for event in story_events.iter().filter_map(|id| recording.event(*id)) {
         let step = findings.and_then(|findings| findings.find_step(event.id));
         let class = match step.map(|step| step.need) {
-            _ if Some(event.id) == violation => " class=\"bad\"",
+            _ if Some(event.id) == focus => " class=\"bad\"",
             Some(Necessity::Spare) => " class=\"spare\" title=\"not needed\"",
             Some(Necessity::Needed | Necessity::Untried) | None => "",
         };
@@ -309,7 +309,7 @@ fn build_inspector_data(recording: &Recording, events: &[EventId], cursor: Event
     json!({
         "nodes": recording.header.nodes,
         "cursor": cursor.0,
-        "violation": recording.violation().map(|violation| violation.event.0),
+        "violation": recording.focus().map(|focus| focus.0),
         "events": entries.collect::<Vec<Value>>(),
     })
 }

@@ -20,6 +20,8 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
 use squall_engine::trace::{Header, Line, OperationRecord, Reader, Recorder, RunState, Sides};
 use squall_engine::view::View;
+use squall_explore::story::Selection;
+use std::sync::OnceLock;
 
 /// A participant of the run, displayed as one column of the space-time diagram.
 #[derive(Clone, Debug)]
@@ -53,9 +55,22 @@ pub struct Recording {
     /// For each event, the index in `effects` of its first effect. An extra entry marks the end.
     effect_starts: Vec<u32>,
     effects: Vec<u32>,
+    story: OnceLock<Option<Selection>>,
 }
 
 impl Recording {
+    /// Returns the events that explain the violation, if there is one.
+    #[must_use]
+    pub fn story(&self) -> Option<&Selection> {
+        self.story.get_or_init(|| crate::story::select_story(self)).as_ref()
+    }
+
+    /// Returns the event at which a failing run opens. See [`Selection::focus`].
+    #[must_use]
+    pub fn focus(&self) -> Option<EventId> {
+        self.story().map(|story| story.focus)
+    }
+
     /// Returns a one-line description of `event`.
     #[must_use]
     pub fn describe_event(&self, event: &Event) -> String {
@@ -414,6 +429,7 @@ impl TraceAssembler {
             sides: self.sides,
             effect_starts,
             effects,
+            story: OnceLock::new(),
         })
     }
 }

@@ -144,6 +144,7 @@ pub(crate) fn jump_to_violation(recording: &Recording, view: &mut View, forward:
     };
     let mut targets: Vec<EventId> = violation.witnesses.clone();
     targets.push(violation.event);
+    targets.extend(recording.focus());
     targets.sort();
     targets.dedup();
     jump_to_nearest(view, &targets, forward, "event that the violation names");

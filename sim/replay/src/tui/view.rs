@@ -234,16 +234,17 @@ pub struct View {
 }
 
 impl View {
-    /// Creates the initial view, with the cursor on the violation or, if there is none, on the
-    /// first event.
+    /// Creates the initial view, with the cursor on the event that did the damage or, if no
+    /// property was violated, on the first event.
     #[must_use]
     pub fn new(recording: &Recording, command: &str) -> View {
-        let at = recording.violation().map(|violation| violation.event);
+        let at = recording.focus();
         let has_witnesses =
             recording.violation().is_some_and(|violation| !violation.witnesses.is_empty());
         let witness_hint = if has_witnesses { "V events it names · " } else { "" };
-        let greeting =
-            format!("this is the violation · {witness_hint}h its cause · s story · ? help");
+        let is_violation = at == recording.violation().map(|violation| violation.event);
+        let here = if is_violation { "this is the violation" } else { "this led to the violation" };
+        let greeting = format!("{here} · {witness_hint}h its cause · s story · ? help");
         let mut view = View {
             cursor: at.unwrap_or(EventId(1)).max(EventId(1)).min(recording.last_event_id()),
             // For a failed run, start with the panel that explains the violation.
@@ -364,9 +365,9 @@ impl View {
     }
 }
 
-/// Adds the violation's direct cause to the story, even if that event changed no state.
+/// Adds the direct cause of the focus to the story, even if that event changed no state.
 fn add_violation_cause(recording: &Recording, mut story_events: Vec<EventId>) -> Vec<EventId> {
-    let event = recording.violation().and_then(|violation| recording.event(violation.event));
+    let event = recording.focus().and_then(|focus| recording.event(focus));
     story_events
         .extend(event.map(|event| event.cause).filter(|cause| *cause != EventId::BEGINNING));
     story_events.sort();

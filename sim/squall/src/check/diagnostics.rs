@@ -140,7 +140,7 @@ impl DiagnosticsCollector<'_> {
 
     /// Reruns the plan to build the failure excerpt. Also writes the trace if a path is given.
     fn rerun_with_story(&mut self, plan: &Plan, first: &Report, trace: Option<&Path>) {
-        let mut story_builder = find_violation(first).map(StoryBuilder::new);
+        let mut story_builder = find_violation(first).map(|it| StoryBuilder::new(it).detailed());
         let reader = story_builder.as_mut().map(|story_builder| story_builder as &mut dyn Reader);
         let second = match trace {
             Some(path) => self.executor.write_trace(plan.clone(), path, reader).map_err(|it| it.0),

@@ -369,6 +369,10 @@ impl ReplayableRun<'_> {
         let report = &self.run.report;
         let Ending::Violated(violation) = &report.outcome.ending else { return Ok(None) };
         let mut builder = StoryBuilder::new(violation);
+        // A plan with an explicit list of operations has been shrunk.
+        if self.run.plan.operations.is_some() {
+            builder = builder.detailed();
+        }
         let second = self.replay_events(executor, &mut builder)?;
         Ok(Some(builder.build(report, &second)))
     }

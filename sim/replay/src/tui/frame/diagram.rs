@@ -165,7 +165,7 @@ fn draw_event_row(
     canvas.draw_text(0, y, &front, tone);
     draw_lane_lines(canvas, recording, columns, y, event.id, None);
     draw_event_glyphs(canvas, recording, columns, y, event);
-    let violated = recording.violation().is_some_and(|violation| violation.event == event.id);
+    let violated = recording.focus() == Some(event.id);
     let witness = recording.violation().filter(|found| found.witnesses.contains(&event.id));
     let (text, role_change) = describe_event(scene, event);
     let width = usize::from(columns.right.saturating_sub(columns.text + 1));

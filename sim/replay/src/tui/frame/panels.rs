@@ -5,6 +5,7 @@ use super::canvas::{Row, TextStyle, plain_span};
 use super::{history, state};
 use crate::findings::Necessity;
 use crate::recording::Recording;
+use crate::story::faults_before_focus;
 use crate::tui::view::Panel;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, Time};
@@ -14,6 +15,9 @@ use squall_explore::text::{truncate_end, wrap_words};
 
 /// Maximum number of events after the cursor to scan for in-flight messages.
 const MAX_LOOKAHEAD: u64 = 20_000;
+
+/// Maximum number of faults listed under a violated property.
+const MAX_FAULT_ROWS: usize = 3;
 
 pub(crate) fn render_panel(
     scene: &RenderContext<'_>,
@@ -52,16 +56,26 @@ fn render_properties_panel(scene: &RenderContext<'_>, width: usize, height: usiz
     }
     rows.sort_by_key(|(rank, _)| *rank);
     let mut rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
+    let Some(violation) = violation else { return rows };
+    let faults = fault_rows(scene.recording, width);
     // A narrow panel omits the violation message, because the adjacent history panel shows it.
-    if let Some(violation) = violation.filter(|_| width >= 60) {
-        let message = wrap_words(&violation.sentence, width);
-        let message = message
-            .into_iter()
-            .take(height.saturating_sub(1))
-            .map(|line| vec![(line, TextStyle::Violation)]);
-        rows.splice(1..1, message);
-    }
+    let message = if width >= 60 { wrap_words(&violation.sentence, width) } else { Vec::new() };
+    let message = message.into_iter().take(height.saturating_sub(1 + faults.len()).max(1));
+    let message = message.map(|line| vec![(line, TextStyle::Violation)]);
+    rows.splice(1..1, message.chain(faults));
     rows
+}
+
+/// Lists the faults behind the violation, latest first: on one row if the panel is wide.
+fn fault_rows(recording: &Recording, width: usize) -> Vec<Row> {
+    let describe = |event: &Event| format!("{} {}", event.id, recording.describe_event(event));
+    let mut faults: Vec<String> = faults_before_focus(recording).iter().map(describe).collect();
+    if width >= 60 && !faults.is_empty() {
+        faults = vec![faults.join("; ")];
+    }
+    let row =
+        |fault: &String| vec![(truncate_end(&format!("after {fault}"), width), TextStyle::Fault)];
+    faults.iter().take(MAX_FAULT_ROWS).map(row).collect()
 }
 
 fn violated_property_row(name: &str, event: EventId) -> Row {

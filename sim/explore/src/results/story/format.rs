@@ -1,0 +1,310 @@
+//! Formats a failure excerpt as aligned lines of text.
+
+use super::format_event_location;
+use super::index::{EventIndex, input_kind, note_feature, notes};
+use super::record::BufferedEvent;
+use super::select::Selection;
+use crate::results::causal_history::ViewChange;
+use crate::text::{to_single_line, truncate_end, truncate_middle};
+use squall_check::markup::{format_count, format_number};
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::{EventId, Time};
+use squall_engine::trace::{OperationRecord, Reader, RunState};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// Default width of a line in a failure excerpt, in columns.
+pub const WIDTH: usize = 110;
+/// Number of events shown from the start of a run.
+const FIRST_EVENTS: usize = 12;
+/// Maximum number of view changes, and of log records, shown for one event.
+const DETAILS_MAX: usize = 4;
+/// Maximum length of a view field's value.
+const VALUE_WIDTH: usize = 48;
+
+/// A failure excerpt: a short list of the events that led to a violation.
+#[derive(Clone, Debug)]
+pub struct Story {
+    focus: EventId,
+    lines: Vec<StoryLine>,
+    aftermath: Option<String>,
+    /// The nodes in each role at the time of the violation, one string per role.
+    pub roles: Vec<String>,
+    /// Whether the rerun had the same digest as the original run.
+    pub same: bool,
+}
+
+#[derive(Clone, Debug, Default)]
+struct StoryLine {
+    id: EventId,
+    at: Time,
+    location: String,
+    text: String,
+    is_witness: bool,
+    /// What the event did: completed operations, role and view changes, and repetitions.
+    consequences: Vec<String>,
+    logs: Vec<String>,
+}
+
+impl Story {
+    pub(super) fn new(
+        index: &EventIndex<'_>,
+        selection: &Selection,
+        roles: Vec<String>,
+        same: bool,
+    ) -> Story {
+        let lines = selection.events.iter().map(|id| build_line(index, *id)).collect();
+        Story { focus: selection.focus, lines, aftermath: selection.aftermath.clone(), roles, same }
+    }
+
+    /// Returns the event to look at first. See [`Selection::focus`].
+    #[must_use]
+    pub fn focus(&self) -> EventId {
+        self.focus
+    }
+
+    /// Formats the events in aligned columns, truncated to `width`. The line of the
+    /// [focus](Story::focus) is marked with `>` and passed through `highlight`. Other witnesses are
+    /// marked with `*`.
+    #[must_use]
+    pub fn lines(&self, width: usize, highlight: impl Fn(&str) -> String) -> Vec<String> {
+        let mut lines = format_aligned(&self.lines, Some(self.focus), width, highlight);
+        let aftermath = self.aftermath.iter().map(|text| format!("    … {text}"));
+        lines.extend(aftermath.map(|line| truncate_middle(&line, width)));
+        lines
+    }
+}
+
+fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
+    let event = index.get(id);
+    let mut consequences: Vec<String> = Vec::new();
+    consequences.extend(index.operation(id).and_then(|call| format_operation(call, id)));
+    consequences.extend(event.role_change.iter().map(|role| role.describe()));
+    let has_term = |change: &&ViewChange| {
+        event.role_change.is_some() && matches!(change.field.as_str(), "term" | "epoch")
+    };
+    let changes = event.changes.iter().filter(|change| !has_term(change));
+    let count = if event.role_change.is_some() { DETAILS_MAX / 2 } else { DETAILS_MAX };
+    consequences.extend(changes.take(count).map(format_change));
+    consequences.extend(format_repetitions(index, id));
+    let mut text: Vec<&str> =
+        event.text.split(" · ").chain(event.notes.iter().map(String::as_str)).collect();
+    text.dedup();
+    StoryLine {
+        id,
+        at: event.at,
+        location: event.location.clone(),
+        text: text.join(" · "),
+        is_witness: index.violation.witnesses.contains(&id),
+        consequences,
+        logs: latest_logs(event),
+    }
+}
+
+/// Returns what the prose form of an excerpt adds to an event's own description.
+pub(super) fn format_remarks(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
+    let result = index.operation(id).and_then(|call| format_operation(call, id));
+    let remarks = result.into_iter().chain(format_repetitions(index, id));
+    remarks.chain(latest_logs(index.get(id))).collect()
+}
+
+fn latest_logs(event: &BufferedEvent) -> Vec<String> {
+    let mut logs: Vec<String> = event.logs.iter().rev().take(DETAILS_MAX).rev().cloned().collect();
+    if event.logs.len() > logs.len() {
+        logs.insert(0, format!("({} earlier log records)", event.logs.len() - logs.len()));
+    }
+    logs
+}
+
+/// Formats the result of an operation at its completion, such as `c5: Read x = nil`, or the lack of
+/// a result at its invocation.
+fn format_operation(call: &OperationRecord, event: EventId) -> Option<String> {
+    let OperationRecord { process, operation, .. } = call;
+    match (call.completed, &call.answer) {
+        (None, _) => Some("never completes".to_string()),
+        (Some(completed), _) if completed != event => None,
+        (_, Some(response)) => Some(format!("{process}: {operation} = {response}")),
+        (_, None) => Some(format!("{process}: {operation} {}", call.ended)),
+    }
+}
+
+/// Describes the repetitions that a timer, a loss or a note stands for.
+fn format_repetitions(index: &EventIndex<'_>, id: EventId) -> Option<String> {
+    let event = index.get(id);
+    let noted =
+        notes(event).filter_map(|note| Some((note, index.features.get(&note_feature(note))?)));
+    let (label, all) = match noted.min_by_key(|(_, events)| events.len()) {
+        Some((note, events)) if !note.contains(' ') => (format!("{note} "), events.as_slice()),
+        _ if event.changes_state() => return None,
+        _ if matches!(event.kind, EventKind::Timer | EventKind::Lost { .. }) => {
+            (String::new(), index.repetitions(id))
+        }
+        _ => return None,
+    };
+    match all {
+        [first, _, .., last] => {
+            Some(format!("{label}×{} from {first} to {last}", format_number(all.len() as u64)))
+        }
+        _ => None,
+    }
+}
+
+/// Summarises the events between `shown` and the late detection of the violation.
+pub(super) fn summarize_aftermath(index: &EventIndex<'_>, shown: EventId) -> Option<String> {
+    let violation = index.violation;
+    if !index.is_late {
+        return None;
+    }
+    let check = format!("the check fails at {} ms", violation.at);
+    let skipped = violation.event.0.saturating_sub(shown.0);
+    let mut kinds: BTreeMap<&str, u64> = BTreeMap::new();
+    for (id, event) in index.handlers() {
+        if shown < id && id <= violation.event && event.place.is_some() {
+            *kinds.entry(input_kind(event)).or_default() += 1;
+        }
+    }
+    let mut kinds: Vec<(&str, u64)> = kinds.into_iter().filter(|(_, count)| *count > 1).collect();
+    kinds.sort_by_key(|(_, count)| Reverse(*count));
+    let format_kind = |(kind, count): &(&str, u64)| format!("{kind} ×{}", format_number(*count));
+    let common: Vec<String> = kinds.iter().take(4).map(format_kind).collect();
+    Some(match (skipped, common.is_empty()) {
+        (0, _) => check,
+        (_, true) => format!("{} later, {check}", format_count(skipped, "event")),
+        (_, false) => {
+            format!("{} later ({}), {check}", format_count(skipped, "event"), common.join(", "))
+        }
+    })
+}
+
+/// Formats a view change, such as `commit 3 -> 4`. Of a long list, shows only the changed items.
+pub(crate) fn format_change(change: &ViewChange) -> String {
+    let ViewChange { field, before, after } = change;
+    let has_commas = [before, after].iter().any(|value| split_items(value, ", ").len() > 1);
+    let separator = if has_commas { ", " } else { " " };
+    let is_long = before.chars().count().max(after.chars().count()) > VALUE_WIDTH / 2;
+    let shorten = |value: &str, other: &str| {
+        let (items, others) = (split_items(value, separator), split_items(other, separator));
+        let new: Vec<&str> = items.iter().copied().filter(|item| !others.contains(item)).collect();
+        let text = match (is_long && new.len() < items.len(), new.is_empty()) {
+            (true, true) => "…".to_string(),
+            (true, false) => format!("… {}", new.join(separator)),
+            (false, _) if value.is_empty() => "(empty)".to_string(),
+            (false, _) => value.to_string(),
+        };
+        truncate_end(&to_single_line(&text), VALUE_WIDTH)
+    };
+    match before.as_str() {
+        "" => format!("{field} {}", shorten(after, before)),
+        _ => format!("{field} {} -> {}", shorten(before, after), shorten(after, before)),
+    }
+}
+
+/// Splits a list at each separator that is outside brackets.
+fn split_items<'a>(list: &'a str, separator: &str) -> Vec<&'a str> {
+    let (mut items, mut start, mut depth) = (Vec::new(), 0, 0_usize);
+    for (at, character) in list.char_indices() {
+        match character {
+            '(' | '[' | '{' => depth += 1,
+            ')' | ']' | '}' => depth = depth.saturating_sub(1),
+            _ if depth == 0 && at >= start && list[at..].starts_with(separator) => {
+                items.push(&list[start..at]);
+                start = at + separator.len();
+            }
+            _ => {}
+        }
+    }
+    items.push(&list[start..]);
+    items
+}
+
+fn format_aligned(
+    lines: &[StoryLine],
+    focus: Option<EventId>,
+    max_width: usize,
+    highlight: impl Fn(&str) -> String,
+) -> Vec<String> {
+    let width = |measure: fn(&StoryLine) -> usize| lines.iter().map(measure).max().unwrap_or(0);
+    let ids = width(|line| line.id.to_string().len());
+    let times = width(|line| line.at.to_string().len());
+    let location_width = width(|line| line.location.chars().count());
+    let mut formatted = Vec::new();
+    for line in lines {
+        let StoryLine { id, at, location, .. } = line;
+        let is_focus = Some(*id) == focus;
+        let mark = match (is_focus, line.is_witness) {
+            (true, _) => '>',
+            (false, true) => '*',
+            (false, false) => ' ',
+        };
+        let prefix = format!("  {mark} {id:>ids$}  {at:>times$}  {location:<location_width$}  ");
+        let indent = prefix.chars().count();
+        let mut text = truncate_middle(&line.text, max_width.saturating_sub(indent).max(20));
+        let mut details = line.logs.iter().map(|log| format!("| {log}")).collect::<Vec<_>>();
+        if !line.consequences.is_empty() {
+            let consequences = format!("<- {}", line.consequences.join("; "));
+            let length = indent + text.chars().count() + 2 + consequences.chars().count();
+            if length <= max_width.min(WIDTH) {
+                text = format!("{text}  {consequences}");
+            } else {
+                details.push(consequences);
+            }
+        }
+        let first = truncate_middle(format!("{prefix}{text}").trim_end(), max_width);
+        formatted.push(if is_focus { highlight(&first) } else { first });
+        let indent = " ".repeat(ids + times + 10);
+        formatted
+            .extend(details.iter().map(|text| truncate_end(&format!("{indent}{text}"), max_width)));
+    }
+    formatted
+}
+
+/// A trace reader that records the first events of a run.
+#[derive(Debug, Default)]
+pub struct FirstEvents(Vec<StoryLine>);
+
+impl FirstEvents {
+    /// Formats one event per line, in aligned columns.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        format_aligned(&self.0, None, WIDTH, str::to_string)
+    }
+}
+
+impl Reader for FirstEvents {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
+        if self.0.len() < FIRST_EVENTS {
+            let (location, text) = (format_event_location(event, state), event.describe());
+            self.0.push(StoryLine {
+                id: event.id,
+                at: event.at,
+                location,
+                text,
+                ..StoryLine::default()
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_view_change_shows_only_changed_items() {
+        let format = |before: &str, after: &str| {
+            let (before, after) = (before.to_string(), after.to_string());
+            format_change(&ViewChange { field: "f".to_string(), before, after })
+        };
+        assert_eq!(format("3", "4"), "f 3 -> 4");
+        assert_eq!(format("", "4"), "f 4");
+        assert_eq!(format("x=1", ""), "f x=1 -> (empty)");
+        assert_eq!(
+            format("p0 with [n1, n2], p1 with [n3]", "p0 with [n1], p1 with [n3]"),
+            "f … p0 with [n1, n2] -> … p0 with [n1]"
+        );
+        assert_eq!(
+            format("a0=100 a1=100 a2=100 a3=100", "a0=100 a1=100 a2=100"),
+            "f … a3=100 -> …"
+        );
+    }
+}

@@ -1,0 +1,409 @@
+//! Selects the events that explain a violation.
+//!
+//! Each rule proposes events with a [`Rank`], and the best proposals fill the excerpt. The rules
+//! know no protocol: they rely on witnesses, causes, views, notes, and how rare an event is.
+
+use super::focus::{find_focus, find_mentions};
+use super::format::{format_remarks, summarize_aftermath};
+use super::index::{EventIndex, Feature, input_kind, notes, pattern, tokens};
+use super::record::BufferedEvent;
+use super::roles::NodeRole;
+use squall_engine::event::EventKind;
+use squall_engine::ids::{EventId, NodeId};
+use squall_engine::network::Loss;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Maximum number of faults, and of filler events, in a detailed excerpt.
+const DETAILED_EVENTS_MAX: usize = 30;
+/// Number of events to show in addition to the required ones, however many those are.
+const CONTEXT_MIN: usize = 5;
+/// Runs that fail within this many events are shown in full.
+const SHORT_RUN_EVENTS: u64 = 20;
+/// With at most this many faults, all are shown.
+const FEW_FAULTS: usize = 5;
+/// A feature is rare if at most this many events have it.
+const RARE: usize = 8;
+
+/// The events of a failure excerpt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Selection {
+    /// The selected events, in the order of the run.
+    pub events: Vec<EventId>,
+    /// The event to look at first. This is the violation's own event, unless the violation was
+    /// detected at a deadline or at the end of the run. Then it is the event that did the damage,
+    /// or the last progress of a stuck operation.
+    pub focus: EventId,
+    /// A summary of the events between the last selected one and a late detection.
+    pub aftermath: Option<String>,
+    /// For each selected event that has any: the result of its operation, its repetitions and its
+    /// log records.
+    pub remarks: BTreeMap<EventId, Vec<String>>,
+}
+
+/// The importance of a proposed event. Earlier variants are selected first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Rank {
+    Required,
+    Essential,
+    Telling,
+    Useful,
+    Context,
+    /// Selected only for a detailed excerpt, or to fill a very short one.
+    Filler,
+}
+
+impl Rank {
+    /// Returns the length up to which events of this rank are added to an excerpt.
+    fn length_limit(self, is_detailed: bool) -> usize {
+        let (brief, detailed) = match self {
+            Rank::Required | Rank::Essential | Rank::Telling => (14, DETAILED_EVENTS_MAX),
+            Rank::Useful => (12, 26),
+            Rank::Context => (9, 22),
+            Rank::Filler => (5, 18),
+        };
+        if is_detailed { detailed } else { brief }
+    }
+}
+
+pub(super) struct Selector<'a, 'b> {
+    index: &'b EventIndex<'a>,
+    is_detailed: bool,
+    focus: EventId,
+    /// The focus and the witnesses.
+    evidence: Vec<EventId>,
+    /// The latest event that may be selected.
+    last: EventId,
+    /// The nodes that the evidence or the violation's message involves.
+    nodes: BTreeSet<NodeId>,
+    /// For each value that the evidence quotes, the events that mention it.
+    mentions: Vec<Vec<EventId>>,
+    proposals: Vec<(Rank, usize, EventId)>,
+}
+
+impl<'a, 'b> Selector<'a, 'b> {
+    pub(super) fn new(index: &'b EventIndex<'a>, is_detailed: bool) -> Selector<'a, 'b> {
+        let violation = index.violation;
+        let mentions = find_mentions(index);
+        let focus = find_focus(index, &mentions);
+        let mut evidence = vec![focus];
+        evidence.extend(violation.witnesses.iter().rev().filter(|id| **id != focus));
+        evidence.retain(|id| index.events.contains_key(id));
+        let last = violation.witnesses.iter().copied().fold(violation.event, EventId::max);
+        let words: BTreeSet<&str> = tokens(&violation.sentence).collect();
+        let named = index.names.iter().filter(|(_, name)| words.contains(name.as_str()));
+        let mut nodes: BTreeSet<NodeId> = named.map(|(id, _)| *id).collect();
+        for event in evidence.iter().map(|id| index.get(index.handler(*id))) {
+            nodes.extend(event.place);
+            if let EventKind::Deliver { from, .. } = event.kind {
+                nodes.insert(from);
+            }
+        }
+        nodes.retain(|id| !id.is_client());
+        let proposals = Vec::new();
+        Selector { index, is_detailed, focus, evidence, last, nodes, mentions, proposals }
+    }
+
+    pub(super) fn select(mut self, required: &[EventId]) -> Selection {
+        let evidence = self.evidence.clone();
+        let handlers = evidence.iter().chain(required).map(|id| self.index.handler(*id));
+        self.propose(Rank::Required, handlers.collect::<Vec<_>>());
+        self.propose(Rank::Required, evidence);
+        if self.last.0 <= SHORT_RUN_EVENTS {
+            self.propose(Rank::Required, self.index.events.keys().copied());
+        }
+        self.propose_faults();
+        self.propose_operations();
+        self.propose_causes();
+        self.propose_losses();
+        self.propose_mentions();
+        self.propose_rare_events();
+        self.propose_state_changes();
+        let events = self.take_best();
+        let aftermath = events.last().and_then(|id| summarize_aftermath(self.index, *id));
+        let remarks = events.iter().map(|id| (*id, format_remarks(self.index, *id)));
+        let remarks = remarks.filter(|(_, remarks)| !remarks.is_empty()).collect();
+        Selection { events, focus: self.focus, aftermath, remarks }
+    }
+
+    /// Proposes events, best first. Rules of one rank take turns, so that none crowds out the rest.
+    fn propose(&mut self, rank: Rank, events: impl IntoIterator<Item = EventId>) {
+        let (index, last) = (self.index, self.last);
+        let known = events.into_iter().filter(|id| *id <= last && index.events.contains_key(id));
+        self.proposals.extend(known.enumerate().map(|(turn, id)| (rank, turn, id)));
+    }
+
+    /// Proposes the first `count` events with `rank`, and up to `count` more with `lower`.
+    fn propose_split(&mut self, rank: Rank, lower: Rank, count: usize, events: &[EventId]) {
+        self.propose(rank, events.iter().copied().take(count));
+        self.propose(lower, events.iter().copied().skip(count).take(count.max(4)));
+    }
+
+    fn take_best(&mut self) -> Vec<EventId> {
+        self.proposals.sort_by_key(|(rank, turn, _)| (*rank, *turn));
+        let required = self.proposals.iter().filter(|(rank, ..)| *rank == Rank::Required);
+        let mut chosen: BTreeSet<EventId> = required.map(|(.., id)| *id).collect();
+        let least = chosen.len() + CONTEXT_MIN;
+        for (rank, _, id) in &self.proposals {
+            let limit = rank.length_limit(self.is_detailed);
+            let limit = if *rank <= Rank::Telling { limit.max(least) } else { limit };
+            let event = self.index.get(*id);
+            // One line stands for all repetitions of a timer or loss that changes nothing.
+            let copies_max = match event.kind {
+                EventKind::Timer | EventKind::Lost { .. } if !event.changes_state() => 1,
+                _ if *rank >= Rank::Context && event.place.is_some() => 2,
+                _ => usize::MAX,
+            };
+            let is_copy = |other: &&EventId| is_similar(self.index.get(**other), event);
+            if chosen.len() < limit && chosen.iter().filter(is_copy).count() < copies_max {
+                chosen.insert(*id);
+            }
+        }
+        chosen.into_iter().collect()
+    }
+
+    /// Returns the matching events before the focus, latest first.
+    fn before_focus(&self, is_match: impl Fn(&BufferedEvent) -> bool) -> Vec<EventId> {
+        let before = self.index.handlers().rev().filter(|(id, _)| *id <= self.focus);
+        before.filter(|(_, event)| is_match(event)).map(|(id, _)| id).collect()
+    }
+
+    fn involves_key_node(&self, event: &BufferedEvent) -> bool {
+        event.place.is_some_and(|node| self.nodes.contains(&node))
+    }
+
+    fn propose_faults(&mut self) {
+        let index = self.index;
+        let is_start = |event: &BufferedEvent| matches!(event.kind, EventKind::Begin { .. });
+        let all: Vec<EventId> =
+            index.handlers().filter(|(_, event)| is_start(event)).map(|(id, _)| id).collect();
+        let mut shown = all.clone();
+        if self.is_detailed && all.len() <= DETAILED_EVENTS_MAX || all.len() <= FEW_FAULTS {
+            self.propose(Rank::Required, all);
+        } else {
+            let before = self.before_focus(is_start);
+            let names: Vec<&str> = self
+                .nodes
+                .iter()
+                .filter_map(|id| index.names.get(id))
+                .map(String::as_str)
+                .collect();
+            let hits_key_node =
+                |id: &&EventId| tokens(&index.get(**id).text).any(|word| names.contains(&word));
+            shown = before.iter().filter(hits_key_node).take(2).copied().collect();
+            shown.extend(before.iter().take(2));
+            let latest_before = |event: &EventId| all.iter().rev().find(|id| *id <= event);
+            shown.extend(self.evidence.iter().filter_map(latest_before).take(3));
+            self.propose(Rank::Essential, shown.clone());
+        }
+        shown.sort_by_key(|id| (*id > self.focus, Reverse(*id)));
+        let follow_ups: Vec<EventId> =
+            shown.iter().flat_map(|id| follow_fault(index, *id)).collect();
+        self.propose_split(Rank::Telling, Rank::Context, 4, &follow_ups);
+        // A node can also stop by itself, and then no fault explains its restart.
+        let is_halt = |event: &BufferedEvent| {
+            event.kind == EventKind::Crash
+                && index.events.get(&event.cause).is_some_and(|cause| cause.place.is_some())
+        };
+        self.propose(Rank::Telling, self.before_focus(is_halt).into_iter().take(2));
+    }
+
+    fn propose_operations(&mut self) {
+        let index = self.index;
+        let calls: Vec<_> = self.evidence.iter().filter_map(|id| index.operation(*id)).collect();
+        let ends = calls.iter().flat_map(|call| call.completed.into_iter().chain([call.invoked]));
+        self.propose(Rank::Essential, ends.collect::<Vec<_>>());
+        for call in &calls {
+            let mut path = index.consequences(call.invoked);
+            path.retain(|id| call.completed.is_none_or(|end| *id < end));
+            if call.completed.is_none() && index.is_late {
+                // The end of the path shows where a stuck operation stopped.
+                path.reverse();
+                self.propose_split(Rank::Telling, Rank::Context, 4, &path);
+            }
+            let changes = path.iter().copied().filter(|id| index.get(*id).changes_state());
+            self.propose(Rank::Context, changes.take(3).collect::<Vec<_>>());
+            self.propose(Rank::Filler, path);
+        }
+        // A response may conflict with the earlier responses as a whole, with no single witness.
+        let is_unexplained =
+            index.violation.witnesses.len() < 2 && !index.is_late && !calls.is_empty();
+        if is_unexplained || (self.is_detailed && index.history.len() <= RARE) {
+            let mut ends: Vec<EventId> =
+                index.history.iter().map(|call| call.completed.unwrap_or(call.invoked)).collect();
+            ends.sort_by_key(|id| (*id > self.focus, Reverse(*id)));
+            self.propose(Rank::Useful, ends.into_iter().take(RARE));
+        }
+    }
+
+    fn propose_causes(&mut self) {
+        let causes = self.index.causes(self.focus);
+        self.propose_split(Rank::Essential, Rank::Context, 2, &causes);
+        for witness in self.evidence.clone().into_iter().skip(1) {
+            self.propose_split(Rank::Useful, Rank::Filler, 1, &self.index.causes(witness));
+        }
+    }
+
+    fn propose_losses(&mut self) {
+        let index = self.index;
+        let is_lost = |id: &EventId| matches!(index.get(*id).kind, EventKind::Lost { .. });
+        let origins = self.evidence.iter().flat_map(|id| {
+            let invoked = index.operation(*id).map(|call| call.invoked);
+            invoked.into_iter().chain([*id])
+        });
+        let caused: Vec<EventId> =
+            origins.flat_map(|id| index.consequences(id)).filter(is_lost).collect();
+        self.propose_split(Rank::Telling, Rank::Context, 2, &caused);
+        // A shrunk run keeps only the random losses that it needs.
+        let is_dropped = |event: &BufferedEvent| {
+            matches!(event.kind, EventKind::Lost { loss: Loss::Dropped, .. })
+        };
+        let dropped: Vec<EventId> =
+            index.handlers().filter(|(_, event)| is_dropped(event)).map(|(id, _)| id).collect();
+        if dropped.len() <= RARE {
+            self.propose(Rank::Telling, dropped);
+        }
+        // The first loss of each kind of message; the kinds that are lost least often come first.
+        let mut kinds: BTreeMap<&str, (usize, EventId)> = BTreeMap::new();
+        for (id, event) in index.handlers().filter(|(id, _)| index.is_late || *id <= self.focus) {
+            if let EventKind::Lost { from, to, .. } = event.kind
+                && (self.nodes.is_empty() || self.nodes.contains(&from) || self.nodes.contains(&to))
+            {
+                kinds.entry(input_kind(event)).or_insert((0, id)).0 += 1;
+            }
+        }
+        let mut kinds: Vec<(usize, EventId)> = kinds.into_values().collect();
+        kinds.sort_unstable();
+        let first: Vec<EventId> = kinds.into_iter().map(|(_, id)| id).collect();
+        self.propose_split(Rank::Useful, Rank::Filler, 2, &first);
+    }
+
+    /// Follows each quoted value: where it first appeared, and the last state change that it made
+    /// at each node.
+    fn propose_mentions(&mut self) {
+        let index = self.index;
+        for events in std::mem::take(&mut self.mentions) {
+            self.propose(Rank::Telling, events.first().copied());
+            let mut places = BTreeSet::new();
+            let mut latest: Vec<EventId> = events.iter().rev().copied().collect();
+            latest.sort_by_key(|id| (!index.get(*id).changes_state(), *id > self.focus));
+            latest.retain(|id| {
+                let event = index.get(*id);
+                event.place.is_none_or(|id| !id.is_client())
+                    && places.insert((event.place, matches!(event.kind, EventKind::Lost { .. })))
+            });
+            self.propose_split(Rank::Useful, Rank::Context, 2, &latest);
+            self.propose(Rank::Filler, events.into_iter().rev());
+        }
+    }
+
+    /// Proposes the latest event of each mark and note, and of each other feature that is rare.
+    fn propose_rare_events(&mut self) {
+        let index = self.index;
+        let first = |is_match: fn(EventKind) -> bool| {
+            index.handlers().find(|(_, event)| is_match(event.kind)).map(|(id, _)| id)
+        };
+        // Whatever happens only while the cluster starts up is rare too, but seldom the cause.
+        let start = first(|kind| matches!(kind, EventKind::Begin { .. }))
+            .or_else(|| first(|kind| kind == EventKind::Invoke));
+        let start = self.evidence.iter().copied().chain(start).min().unwrap_or_default();
+        let mut found = Vec::new();
+        for (feature, events) in &index.features {
+            let before = &events[..events.partition_point(|id| *id <= self.focus)];
+            let mut latest = before.iter().rev().take(RARE);
+            let at_key_node = latest.find(|id| self.involves_key_node(index.get(**id)));
+            let after = events.first().filter(|_| index.is_late);
+            let Some(id) = at_key_node.or(before.last()).or(after).copied() else { continue };
+            let is_rare = events.len() <= RARE;
+            let rank = match feature {
+                _ if id < start || index.is_transient_role(id) => Rank::Filler,
+                Feature::Note(note) if is_rare && !note.contains(' ') => Rank::Telling,
+                Feature::Role(_) | Feature::Decrease(_) if is_rare => Rank::Telling,
+                Feature::Note(_) | Feature::Change(_) if is_rare => Rank::Useful,
+                // What keeps happening after the damage may be what prevents recovery.
+                Feature::Note(_) if index.is_late && before.len() * 2 < events.len() => {
+                    Rank::Useful
+                }
+                Feature::Input(_) if is_rare => Rank::Context,
+                Feature::Note(_) => Rank::Context,
+                _ => continue,
+            };
+            found.push((rank, events.len().min(RARE), id.0.abs_diff(self.focus.0), id));
+        }
+        found.sort_unstable();
+        for group in found.chunk_by(|one, other| one.0 == other.0) {
+            self.propose(group[0].0, group.iter().map(|(.., id)| *id));
+        }
+    }
+
+    fn propose_state_changes(&mut self) {
+        let index = self.index;
+        let mut seen = BTreeSet::new();
+        let mut roles = self.before_focus(|event| event.role_change.is_some());
+        roles.retain(|id| {
+            let event = index.get(*id);
+            let is_rare =
+                |role: &NodeRole| index.features[&Feature::Role(&role.role)].len() <= RARE;
+            let is_telling =
+                self.involves_key_node(event) || event.role_change.as_ref().is_some_and(is_rare);
+            is_telling && !index.is_transient_role(*id) && seen.insert(event.place)
+        });
+        self.propose_split(Rank::Useful, Rank::Filler, 3, &roles);
+        let mut changes = self.before_focus(BufferedEvent::changes_state);
+        changes.sort_by_key(|id| !self.involves_key_node(index.get(*id)));
+        // The latest change of each field at each node.
+        let mut fields = BTreeSet::new();
+        changes.retain(|id| {
+            let event = index.get(*id);
+            let new =
+                event.changes.iter().filter(|change| fields.insert((event.place, &change.field)));
+            new.count() > 0
+        });
+        self.propose_split(Rank::Context, Rank::Filler, 4, &changes);
+        let logged = self.before_focus(|event| !event.logs.is_empty());
+        self.propose(Rank::Filler, logged.into_iter().take(RARE));
+        let is_input = |event: &BufferedEvent| {
+            !matches!(
+                event.kind,
+                EventKind::Start { restarts: 0 }
+                    | EventKind::Crash
+                    | EventKind::Pause
+                    | EventKind::Resume
+                    | EventKind::End { .. }
+            )
+        };
+        let mut others = self.before_focus(is_input);
+        others.retain(|id| index.repetitions(*id).len() <= RARE / 2);
+        self.propose(Rank::Filler, others.into_iter().take(DETAILED_EVENTS_MAX));
+    }
+}
+
+/// Returns what a reader needs to know about a fault besides its start: the data that it destroyed,
+/// the state in which nodes restarted, and when it ended.
+fn follow_fault(index: &EventIndex<'_>, begin: EventId) -> Vec<EventId> {
+    let EventKind::Begin { fault } = index.get(begin).kind else { return Vec::new() };
+    let mut found: Vec<EventId> = index.direct_effects(begin).to_vec();
+    found.retain(|id| {
+        let event = index.get(*id);
+        event.kind == EventKind::Crash && notes(event).next().is_some()
+    });
+    found.truncate(2);
+    let mut later = index.events.range(begin..);
+    if let Some((end, _)) = later.find(|(_, event)| event.kind == EventKind::End { fault }) {
+        let is_boot = |id: &&EventId| matches!(index.get(**id).kind, EventKind::Start { .. });
+        let boots: Vec<EventId> =
+            index.direct_effects(*end).iter().filter(is_boot).take(2).copied().collect();
+        found.extend(if boots.is_empty() { vec![*end] } else { boots });
+    }
+    found
+}
+
+fn is_similar(one: &BufferedEvent, other: &BufferedEvent) -> bool {
+    match (one.kind, other.kind) {
+        (EventKind::Lost { from, .. }, EventKind::Lost { from: sender, .. }) => {
+            from == sender && input_kind(one) == input_kind(other)
+        }
+        _ => pattern(one) == pattern(other),
+    }
+}
