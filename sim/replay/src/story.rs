@@ -1,6 +1,7 @@
 //! Selects the events that explain a recorded violation, with the rules of the failure excerpt.
 
-use crate::recording::{NodeStatus, Recording};
+use crate::NodeStatus;
+use crate::recording::Recording;
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};

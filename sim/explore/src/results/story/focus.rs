@@ -16,11 +16,11 @@ pub(super) fn find_focus(index: &EventIndex<'_>, mentions: &[Vec<EventId>]) -> E
     }
     if let Some(witness) = violation.witnesses.last().filter(|id| index.events.contains_key(id)) {
         let is_stuck = index.get(*witness).kind == EventKind::Invoke;
-        let progress = index.consequences(*witness).into_iter().filter(|id| {
+        let mut progress = index.consequences(*witness).into_iter().filter(|id| {
             *id <= violation.event
                 && matches!(index.get(*id).kind, EventKind::Deliver { .. } | EventKind::Lost { .. })
         });
-        return progress.last().filter(|_| is_stuck).unwrap_or(*witness);
+        return progress.next_back().filter(|_| is_stuck).unwrap_or(*witness);
     }
     let mentioned = || mentions.iter().flatten().copied();
     let changes_state = |id: &EventId| index.get(*id).changes_state();

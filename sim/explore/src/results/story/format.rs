@@ -217,6 +217,13 @@ fn split_items<'a>(list: &'a str, separator: &str) -> Vec<&'a str> {
     items
 }
 
+/// Shortens an event's text to `width`, at the expense of the message rather than the notes.
+fn shorten(text: &str, width: usize) -> String {
+    let Some((input, notes)) = text.split_once(" · ") else { return truncate_middle(text, width) };
+    let room = width.saturating_sub(notes.chars().count() + 3).max(width / 3);
+    truncate_end(&format!("{} · {notes}", truncate_middle(input, room)), width)
+}
+
 fn format_aligned(
     lines: &[StoryLine],
     focus: Option<EventId>,
@@ -238,7 +245,7 @@ fn format_aligned(
         };
         let prefix = format!("  {mark} {id:>ids$}  {at:>times$}  {location:<location_width$}  ");
         let indent = prefix.chars().count();
-        let mut text = truncate_middle(&line.text, max_width.saturating_sub(indent).max(20));
+        let mut text = shorten(&line.text, max_width.saturating_sub(indent).max(20));
         let mut details = line.logs.iter().map(|log| format!("| {log}")).collect::<Vec<_>>();
         if !line.consequences.is_empty() {
             let consequences = format!("<- {}", line.consequences.join("; "));

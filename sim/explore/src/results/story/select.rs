@@ -329,7 +329,8 @@ impl<'a, 'b> Selector<'a, 'b> {
                 Feature::Note(_) => Rank::Context,
                 _ => continue,
             };
-            found.push((rank, events.len().min(RARE), id.0.abs_diff(self.focus.0), id));
+            let is_inert = !index.get(id).changes_state();
+            found.push((rank, is_inert, events.len().min(RARE), id.0.abs_diff(self.focus.0), id));
         }
         found.sort_unstable();
         for group in found.chunk_by(|one, other| one.0 == other.0) {
