@@ -134,6 +134,10 @@ pub(crate) enum ParsedArgs {
     Invalid(String),
 }
 
+/// The requests for the help of `squall maelstrom test` that clap rejects.
+const MAELSTROM_HELP: [&[&str]; 3] =
+    [&["help", "maelstrom", "test"], &["maelstrom", "help", "test"], &["maelstrom", "help"]];
+
 /// Parses the command line. The first argument is the program name.
 pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
     let args: Vec<OsString> = args.into_iter().collect();
@@ -145,10 +149,18 @@ pub(crate) fn parse(args: impl IntoIterator<Item = OsString>) -> ParsedArgs {
         let page = page.first().map(|page| page.to_string_lossy().into_owned());
         return ParsedArgs::Guide(page.filter(|page| !page.starts_with('-')));
     }
-    let error = match Cli::try_parse_from(args) {
+    let error = match Cli::try_parse_from(&args) {
         Ok(cli) => return ParsedArgs::Command(cli.color, Box::new(cli.command)),
         Err(error) => error,
     };
+    // `test` is a positional argument, as far as clap knows, but users take it for a subcommand.
+    for words in MAELSTROM_HELP {
+        if let Some(start) = args.len().checked_sub(words.len()).filter(|at| args[*at..] == *words)
+        {
+            let help = ["maelstrom", "--help"].map(OsString::from);
+            return parse(args[..start].iter().cloned().chain(help).collect::<Vec<OsString>>());
+        }
+    }
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             ParsedArgs::HelpOrVersion(error.to_string())
@@ -185,4 +197,34 @@ fn condense_error(error: &str) -> String {
     let parts = message.lines().map(str::trim).filter(|line| !line.is_empty());
     let parts: Vec<&str> = parts.map(|line| line.strip_prefix("tip: ").unwrap_or(line)).collect();
     parts.join("; ").replace(":; ", ": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn help_text(line: &str) -> String {
+        match parse(line.split_whitespace().map(OsString::from)) {
+            ParsedArgs::HelpOrVersion(text) => text,
+            _ => panic!("`{line}` prints no help"),
+        }
+    }
+
+    fn assert_help_works(command: &clap::Command, path: &str) {
+        let want = help_text(&format!("squall {path} --help"));
+        assert_eq!(help_text(&format!("squall help {path}")), want, "{path}");
+        for subcommand in command.get_subcommands() {
+            let name = subcommand.get_name();
+            help_text(&format!("squall {path} help {name}"));
+            assert_help_works(subcommand, &format!("{path} {name}"));
+        }
+    }
+
+    #[test]
+    fn every_nested_command_has_help() {
+        assert_help_works(&clap_command(), "");
+        for line in ["help maelstrom test", "--color never help maelstrom test", "maelstrom help"] {
+            assert_eq!(help_text(&format!("squall {line}")), help_text("squall help maelstrom"));
+        }
+    }
 }

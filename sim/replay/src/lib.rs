@@ -18,6 +18,7 @@ pub use causality::{CausalCones, CausalOrder};
 pub use export::{Format, export};
 pub use findings::{FailureRate, FailureRateJump, Findings, Necessity, RemovalTrial, StoryStep};
 pub use html::render_html;
+pub use html::sweep_index::{GroupReport, render_sweep_index};
 pub use recording::read::{ReadError, read_trace};
 pub use recording::status::NodeStatus;
 pub use recording::{Lane, Recording, RecordingBuilder};

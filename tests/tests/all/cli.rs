@@ -4,6 +4,7 @@
 //! Snapshots contain no digests or wall-clock times. Set `UPDATE_EXPECT=1` to regenerate them.
 
 mod check;
+mod check_screen;
 mod damaged;
 mod diagnostics;
 mod diverged_repro;
@@ -27,5 +28,7 @@ mod screen;
 mod shrink;
 mod shrink_fidelity;
 mod single_run;
+mod summaries;
 mod sweep;
+mod sweep_report;
 mod trace;

@@ -26,6 +26,7 @@ pub(super) fn assert_commands_report_violation(
     let shrink =
         format!("{} {limit} --jobs 1 --out '{SHRUNK}'", verdict.suggested_command("smaller"));
     let shrink = shell.run_line(&shrink).assert_success().assert_prints(&signature);
+    super::summaries::assert_shrink_is_honest(&shrink);
 
     let rerun =
         shell.run_line(&format!("{} --json", shrink.suggested_command("again"))).assert_success();
@@ -45,6 +46,7 @@ pub(super) fn assert_commands_report_violation(
     let report = format!("\"$SQUALL\" report '{SHRUNK}' --html report.html {limit} --jobs 1");
     shell.run_line(&report).assert_success();
     assert!(shell.read("report.html").contains(&property), "the report does not name {property}");
+    super::summaries::assert_report_is_clean(shell, "report.html");
     export::assert_export_preserves_verdict(shell, scenario, SHRUNK, &small);
 
     let small_verdict = shell.run_line(shrink.suggested_command("again")).assert_success();

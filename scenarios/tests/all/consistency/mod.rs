@@ -11,6 +11,7 @@ mod export;
 mod failure;
 mod run_modes;
 mod shell;
+mod summaries;
 
 use serde_json::Value;
 use shell::Shell;

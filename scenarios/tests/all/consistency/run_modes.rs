@@ -36,6 +36,7 @@ pub(super) fn assert_run_modes_agree(shell: &Shell, scenario: &Scenario, seed: &
         .assert_prints(&digest)
         .assert_prints("\ndeterministic: ");
     assert_eq!(Value::from(text_output.code), run["exit"], "{text_output}");
+    super::summaries::assert_phase_table_is_filled(&text_output);
     assert_same(run_with(&["--json", "--trace", TRACE]));
     assert_same(run_with(&["--json", "--isolate", "--pin", PINNED]));
     assert_eq!(shell.read_json(PINNED)["digest"], run["digest"]);
@@ -62,6 +63,7 @@ fn assert_sweep_matches_run(shell: &Shell, name: &str, seed: &str, run: &Value) 
     let sweep = ["sweep", name, "--seeds", &seeds, "--jobs", "1", "--no-shrink", "--json"];
     let output = shell.run_squall(&[&sweep[..], &["--out", "the sweep"]].concat());
     let summary = output.find_object("sweep");
+    super::summaries::assert_has_no_host_path(shell, "the sweep/junit.xml");
     for key in ["events", "simulated_ns", "exit"] {
         assert_eq!(summary[key], run[key], "{key}: {output}");
     }

@@ -56,6 +56,11 @@ impl Shell {
         serde_json::from_str(&self.read(file)).expect("the file is JSON")
     }
 
+    /// Returns the absolute paths of the scratch directory and the binary.
+    pub(super) fn host_paths(&self) -> [String; 2] {
+        [&self.directory, &self.binary].map(|path| path.display().to_string())
+    }
+
     pub(super) fn temporary_files(&self) -> Vec<String> {
         let entries = fs::read_dir(self.directory.join("tmp")).expect("the directory exists");
         entries.flatten().map(|entry| entry.path().display().to_string()).collect()

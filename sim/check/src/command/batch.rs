@@ -2,6 +2,7 @@
 //!
 //! No file is skipped: each is either checked or reported as unreadable.
 
+use super::screen::{Detail, RankedLine, Screen};
 use super::{CheckError, CheckOptions, CheckResult, CheckVerdict, NilMeans, check_file};
 use crate::codec::FailMeans;
 use crate::format::{FormatError, decode_to_utf8};
@@ -33,6 +34,8 @@ struct Expectation {
 struct BatchTotals<'o> {
     out: &'o mut dyn Write,
     json: bool,
+    /// The lines that wait to be fitted to the screen, or `None` if lines are printed at once.
+    waiting: Option<Vec<RankedLine>>,
     total: usize,
     /// The number of files with a violation or, when comparing with a table, an unexpected verdict.
     failures: usize,
@@ -69,8 +72,22 @@ pub fn check_table(
     batch: &mut Batch<'_>,
     out: &mut dyn Write,
 ) -> Result<u8, CheckError> {
+    check_table_with_detail(table, options, Detail::Full, batch, out)
+}
+
+/// Like [`check_table`], but `detail` sets how many of the mismatches are printed as text.
+///
+/// # Errors
+/// Returns the same errors as [`check_table`].
+pub fn check_table_with_detail(
+    table: &str,
+    options: &CheckOptions,
+    detail: Detail,
+    batch: &mut Batch<'_>,
+    out: &mut dyn Write,
+) -> Result<u8, CheckError> {
     let rows = parse_table(table)?;
-    let mut totals = BatchTotals::new(out, options.json);
+    let mut totals = BatchTotals::new(out, options.json, detail);
     for Expectation { file, model, fail, nil, level, expected, expected_text } in rows {
         let options = CheckOptions {
             model: model.or_else(|| options.model.clone()),
@@ -93,7 +110,7 @@ pub fn check_table(
         let text = format!("{file}: expected {expected_text}, found {verdict} in {elapsed:.1?}");
         let data = json!({ "kind": "mismatch", "file": file, "expected": expected.name(),
             "verdict": verdict, "seconds": elapsed.as_secs_f64() });
-        totals.print_record(&text, data)?;
+        totals.print_record(&text, data, CheckVerdict::Violated)?;
     }
     let BatchTotals { total, failures, undecided, unreadable, elapsed, .. } = totals;
     let agreed = total - failures - unreadable;
@@ -104,7 +121,7 @@ pub fn check_table(
     let data = json!({ "kind": "summary", "all": total, "as_expected": agreed,
         "mismatches": failures, "undecided": undecided, "unreadable": unreadable,
         "seconds": elapsed.as_secs_f64() });
-    totals.print_record(&text, data)?;
+    totals.finish(&text, data)?;
     Ok(match (failures, unreadable) {
         (0, 0) => 0,
         (0, _) => 2,
@@ -125,7 +142,21 @@ pub fn check_files(
     batch: &mut Batch<'_>,
     out: &mut dyn Write,
 ) -> Result<u8, CheckError> {
-    let mut totals = BatchTotals::new(out, options.json);
+    check_files_with_detail(files, options, Detail::Full, batch, out)
+}
+
+/// Like [`check_files`], but `detail` sets how many of the files are printed as text.
+///
+/// # Errors
+/// Returns the same errors as [`check_files`].
+pub fn check_files_with_detail(
+    files: &[String],
+    options: &CheckOptions,
+    detail: Detail,
+    batch: &mut Batch<'_>,
+    out: &mut dyn Write,
+) -> Result<u8, CheckError> {
+    let mut totals = BatchTotals::new(out, options.json, detail);
     for file in files {
         let Some((result, elapsed)) = totals.check_and_count(file, options, batch)? else {
             continue;
@@ -136,7 +167,7 @@ pub fn check_files(
         let text = format!("{file}: {first} in {elapsed:.1?}");
         let data = json!({ "kind": "file", "file": file, "verdict": result.said.name(),
             "seconds": elapsed.as_secs_f64() });
-        totals.print_record(&text, data)?;
+        totals.print_record(&text, data, result.said)?;
     }
     let BatchTotals { total, failures, undecided, unreadable, elapsed, .. } = totals;
     let passed = total - failures - undecided - unreadable;
@@ -146,7 +177,7 @@ pub fn check_files(
     );
     let data = json!({ "kind": "summary", "all": total, "ok": passed, "violated": failures,
         "undecided": undecided, "unreadable": unreadable, "seconds": elapsed.as_secs_f64() });
-    totals.print_record(&text, data)?;
+    totals.finish(&text, data)?;
     Ok(match (failures, unreadable, undecided) {
         (0, 0, 0) => 0,
         (0, 0, _) => 4,
@@ -156,9 +187,19 @@ pub fn check_files(
 }
 
 impl<'o> BatchTotals<'o> {
-    fn new(out: &'o mut dyn Write, json: bool) -> Self {
+    fn new(out: &'o mut dyn Write, json: bool, detail: Detail) -> Self {
+        let waiting = (detail == Detail::OneScreen && !json).then(Vec::new);
         let elapsed = Duration::ZERO;
-        BatchTotals { out, json, total: 0, failures: 0, undecided: 0, unreadable: 0, elapsed }
+        BatchTotals {
+            out,
+            json,
+            waiting,
+            total: 0,
+            failures: 0,
+            undecided: 0,
+            unreadable: 0,
+            elapsed,
+        }
     }
 
     /// Checks one file and returns the result and elapsed time. If the file is unreadable, prints
@@ -184,13 +225,43 @@ impl<'o> BatchTotals<'o> {
                 self.unreadable += 1;
                 let problem = error.in_file(file);
                 let data = json!({ "kind": "unreadable", "file": file, "problem": problem });
-                self.print_record(&problem, data)?;
+                self.print_record(&problem, data, CheckVerdict::Undecided)?;
                 Ok(None)
             }
         }
     }
 
-    fn print_record(&mut self, text: &str, mut data: serde_json::Value) -> Result<(), CheckError> {
+    /// Prints the line of one file, or keeps it for [`Self::finish`]. `severity` ranks the line.
+    fn print_record(
+        &mut self,
+        text: &str,
+        data: serde_json::Value,
+        severity: CheckVerdict,
+    ) -> Result<(), CheckError> {
+        let Some(waiting) = &mut self.waiting else { return self.print(text, data) };
+        let rank = match severity {
+            CheckVerdict::Violated => 0,
+            CheckVerdict::Undecided => 1,
+            CheckVerdict::Ok => 2,
+        };
+        waiting.push(RankedLine::new(text, rank, 3));
+        Ok(())
+    }
+
+    /// Prints the waiting lines, the most severe first unless all fit, and then the totals.
+    fn finish(mut self, totals: &str, data: serde_json::Value) -> Result<(), CheckError> {
+        if let Some(mut lines) = self.waiting.take() {
+            let mut screen = Screen::default();
+            screen.reserve(totals);
+            if !screen.has_room_for(&lines) {
+                lines.sort_by_key(|line| line.rank);
+            }
+            self.out.write_all(screen.fit_rest(&lines).as_bytes())?;
+        }
+        self.print(totals, data)
+    }
+
+    fn print(&mut self, text: &str, mut data: serde_json::Value) -> Result<(), CheckError> {
         if self.json {
             data["version"] = json!(1);
             Ok(writeln!(self.out, "{data}")?)

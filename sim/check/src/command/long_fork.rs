@@ -48,7 +48,7 @@ pub(super) fn check_long_fork(
         Some(message) => (CheckVerdict::Violated, format!("not consistent as {NAME}: {message}\n")),
         None => (CheckVerdict::Ok, format!("consistent as {NAME}\n")),
     };
-    reporter.emit(&headline)?;
+    reporter.emit_verdict(&headline)?;
     let proof = options.verify.then_some(super::operations::NO_PROOF);
     if let Some(proof) = proof {
         reporter.emit(&format!("proof: {proof}\n"))?;

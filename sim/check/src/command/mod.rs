@@ -16,12 +16,16 @@ mod models;
 mod mutex;
 mod operations;
 mod reporter;
+mod screen;
 mod select;
 mod transactions;
 
-pub use batch::{Batch, check_files, check_table, read_table};
+pub use batch::{
+    Batch, check_files, check_files_with_detail, check_table, check_table_with_detail, read_table,
+};
 pub use consistency::ConsistencyModel;
 pub use models::{MODELS, canonical_model};
+pub use screen::Detail;
 
 #[doc(hidden)]
 pub use crate::compat::command::*;
@@ -300,7 +304,7 @@ fn check_with_model(
         return report_nothing_checked(recording, reporter, "completed");
     }
     let (consistency, model) = (case.model.property_name(case.consistency), case.model.name);
-    reporter.emit(&format!(
+    reporter.emit_verdict(&format!(
         "{consistency} as {model}, each of {} keys checked separately\n",
         partitions.len()
     ))?;
@@ -385,9 +389,26 @@ pub fn check(
     diagnostics: &mut dyn Write,
     page: Option<&mut dyn Write>,
 ) -> Result<CheckVerdict, CheckError> {
+    check_with_detail(source, options, Detail::Full, out, diagnostics, page)
+}
+
+/// Like [`check`], but `detail` sets how much of the text report is printed.
+///
+/// # Errors
+/// Returns the same errors as [`check`].
+pub fn check_with_detail(
+    source: impl Read,
+    options: &CheckOptions,
+    detail: Detail,
+    out: &mut dyn Write,
+    diagnostics: &mut dyn Write,
+    page: Option<&mut dyn Write>,
+) -> Result<CheckVerdict, CheckError> {
     let options = CheckOptions { html: page.is_some(), ..options.clone() };
-    let streams = OutputStreams { out, diagnostics, is_json: options.json };
-    let result = read_and_check(source, &options, &mut Reporter::new(Some(streams)))?;
+    let streams = OutputStreams { out, diagnostics, is_json: options.json, detail };
+    let mut reporter = Reporter::new(Some(streams));
+    let result = read_and_check(source, &options, &mut reporter)?;
+    reporter.finish()?;
     if result.operations == 0 {
         return Err(CheckError::Nothing);
     }

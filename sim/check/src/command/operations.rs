@@ -4,6 +4,7 @@
 use super::erased::{ErasedModel, ErasedOperation, ErasedResult, erase_history};
 use super::models::FileModel;
 use super::reporter::Reporter;
+use super::screen::RankedLine;
 use super::{
     CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
     format_thousands,
@@ -65,12 +66,15 @@ pub(super) struct Findings {
     proof: Option<String>,
     /// The operations of the counterexample, formatted for display.
     window: Vec<OperationRow>,
+    /// The operation whose result cannot be explained.
+    offender: Option<OperationRow>,
     pub(super) operations: usize,
     pub(super) page: Option<String>,
 }
 
 /// One operation of a counterexample, formatted for display.
 struct OperationRow {
+    index: OperationIndex,
     process: String,
     locations: [Option<SourceLocation>; 2],
     operation: String,
@@ -274,9 +278,10 @@ impl CheckInput<'_> {
             false => None,
         };
         let window = self.counterexample_rows::<M>(history, &verdict, explanation.as_ref());
-        let findings =
-            Findings { verdict: Some(verdict), explanation, proof, window, operations, page };
-        reporter.emit(&self.format_details(&findings))?;
+        let offender = verdict.evidence().map(|it| self.build_row::<M>(history, it.unexplained));
+        let verdict = Some(verdict);
+        let findings = Findings { verdict, explanation, proof, window, offender, operations, page };
+        reporter.emit_lines(self.format_details(&findings))?;
         Ok(findings)
     }
 
@@ -331,9 +336,11 @@ impl CheckInput<'_> {
             .html
             .then(|| self.render_page(history, &verdict, None, &ErasedModel::initial()));
         let window = self.counterexample_rows::<ErasedModel>(history, &verdict, None);
+        let offender =
+            verdict.evidence().map(|it| self.build_row::<ErasedModel>(history, it.unexplained));
         let (verdict, explanation) = (Some(verdict), None);
-        let findings = Findings { verdict, explanation, proof, window, operations, page };
-        reporter.emit(&self.format_details(&findings))?;
+        let findings = Findings { verdict, explanation, proof, window, offender, operations, page };
+        reporter.emit_lines(self.format_details(&findings))?;
         Ok(findings)
     }
 
@@ -358,7 +365,11 @@ impl CheckInput<'_> {
                 return Err(FormatError::in_field(first, "f", problem).into());
             }
         }
-        reporter.emit(&self.format_headline(verdict))
+        // Any number of keys may be undecided, and a later key may still be violated.
+        if self.key.is_some() && matches!(verdict, Verdict::Undecided) {
+            return reporter.emit(&self.format_headline(verdict));
+        }
+        reporter.emit_verdict(&self.format_headline(verdict))
     }
 
     /// Formats the verdict as a single line.
@@ -421,50 +432,64 @@ impl CheckInput<'_> {
         window.extend(evidence.window.iter().filter(is_added));
         window.sort_unstable();
         window.dedup();
-        let row = |&index: &OperationIndex| {
-            let operation = &history.operations[index.get()];
-            OperationRow {
-                process: self.restore_names(&operation.process.to_string()),
-                locations: self.operation_locations(index),
-                operation: self.restore_names(&operation.operation.to_string()),
-                answer: operation.answer().map(|answer| self.restore_names(&answer.to_string())),
-            }
-        };
-        window.iter().map(row).collect()
+        window.iter().map(|index| self.build_row::<M>(history, *index)).collect()
     }
 
-    /// Formats the evidence that is printed below the verdict line.
-    fn format_details(&self, findings: &Findings) -> String {
-        let mut text = String::new();
-        if let Some(Verdict::Violated(_)) = &findings.verdict {
+    fn build_row<M: Model>(
+        &self,
+        history: &History<M::Operation, M::Answer>,
+        index: OperationIndex,
+    ) -> OperationRow {
+        let operation = &history.operations[index.get()];
+        OperationRow {
+            index,
+            process: self.restore_names(&operation.process.to_string()),
+            locations: self.operation_locations(index),
+            operation: self.restore_names(&operation.operation.to_string()),
+            answer: operation.answer().map(|answer| self.restore_names(&answer.to_string())),
+        }
+    }
+
+    /// Formats the evidence that is printed below the verdict line, the offending operation first.
+    fn format_details(&self, findings: &Findings) -> Vec<RankedLine> {
+        let mut lines = Vec::new();
+        if let Some(Verdict::Violated(evidence)) = &findings.verdict {
+            for row in format_rows(findings.offender.as_slice()) {
+                lines.push(RankedLine::new(
+                    format!("offending operation: {}", row.trim_start()),
+                    0,
+                    2,
+                ));
+            }
             let states = findings.explanation.iter().flat_map(|explanation| &explanation.states);
             // Omit the unit state of stateless models.
             let states =
                 states.filter(|state| *state != "()").map(|state| self.format_state(state));
             let states: Vec<String> = states.collect();
             if !states.is_empty() {
-                text += &format!("possible states before: {}\n", states.join(" or "));
+                let text = format!("possible states before: {}", states.join(" or "));
+                lines.push(RankedLine::new(text, 1, 2));
             }
-            text += match &findings.explanation {
+            lines.extend(RankedLine::essential(match &findings.explanation {
                 Some(explanation) if explanation.window.len() < findings.window.len() => {
-                    "operations that show it:\n"
+                    "operations that show it:"
                 }
                 Some(explanation) if explanation.minimal => {
-                    "operations with no valid order (minimal set):\n"
+                    "operations with no valid order (minimal set):"
                 }
-                Some(_) => "operations with no valid order (minimisation stopped early):\n",
+                Some(_) => "operations with no valid order (minimisation stopped early):",
                 None if self.options.needs_explanation() && self.checks_linearizability() => {
-                    "operations that show it (the search for more stopped early):\n"
+                    "operations that show it (the search for more stopped early):"
                 }
-                None => "operations that show it:\n",
-            };
-            text += &format_rows(&findings.window);
-            text += &self.format_hint(findings);
+                None => "operations that show it:",
+            }));
+            lines.extend(rank_rows(&findings.window, evidence));
+            lines.extend(RankedLine::essential(&self.format_hint(findings)));
         }
         if let Some(proof) = &findings.proof {
-            text += &format!("proof: {proof}\n");
+            lines.extend(RankedLine::essential(&format!("proof: {proof}")));
         }
-        text
+        lines
     }
 
     /// Returns true if the check is for linearizability, which supports more detailed explanations.
@@ -584,7 +609,15 @@ impl CheckInput<'_> {
 impl Findings {
     fn without_verdict(operations: usize) -> Findings {
         let (verdict, explanation, proof, page) = (None, None, None, None);
-        Findings { verdict, explanation, proof, window: Vec::new(), operations, page }
+        Findings {
+            verdict,
+            explanation,
+            proof,
+            window: Vec::new(),
+            offender: None,
+            operations,
+            page,
+        }
     }
 }
 
@@ -635,23 +668,36 @@ fn merge_line_ranges(message: &str) -> String {
     text
 }
 
+/// Formats the counterexample. The operations that the verdict names are the last to be omitted,
+/// after those that are closest to the offending operation.
+fn rank_rows(window: &[OperationRow], evidence: &Evidence) -> Vec<RankedLine> {
+    let offender = window.partition_point(|row| row.index < evidence.unexplained);
+    let rank = |position: usize| {
+        let index = window[position].index;
+        let is_named = index == evidence.unexplained || Some(index) == evidence.contradicted_by;
+        if is_named { 1 } else { 2 + position.abs_diff(offender) }
+    };
+    let rows = format_rows(window).into_iter().enumerate();
+    rows.map(|(position, text)| RankedLine::new(text, rank(position), 1)).collect()
+}
+
 /// Formats operations as an aligned table, one per line.
-fn format_rows(window: &[OperationRow]) -> String {
+fn format_rows(window: &[OperationRow]) -> Vec<String> {
     let locations: Vec<String> = window.iter().map(|row| format_location(row.locations)).collect();
     let width = |texts: &mut dyn Iterator<Item = &String>| {
         texts.map(|text| text.chars().count()).max().unwrap_or(0)
     };
     let process_width = width(&mut window.iter().map(|row| &row.process));
     let location_width = width(&mut locations.iter());
-    let mut text = String::new();
+    let mut lines = Vec::new();
     for (row, location) in window.iter().zip(&locations) {
         let OperationRow { process, operation, answer, .. } = row;
         let answer = answer.as_ref().map_or_else(String::new, |answer| format!(" → {answer}"));
-        text += &format!(
-            "  {process:<process_width$}  {location:<location_width$}  {operation}{answer}\n"
-        );
+        lines.push(format!(
+            "  {process:<process_width$}  {location:<location_width$}  {operation}{answer}"
+        ));
     }
-    text
+    lines
 }
 
 /// The proof status reported when the verifier has nothing to check.

@@ -2,6 +2,7 @@
 
 use super::isolation::RequiredLevel;
 use super::reporter::Reporter;
+use super::screen::RankedLine;
 use super::{
     CheckError, CheckOptions, CheckResult, CheckVerdict, format_thousands, initial, long_fork,
 };
@@ -159,8 +160,9 @@ impl TransactionCheck<'_> {
         let (history, assume) = (&self.history, options.assume);
         let report = analyze_with_versions(history, &self.versions, assume, options.budget);
         let outcome = CheckVerdict::from(self.verdict(&report));
-        reporter.emit(&self.format_headline(&report))?;
-        reporter.emit(&self.format_details(&report))?;
+        reporter.emit_verdict(&self.format_headline(&report))?;
+        reporter.emit_lines(self.format_anomalies(&report))?;
+        reporter.emit_lines(self.format_totals(&report))?;
         let proof = options.verify.then(|| match self.versions.is_empty() {
             true => verify_report(history, assume, &report),
             // The verifier infers its own version order and cannot use the given one.
@@ -220,36 +222,59 @@ impl TransactionCheck<'_> {
         format!("{text}strongest level that holds: {}\n", format_levels(report.strongest_levels()))
     }
 
-    /// Formats the anomaly that rules out each violated level.
-    fn format_details(&self, report: &Report) -> String {
-        let mut text = String::new();
-        for (level, anomaly) in report.weakest_violated_levels() {
-            text += &format!("not {level}: {}: {}\n", anomaly.kind, anomaly.sentence);
+    /// Formats the anomaly that rules out each violated level. Those that rule out a required level
+    /// come first.
+    fn format_anomalies(&self, report: &Report) -> Vec<RankedLine> {
+        let is_forbidden = |anomaly: &Anomaly| {
+            self.required.iter().any(|level| {
+                matches!(level, RequiredLevel::Native(level) if level.forbids(anomaly.kind))
+            })
+        };
+        let mut violated = report.weakest_violated_levels();
+        violated.sort_by_key(|(_, anomaly)| !is_forbidden(anomaly));
+        let mut lines = Vec::new();
+        for (position, (level, anomaly)) in violated.iter().enumerate() {
+            let text = format!("not {level}: {}: {}", anomaly.kind, anomaly.sentence);
+            let is_repeated = violated[..position].iter().any(|it| std::ptr::eq(it.1, *anomaly));
+            let (rank, max_rows) = match position {
+                0 => (0, 8),
+                _ if is_repeated => (4, 1),
+                _ => (2, 3),
+            };
+            lines.push(RankedLine::new(text, rank, max_rows));
             // The message for a cycle already describes its transactions, so list them only for
             // other anomalies.
             if anomaly.cycle.is_empty() {
-                text += &self.format_transactions(anomaly);
+                let rows = self.format_transactions(anomaly);
+                lines.extend(rows.lines().map(|row| RankedLine::new(row, rank + 1, 1)));
             }
         }
+        lines
+    }
+
+    /// Formats the undecided levels and the number of anomalies of each kind.
+    fn format_totals(&self, report: &Report) -> Vec<RankedLine> {
+        let mut lines = Vec::new();
         let undecided = report.levels.iter().filter(|entry| entry.1 == LevelVerdict::Undecided);
         let undecided: Vec<Level> = undecided.map(|entry| entry.0).collect();
         if !undecided.is_empty() {
-            text += &format!("undecided: {}\n", format_levels(undecided));
+            lines.push(RankedLine::new(format!("undecided: {}", format_levels(undecided)), 0, 2));
             if let Some(reason) = describe_ambiguity(&self.history) {
-                text += &format!("  {reason}\n");
+                lines.push(RankedLine::new(format!("  {reason}"), 1, 2));
             }
         }
         let kinds = report.counts_by_kind();
         let counts: Vec<String> =
             kinds.iter().map(|(kind, count)| format!("{kind} ({count})")).collect();
         if !counts.is_empty() {
-            text += &format!("anomalies: {}\n", counts.join(", "));
+            lines.push(RankedLine::new(format!("anomalies: {}", counts.join(", ")), 1, 2));
         }
         if kinds.contains_key(&AnomalyKind::UnwrittenRead) && self.options.initial.is_none() {
-            text +=
-                "if the value existed before the first transaction, specify it with --initial\n";
+            let hint =
+                "if the value existed before the first transaction, specify it with --initial";
+            lines.extend(RankedLine::essential(hint));
         }
-        text
+        lines
     }
 
     /// Formats the transactions of an anomaly with their micro-operations.

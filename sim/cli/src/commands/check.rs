@@ -5,8 +5,8 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{missing_file_hint, suggest_names};
 use clap::ValueEnum;
 use squall_check::command::{
-    self, Batch, CheckError, CheckOptions, LEVELS, MODELS, NilMeans, ORDERS, check_files,
-    check_table, read_table,
+    self, Batch, CheckError, CheckOptions, Detail, LEVELS, MODELS, NilMeans, ORDERS,
+    check_files_with_detail, check_table_with_detail, read_table,
 };
 use squall_check::format::{Datum, Format, FormatError};
 use squall_check::txn::Assumptions;
@@ -68,9 +68,18 @@ pub(crate) struct CheckArgs {
     /// The base directory for paths in the table; by default DIR, or the table's directory.
     #[arg(long, value_name = "DIR", requires = "verdicts")]
     root: Option<String>,
+    /// Print all evidence and all files; by default the text is shortened to fit one screen.
+    #[arg(long)]
+    full: bool,
     /// Print JSON: one object per line for each verdict.
     #[arg(long)]
     json: bool,
+}
+
+impl CheckArgs {
+    fn detail(&self) -> Detail {
+        if self.full { Detail::Full } else { Detail::OneScreen }
+    }
 }
 
 /// How to interpret a failed compare-and-set.
@@ -134,7 +143,7 @@ pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<
         if arguments.html.is_some() {
             return Err(CliError::Usage("--html shows one history: name one file".to_string()));
         }
-        return check_directory(path, &options, console);
+        return check_directory(path, &options, arguments.detail(), console);
     }
     let source_name = if path == "-" { "standard input" } else { path };
     let map_error = |error: CheckError| to_cli_error(error, source_name);
@@ -156,7 +165,15 @@ pub(crate) fn check(arguments: &CheckArgs, console: &mut Console<'_>) -> Result<
         true => stdout,
         false => &mut WrappingWriter::new(stdout, console.paint),
     };
-    let output = command::check(source, &options, out, console.err, html_out).map_err(map_error)?;
+    let output = command::check_with_detail(
+        source,
+        &options,
+        arguments.detail(),
+        out,
+        console.err,
+        html_out,
+    )
+    .map_err(map_error)?;
     if let Some(path) = &arguments.html {
         write_html_page(path, &page)?;
     }
@@ -250,6 +267,7 @@ fn validate_name(
 fn check_directory(
     path: &str,
     options: &CheckOptions,
+    detail: Detail,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let mut files = Vec::new();
@@ -262,7 +280,13 @@ fn check_directory(
     let clock = console.clock;
     let mut batch =
         Batch { open: &mut |path| open_reader(Path::new(path)), clock: &mut || clock() };
-    let code = check_files(&files, options, &mut batch, &mut IgnoreBrokenPipe(console.out));
+    let code = check_files_with_detail(
+        &files,
+        options,
+        detail,
+        &mut batch,
+        &mut IgnoreBrokenPipe(console.out),
+    );
     Ok(exit_from_code(code.map_err(|error| to_cli_error(error, path))?))
 }
 
@@ -298,7 +322,13 @@ fn check_expected_verdicts(
     let clock = console.clock;
     let mut batch =
         Batch { open: &mut |path| open_reader(&root.join(path)), clock: &mut || clock() };
-    let code = check_table(&text, options, &mut batch, &mut IgnoreBrokenPipe(console.out));
+    let code = check_table_with_detail(
+        &text,
+        options,
+        arguments.detail(),
+        &mut batch,
+        &mut IgnoreBrokenPipe(console.out),
+    );
     Ok(exit_from_code(code.map_err(|error| to_cli_error(error, &table_name))?))
 }
 

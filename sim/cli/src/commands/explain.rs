@@ -60,7 +60,7 @@ pub(crate) fn explain(
         if !options.json {
             console.print_line(&format_shrink_summary(&shrunk, console.paint).join("\n"))?;
         }
-        (plan, changed) = (shrunk.plan, shrunk.changed);
+        (plan, changed) = (shrunk.result.plan, shrunk.result.changed);
     }
     let planner = planner_from_origin(subject, &origin);
     let input = (subject, &plan, planner.as_ref());

@@ -3,10 +3,12 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::host::paths::{HostPaths, RedactingWriter};
 use crate::ops::recording::{LoadedRun, load_run, resolve_event_id};
 use crate::options::SourceArgs;
 use clap::ValueEnum;
 use squall_replay::{Format, Recording};
+use std::io::Write;
 
 /// Arguments of `squall export`.
 #[derive(Clone, Debug, clap::Args)]
@@ -49,7 +51,7 @@ pub(crate) fn export(
     options: &ExportArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let LoadedRun { recording, .. } = load_run(catalogue, &options.source, console)?;
+    let LoadedRun { mut recording, .. } = load_run(catalogue, &options.source, console)?;
     if options.unchecked && options.format != ExportFormat::JepsenEdn {
         return Err(CliError::Usage("--unchecked applies only to --format jepsen-edn".to_string()));
     }
@@ -67,7 +69,12 @@ pub(crate) fn export(
         ExportFormat::Mermaid => Format::Mermaid,
         ExportFormat::Dot => Format::Dot,
     };
-    squall_replay::export(&recording, format, at, console.out)?;
+    let name = &mut recording.header.plan.name;
+    let paths = HostPaths::new(console).with_inputs([name.as_str()]);
+    *name = paths.portable_path(name);
+    let mut out = RedactingWriter::new(console.out, &paths);
+    squall_replay::export(&recording, format, at, &mut out)?;
+    out.flush()?;
     Ok(Exit::Fine)
 }
 

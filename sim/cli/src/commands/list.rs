@@ -4,15 +4,17 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{match_scenario_names, parse_catalogue_scenario};
+use crate::output::formatting::shell_quote;
 use crate::output::json::VERSION;
+use glob::Pattern;
 use serde_json::json;
 use squall_engine::scenario::tables::ScenarioHeader;
 
 /// Arguments of `squall list`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct ListArgs {
-    /// List only scenarios whose names match this pattern.
-    #[arg(value_name = "GLOB")]
+    /// List only the scenarios of this protocol, with this prefix, or that match this pattern.
+    #[arg(value_name = "PROTOCOL|PREFIX|GLOB")]
     pattern: Option<String>,
     /// Print JSON: one object per line for each scenario.
     #[arg(long)]
@@ -25,9 +27,11 @@ pub(crate) fn list(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let names = match options.pattern.as_deref() {
-        Some(name) if catalogue.scenario_text(name).is_some() => vec![name],
-        Some(pattern) => match_scenario_names(catalogue, pattern)?,
-        None => match_scenario_names(catalogue, "all")?,
+        None | Some("all") => match_scenario_names(catalogue, "all")?,
+        Some(pattern) if pattern.contains(['*', '?', '[']) => {
+            select_by_pattern(catalogue, pattern)?
+        }
+        Some(name) => select_by_name(catalogue, name)?,
     };
     let mut table = Vec::new();
     for (name, text) in catalogue.scenarios().filter(|(name, _)| names.contains(name)) {
@@ -50,7 +54,67 @@ pub(crate) fn list(
     for line in format_table(&table, console.paint) {
         console.print_line(&line)?;
     }
+    if let Some(pattern) = options.pattern.as_deref().filter(|_| !options.json) {
+        note_nested_scenarios(catalogue, pattern, names.len(), console)?;
+    }
     Ok(Exit::Fine)
+}
+
+/// Selects the scenarios with this name, directory or protocol. If there are none, selects those
+/// that start with `name`, or else those that have it as a part, such as `bugs`.
+fn select_by_name(catalogue: &Catalogue, name: &str) -> Result<Vec<&'static str>, CliError> {
+    let dir = format!("{}/", name.trim_end_matches('/'));
+    let has_protocol = |scenario: &str, text: &str| {
+        let document = parse_catalogue_scenario(scenario, text);
+        document.is_ok_and(|document| document.protocol().is_ok_and(|protocol| protocol == name))
+    };
+    let is_protocol = catalogue.subject(name).is_some();
+    let select = |rule: &dyn Fn(&str, &str) -> bool| {
+        let found = catalogue.scenarios().filter(|(scenario, text)| rule(scenario, text));
+        let found: Vec<&'static str> = found.map(|(scenario, _)| scenario).collect();
+        (!found.is_empty()).then_some(found)
+    };
+    let found = select(&|scenario, text| {
+        format!("{scenario}/").starts_with(&dir) || (is_protocol && has_protocol(scenario, text))
+    })
+    .or_else(|| select(&|scenario, _| scenario.starts_with(name)))
+    .or_else(|| select(&|scenario, _| format!("{scenario}/").contains(&format!("/{dir}"))));
+    match found {
+        Some(found) => Ok(found),
+        None if is_protocol => {
+            Err(CliError::Usage(format!("this program has no scenarios of the protocol `{name}`")))
+        }
+        None => match_scenario_names(catalogue, name),
+    }
+}
+
+/// Selects the scenarios that `run` would. If there are none, lets `*` match slashes too.
+fn select_by_pattern(catalogue: &Catalogue, pattern: &str) -> Result<Vec<&'static str>, CliError> {
+    match_scenario_names(catalogue, pattern).or_else(|error| {
+        let found = match_across_directories(catalogue, pattern);
+        if found.is_empty() { Err(error) } else { Ok(found) }
+    })
+}
+
+fn match_across_directories(catalogue: &Catalogue, pattern: &str) -> Vec<&'static str> {
+    let Ok(pattern) = Pattern::new(pattern) else { return Vec::new() };
+    catalogue.scenarios().map(|(name, _)| name).filter(|name| pattern.matches(name)).collect()
+}
+
+/// Mentions the scenarios that a pattern such as `kafka/*` misses because they are in `bugs/`.
+fn note_nested_scenarios(
+    catalogue: &Catalogue,
+    pattern: &str,
+    listed: usize,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let nested = match_across_directories(catalogue, pattern).len().saturating_sub(listed);
+    if nested > 0 && pattern.ends_with("/*") {
+        console.flush()?;
+        let command = format!("{} list {}", console.program, shell_quote(&format!("{pattern}*")));
+        console.eprint_line(&format!("{nested} more in subdirectories: `{command}` lists all"));
+    }
+    Ok(())
 }
 
 /// Formats one row per scenario. On a narrow terminal, the description goes below the name.

@@ -12,11 +12,13 @@ use crate::ops::repro_file::run_file_stem;
 use crate::ops::shrinking::shrink_with_progress;
 use crate::options::{FailureArgs, LimitArgs, SearchArgs};
 use crate::output::formatting::{format_count, format_duration, format_number, shell_quote_path};
-use crate::output::shrink_summary::format_changed_settings;
+use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::verdict::format_heading;
 use serde_json::json;
 use squall_explore::repro::Origin;
-use squall_explore::shrink::{ShrinkError, ShrinkLimits, ShrinkResult, Size, StopReason};
+use squall_explore::shrink::{
+    ShrinkError, ShrinkLimits, ShrinkOutcome, ShrinkResult, Size, StopReason,
+};
 
 /// Arguments of `squall shrink`.
 #[derive(Clone, Debug, clap::Args)]
@@ -39,7 +41,8 @@ pub(crate) struct ShrinkArgs {
 const AFTER: &str = "\
 With --json, the object has \"version\": 1, \"kind\": \"shrink\" and signature, fingerprint, before
 and after (each with events, faults, operations, nodes, clients, messages, simulated_ns), runs,
-wall_ns, complete, changed (a list of settings, each with key, before, after), repro.";
+wall_ns, complete, smaller, obstacles (why it is no smaller: a list of objects, each with a kind),
+changed (a list of settings, each with key, before, after), repro.";
 
 pub(crate) fn shrink(
     catalogue: &Catalogue,
@@ -59,12 +62,13 @@ pub(crate) fn shrink(
     }
     let start = (console.clock)();
     let shrunk = shrink_with_progress(subject, &plan, &origin, ShrinkLimits::FULL, console, limits);
-    let shrunk = shrunk.map_err(|error| match error {
+    let outcome = shrunk.map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),
         ShrinkError::Nothing(ending) => CliError::Usage(format!(
             "{name}: nothing to shrink: no property was violated ({ending})"
         )),
     })?;
+    let shrunk = &outcome.result;
     let wall = (console.clock)().saturating_sub(start);
     let repro = limits.executor(subject, console).record_repro(shrunk.plan.clone(), origin)?;
     if repro.signature.as_ref() != Some(&shrunk.signature) {
@@ -89,12 +93,14 @@ pub(crate) fn shrink(
             "runs": shrunk.runs,
             "wall_ns": wall_ns,
             "complete": shrunk.ended == StopReason::Complete,
+            "smaller": outcome.is_smaller(),
+            "obstacles": outcome.obstacles,
             "changed": shrunk.changed,
             "repro": path,
         });
         console.print_line(&object.to_string())?;
     } else {
-        for line in format_size_table(&shrunk, wall_ns, console.paint) {
+        for line in format_result(&outcome, wall_ns, console.paint) {
             console.print_line(&line)?;
         }
         console.print_line("")?;
@@ -138,36 +144,56 @@ fn default_repro_path(name: &str, origin: &Origin) -> String {
     format!("{}.json", run_file_stem(name, &origin.seed))
 }
 
-/// Formats the run's size before and after shrinking, and the runs and time spent.
-fn format_size_table(shrunk: &ShrinkResult, wall_ns: u64, paint: OutputStyle) -> Vec<String> {
-    let ShrinkResult { before, after, signature, .. } = shrunk;
-    let mut lines =
-        vec![String::new(), format!("{} {signature}", paint.failure("SHRUNK")), String::new()];
-    lines.push(paint.dim(&format!("  {:<12} {:>12} {:>12}", "", "before", "after")));
-    let row = |name: &str, cell: fn(&Size) -> String| {
-        format!("  {name:<12} {:>12} {:>12}", cell(before), cell(after))
-    };
-    lines.push(row("events", |size| format_number(size.events)));
-    lines.push(row("faults", |size| format_number(size.faults)));
-    lines.push(row("operations", |size| format_number(size.operations)));
-    lines.push(row("nodes", |size| format_number(size.nodes)));
-    lines.push(row("clients", |size| format_number(size.clients)));
-    lines.push(row("messages", |size| format_number(size.messages)));
-    lines.push(row("simulated", |size| format_duration(size.simulated_ns)));
-    let cost = match wall_ns {
-        0 => format_count(shrunk.runs, "run"),
-        wall => format!("{} in {}", format_count(shrunk.runs, "run"), format_duration(wall)),
-    };
-    let rest = match shrunk.ended {
-        StopReason::Complete => "",
-        StopReason::Spent => "; stopped at the search limit, may not be minimal",
-        StopReason::Stopped => "; stopped, may not be minimal",
-    };
+/// Formats the run's size, the reasons why it is no smaller, and the runs and time spent.
+fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> Vec<String> {
+    let shrunk = &outcome.result;
+    let head =
+        if outcome.is_smaller() { paint.failure("SHRUNK") } else { paint.warning("UNCHANGED") };
+    let mut lines = vec![String::new(), format!("{head} {}", shrunk.signature), String::new()];
+    if outcome.is_smaller() {
+        lines.extend(format_size_table(shrunk, paint));
+    } else {
+        lines.push(format!("  no smaller run was found: {}", format_size(&shrunk.after)));
+    }
     lines.push(String::new());
+    lines.extend(format_obstacles(&outcome.obstacles, 2, paint));
     lines.extend(format_changed_settings(&shrunk.changed, 2, paint));
-    lines.push(format!("  {cost}{rest}"));
+    lines.push(match wall_ns {
+        0 => format!("  {}", format_count(shrunk.runs, "run")),
+        wall => format!("  {} in {}", format_count(shrunk.runs, "run"), format_duration(wall)),
+    });
     let (first, last) = shrunk.fingerprints;
     let changed = if first == last { String::new() } else { format!(", was {first}") };
     lines.push(format!("  fingerprint {last}{changed}"));
+    lines
+}
+
+fn format_size(size: &Size) -> String {
+    format!(
+        "{}, {}, {}, {} simulated",
+        format_count(size.events, "event"),
+        format_count(size.faults, "fault"),
+        format_count(size.operations, "operation"),
+        format_duration(size.simulated_ns)
+    )
+}
+
+/// Formats the run's size before and after shrinking. Omits what neither run has.
+fn format_size_table(shrunk: &ShrinkResult, paint: OutputStyle) -> Vec<String> {
+    let ShrinkResult { before, after, .. } = shrunk;
+    let mut lines = vec![paint.dim(&format!("  {:<12} {:>12} {:>12}", "", "before", "after"))];
+    let mut add_row = |name: &str, value: fn(&Size) -> u64, format: fn(u64) -> String| {
+        let (before, after) = (value(before), value(after));
+        if before > 0 || after > 0 {
+            lines.push(format!("  {name:<12} {:>12} {:>12}", format(before), format(after)));
+        }
+    };
+    add_row("events", |size| size.events, format_number);
+    add_row("faults", |size| size.faults, format_number);
+    add_row("operations", |size| size.operations, format_number);
+    add_row("nodes", |size| size.nodes, format_number);
+    add_row("clients", |size| size.clients, format_number);
+    add_row("messages", |size| size.messages, format_number);
+    add_row("simulated", |size| size.simulated_ns, format_duration);
     lines
 }

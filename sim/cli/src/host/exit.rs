@@ -111,6 +111,15 @@ impl From<io::Error> for CliError {
 }
 
 impl CliError {
+    /// Returns the message, for a caller that shows the error and continues.
+    pub(crate) fn into_message(self) -> String {
+        match self {
+            CliError::Usage(message) => message,
+            CliError::Scenario(error) => error.to_string(),
+            CliError::BrokenPipe => "the output was closed".to_string(),
+        }
+    }
+
     /// Prints the error to standard error and returns the exit status.
     pub(crate) fn report(self, console: &mut Console<'_>) -> Exit {
         let line = match self {

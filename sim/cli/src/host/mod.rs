@@ -4,4 +4,5 @@ pub(crate) mod color;
 pub(crate) mod console;
 pub(crate) mod exit;
 pub(crate) mod invocation;
+pub(crate) mod paths;
 pub(crate) mod signals;

@@ -188,8 +188,12 @@ pub(crate) fn match_scenario_names(
 
 fn unknown_scenario_error(catalogue: &Catalogue, name: &str) -> String {
     let message = format!("no scenario named `{name}`");
+    if catalogue.scenarios().any(|(other, _)| other.starts_with(&format!("{name}/"))) {
+        let kind = if catalogue.subject(name).is_some() { "of that protocol" } else { "below it" };
+        return format!("{message}; `{name}/**` matches the scenarios {kind}");
+    }
     if catalogue.subject(name).is_some() {
-        return format!("{message}; `{name}/*` matches the scenarios of that protocol");
+        return format!("{message}; `squall list {name}` lists the scenarios of that protocol");
     }
     if Path::new(name).exists() {
         return format!("{message}; for the file, write `./{name}`");

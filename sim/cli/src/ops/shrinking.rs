@@ -8,7 +8,9 @@ use crate::output::formatting::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::repro::Origin;
-use squall_explore::shrink::{Run, ShrinkError, ShrinkLimits, ShrinkResult, shrink};
+use squall_explore::shrink::{
+    Run, ShrinkError, ShrinkLimits, ShrinkOutcome, shrink_with_obstacles,
+};
 use std::time::Duration;
 
 /// Shrinks a run before it is explained or reported, using half of the remaining time. Returns
@@ -19,7 +21,7 @@ pub(crate) fn shrink_if_needed(
     origin: &Origin,
     console: &mut Console<'_>,
     limits: SearchLimits,
-) -> Result<Option<ShrinkResult>, CliError> {
+) -> Result<Option<ShrinkOutcome>, CliError> {
     // An explicit list of operations means that the plan has already been shrunk.
     if plan.operations.is_some() || limits.stop_condition(console)() {
         return Ok(None);
@@ -40,7 +42,7 @@ pub(crate) fn shrink_with_progress(
     shrink_limits: ShrinkLimits<'_>,
     console: &mut Console<'_>,
     limits: SearchLimits,
-) -> Result<ShrinkResult, ShrinkError> {
+) -> Result<ShrinkOutcome, ShrinkError> {
     let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
     let shrink_limits = ShrinkLimits { stop: &stop, many: many.as_deref(), ..shrink_limits };
     let mut executor = limits.executor(subject, console);
@@ -63,7 +65,7 @@ pub(crate) fn shrink_with_progress(
     let unpinned =
         if stop() { None } else { recover_unpinned_plan(subject, plan, origin, &mut run) };
     let plan = unpinned.as_ref().unwrap_or(plan);
-    let shrunk = shrink(subject, plan, shrink_limits, &mut run, &mut progress);
+    let shrunk = shrink_with_obstacles(subject, plan, shrink_limits, &mut run, &mut progress);
     console.show_progress("");
     shrunk
 }

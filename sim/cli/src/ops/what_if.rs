@@ -67,7 +67,8 @@ impl<'a> ReplayRunner<'a> {
         let ModifiedPlan { plan, what: description } = changed;
         self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
         let added = plan.faults.last().map(|fault| fault.name.clone());
-        let recording = record_run(self.subject, plan, self.clock).map_err(error_message)?;
+        let recording =
+            record_run(self.subject, plan, self.clock).map_err(CliError::into_message)?;
         let injections = &recording.outcome.strikes;
         let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
         if let Some(reason) = skipped.and_then(|injection| injection.skipped.as_ref()) {
@@ -151,7 +152,7 @@ impl Runner for ReplayRunner<'_> {
         let plan = recording.header.plan.clone();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
-        repro_file::write(&path, &repro).map_err(error_message)?;
+        repro_file::write(&path, &repro).map_err(CliError::into_message)?;
         let command = format!("{} replay {}{}", self.program, shell_quote(&path), self.flags);
         Ok(SavedPlan { path, command })
     }
@@ -165,14 +166,6 @@ fn unused_file_name(at: EventId) -> String {
     };
     let mut names = (1..).map(name);
     names.find(|name| !Path::new(name).exists()).expect("some file name is unused")
-}
-
-fn error_message(cli_error: CliError) -> String {
-    match cli_error {
-        CliError::Usage(message) => message,
-        CliError::Scenario(error) => error.to_string(),
-        CliError::BrokenPipe => "the output was closed".to_string(),
-    }
 }
 
 /// Converts an explanation into the form that the replay displays.

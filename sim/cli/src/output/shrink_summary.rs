@@ -1,17 +1,41 @@
 //! Formats the changes that shrinking made to a run.
 
 use crate::host::console::OutputStyle;
-use crate::output::formatting::{format_count, format_number, wrap_list};
-use squall_explore::shrink::{SettingChange, ShrinkResult, StopReason};
+use crate::output::formatting::{wrap_list, wrap_words};
+use squall_explore::shrink::{Obstacle, SettingChange, ShrinkOutcome, StopReason};
 
-/// Formats the event counts before and after shrinking, and the settings that changed.
-pub(crate) fn format_shrink_summary(shrunk: &ShrinkResult, paint: OutputStyle) -> Vec<String> {
-    let (before, after) =
-        (format_number(shrunk.before.events), format_count(shrunk.after.events, "event"));
-    let rest =
-        if shrunk.ended == StopReason::Stopped { "; stopped, may not be minimal" } else { "" };
-    let mut lines = vec![format!("shrunk from {before} to {after}{rest}")];
+/// Formats how much smaller the run became or why it did not, and the settings that changed.
+pub(crate) fn format_shrink_summary(outcome: &ShrinkOutcome, paint: OutputStyle) -> Vec<String> {
+    let shrunk = &outcome.result;
+    let is_partial = outcome.is_smaller() && shrunk.ended != StopReason::Complete;
+    let rest = match shrunk.ended {
+        _ if !is_partial => "",
+        StopReason::Stopped => "; stopped, may not be minimal",
+        StopReason::Spent | StopReason::Complete => "; may not be minimal",
+    };
+    let mut lines = vec![format!("{}{rest}", shrunk.after.describe_reduction(&shrunk.before))];
+    lines.extend(format_obstacles(&outcome.notable_obstacles(), 0, paint));
     lines.extend(format_changed_settings(&shrunk.changed, 0, paint));
+    lines
+}
+
+/// Formats the reasons why a run is not smaller, as an indented list below a label.
+pub(crate) fn format_obstacles(
+    obstacles: &[Obstacle],
+    indent: usize,
+    paint: OutputStyle,
+) -> Vec<String> {
+    if obstacles.is_empty() {
+        return Vec::new();
+    }
+    let mut lines = vec![format!("{:indent$}why it is no smaller:", "")];
+    for obstacle in obstacles {
+        let wrapped = wrap_words(&obstacle.to_string(), paint.wrap_width() - indent - 2);
+        for (index, line) in wrapped.iter().enumerate() {
+            let bullet = if index == 0 { '*' } else { ' ' };
+            lines.push(format!("{:indent$}{bullet} {line}", ""));
+        }
+    }
     lines
 }
 

@@ -470,7 +470,8 @@ fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
     let [from, latencies @ ..] = FIXED_COLUMNS;
     let is_shown = |index: &usize| {
         let measure = &stats.derived[*index];
-        let is_relevant = is_client_measure(&measure.name) || has_nonzero_value(stats, *index);
+        let is_relevant = (is_client_measure(&measure.name) && stats.called > 0)
+            || has_nonzero_value(stats, *index);
         measure.asked || (is_relevant && measure.name != PER_NODE_MESSAGE_RATE)
     };
     let measure_indices: Vec<usize> = (0..stats.derived.len()).filter(is_shown).collect();
@@ -479,7 +480,21 @@ fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
         ["phase", from].into_iter().chain(names).chain(latencies).map(str::to_string).collect();
     let mut rows = vec![header];
     rows.extend(stats.phases.iter().map(|phase| format_phase_row(phase, &measure_indices)));
+    remove_empty_columns(&mut rows);
+    // The names and start times of the phases alone say nothing about the run.
+    if rows[0].len() <= 2 {
+        return Vec::new();
+    }
     fit_table_to_width(rows, max_width)
+}
+
+/// Removes the columns that have only placeholders below their heading.
+fn remove_empty_columns(rows: &mut [Vec<String>]) {
+    for column in (0..rows[0].len()).rev() {
+        if rows[1..].iter().all(|row| row[column] == "-") {
+            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+        }
+    }
 }
 
 /// Formats a table, dropping optional columns while the table is wider than `max_width`.

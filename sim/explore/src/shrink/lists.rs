@@ -29,7 +29,7 @@ impl PlanList {
     }
 
     /// Returns a copy of the plan without the items of this list at the indices in `removed`.
-    fn without_range(self, plan: &Plan, removed: Range<usize>) -> Plan {
+    pub(super) fn without_range(self, plan: &Plan, removed: Range<usize>) -> Plan {
         let mut candidate = plan.clone();
         let mut indices = 0..;
         let mut keep_next = || indices.next().is_some_and(|index| !removed.contains(&index));

@@ -46,6 +46,7 @@ impl Shrinker<'_, '_> {
         self.minimise_faults();
         self.remove_fault_targets();
         self.remove_single_items(PlanList::Faults);
+        self.limit_reached = self.should_stop();
     }
 }
 

@@ -11,6 +11,7 @@ mod limits;
 mod lists;
 mod measure_bounds;
 mod network;
+mod obstacles;
 mod operations;
 mod participants;
 mod pool;
@@ -29,6 +30,7 @@ pub use crate::exec::executor::Run;
 pub use changes::SettingChange;
 pub use limits::{RunMany, ShrinkLimits, StopReason};
 pub(crate) use network::has_constant_network;
+pub use obstacles::{Obstacle, ShrinkOutcome};
 
 use crate::Symptom;
 use crate::exec::panics;
@@ -125,11 +127,27 @@ pub fn shrink(
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkResult, ShrinkError> {
+    shrink_with_obstacles(subject, plan, limits, run, progress).map(|outcome| outcome.result)
+}
+
+/// Like [`shrink`], but also returns the reasons why the result is not smaller.
+///
+/// # Errors
+/// Returns an error if the plan is invalid for the protocol, or if its run violates no property.
+pub fn shrink_with_obstacles(
+    subject: &dyn Subject,
+    plan: &Plan,
+    limits: ShrinkLimits<'_>,
+    run: &mut Run<'_>,
+    progress: &mut Progress<'_>,
+) -> Result<ShrinkOutcome, ShrinkError> {
     panics::with_context(plan, || {
         let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
         let first = shrinker.fingerprint_and_message()?;
         let bound = shrinker.double_upper_bound_while_violated();
         shrinker.find_minimal_plan();
+        // The candidates were tried with the doubled bound, so look them up before restoring it.
+        let mut obstacles = shrinker.list_obstacles();
         if let Some(bound) = bound {
             shrinker.restore_bound(bound).map_err(ShrinkError::Plan)?;
         }
@@ -139,8 +157,11 @@ pub fn shrink(
         } else {
             shrinker.fingerprint_and_message()?
         };
+        if ended != StopReason::Stopped && shrinker.is_unchanged_and_unrepeatable(plan) {
+            obstacles = vec![Obstacle::NotRepeatable];
+        }
         let Shrinker { best, report, runs, symptom, original_size: before, .. } = shrinker;
-        Ok(ShrinkResult {
+        let result = ShrinkResult {
             after: Size::from_run(&best, &report),
             changed: changes::diff_settings(plan, &best),
             plan: best,
@@ -150,7 +171,8 @@ pub fn shrink(
             runs,
             sentence: last.1,
             ended,
-        })
+        };
+        Ok(ShrinkOutcome { result, obstacles })
     })
 }
 
@@ -284,6 +306,13 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         let found =
             compute_fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
         Ok((found, violation.sentence.clone()))
+    }
+
+    /// Returns true if no candidate was accepted and a rerun of `original` has another symptom.
+    fn is_unchanged_and_unrepeatable(&mut self, original: &Plan) -> bool {
+        self.best == *original
+            && (self.run)(original, None)
+                .is_ok_and(|rerun| rerun.symptom().as_ref() != Some(&self.symptom))
     }
 
     /// Runs all passes. If the result is larger than the original plan, repeats them from the

@@ -68,7 +68,7 @@ impl Shrinker<'_, '_> {
         !self.should_stop() && *plan != self.best && self.is_valid(plan)
     }
 
-    fn is_valid(&self, plan: &Plan) -> bool {
+    pub(super) fn is_valid(&self, plan: &Plan) -> bool {
         if self.is_valid_scenario {
             self.subject.check_as_scenario("shrink", plan).is_ok()
         } else {

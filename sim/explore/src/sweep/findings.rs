@@ -173,7 +173,14 @@ fn file_stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
         }
     };
     let cause = cause.map(|cause| format!("+{}", short_hash(cause))).unwrap_or_default();
-    format!("{}+{}{cause}", bounded(scenario), bounded(signature))
+    // Reports name these files, so an absolute path contributes its directory only as a hash.
+    let scenario = match scenario.rsplit_once('/') {
+        Some((_, file)) if scenario.starts_with('/') => {
+            format!("{}~{}", short_hash(scenario), bounded(file))
+        }
+        _ => bounded(scenario),
+    };
+    format!("{scenario}+{}{cause}", bounded(signature))
 }
 
 /// Hashes a string to eight hexadecimal digits.
@@ -380,7 +387,8 @@ pub(super) mod tests {
             "raft.cut+linearizable.stale-read"
         );
         assert_eq!(stem_of("./a b.toml", "out of steps"), "~2e.a_b~2etoml+out_of_steps");
-        assert_eq!(stem_of("/tmp/a.toml", "p"), "~2ftmp.a~2etoml+p");
+        assert_eq!(&stem_of("/tmp/a.toml", "p")[8..], "~a~2etoml+p");
+        assert_ne!(stem_of("/tmp/a.toml", "p"), stem_of("/var/a.toml", "p"));
         assert_ne!(stem_of("a.b", "c"), stem_of("a/b", "c"));
         assert_ne!(
             file_stem("a", "c", Some("full at x.rs:3:1")),

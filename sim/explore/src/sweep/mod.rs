@@ -18,9 +18,12 @@ pub use baseline::{KnownFailures, KnownGroup};
 pub use findings::{Finding, Findings, Sample, ShrinkSummary};
 pub use output_dir::{
     EARLIER_SUFFIX, OutputDir, OutputDirError, RecoveredSweep, StoredSweep, read_output_dir,
+    read_summary,
 };
 pub use space::{RunSpace, Shard, Task};
-pub use split::{FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split};
+pub use split::{
+    FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split, shrink_and_split_with_obstacles,
+};
 pub use strategy::{CrashPointResult, CrashPoints, RunFeedback, Strategy, StrategyKind};
 pub use summary::{SUMMARY_VERSION, Summary, SweepParams, SweepStatus, VariantSummary};
 pub use workers::{Progress, Sweep, SweepEnvironment, SweepError, sweep};

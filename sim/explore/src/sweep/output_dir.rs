@@ -225,13 +225,39 @@ impl OutputDir {
 /// Returns an error if the directory holds no sweep, or if a file is missing, unreadable, invalid
 /// or has an unsupported version.
 pub fn read_output_dir(path: &Path) -> Result<StoredSweep, OutputDirError> {
+    require_summary(path)?.load(path)
+}
+
+/// Reads only the summary from a sweep's output directory. Its repros may be missing.
+///
+/// # Errors
+/// Returns an error if the directory holds no sweep, or if the summary is unreadable, invalid or
+/// has an unsupported version.
+pub fn read_summary(path: &Path) -> Result<Summary, OutputDirError> {
+    let SummaryFile { summary, text } = require_summary(path)?;
+    validate::validate_summary(&summary).map_err(|error| locate_error(error, path, &text))?;
+    Ok(summary)
+}
+
+fn locate_error(
+    InvalidValue { path, message }: InvalidValue,
+    dir: &Path,
+    text: &str,
+) -> OutputDirError {
+    OutputDirError {
+        position: Some(path.locate(text)),
+        ..OutputDirError::new(&dir.join(SUMMARY_FILE), message)
+    }
+}
+
+fn require_summary(path: &Path) -> Result<SummaryFile, OutputDirError> {
     if !path.is_dir() {
         return Err(OutputDirError::new(path, "no such directory"));
     }
     let Some(file) = SummaryFile::read(path)? else {
         return Err(OutputDirError::new(path, "not a sweep directory: it has no summary.json"));
     };
-    file.load(path)
+    Ok(file)
 }
 
 /// A summary that has been parsed but not validated.
@@ -256,12 +282,7 @@ impl SummaryFile {
     /// Reads the repros in the same directory and validates the summary against them.
     fn load(self, dir: &Path) -> Result<StoredSweep, OutputDirError> {
         let stored = StoredSweep { summary: self.summary, repros: read_all_repros(dir)? };
-        validate::validate_sweep(&stored).map_err(|InvalidValue { path, message }| {
-            OutputDirError {
-                position: Some(path.locate(&self.text)),
-                ..OutputDirError::new(&dir.join(SUMMARY_FILE), message)
-            }
-        })?;
+        validate::validate_sweep(&stored).map_err(|error| locate_error(error, dir, &self.text))?;
         Ok(stored)
     }
 }

@@ -5,7 +5,7 @@ use super::Sample;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::fingerprint::legacy::LegacyCandidates;
-use crate::shrink::{Run, ShrinkLimits, ShrinkResult, shrink};
+use crate::shrink::{Obstacle, Run, ShrinkLimits, ShrinkResult, shrink_with_obstacles};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Subject};
@@ -15,6 +15,7 @@ use std::collections::BTreeSet;
 /// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
     pub(super) shrunk: ShrinkResult,
+    pub(super) obstacles: Vec<Obstacle>,
     /// Whether the baseline contains this run under a version 0.1.0 fingerprint.
     pub(super) has_legacy_entry: bool,
 }
@@ -42,7 +43,10 @@ pub(super) fn shrink_sample(
         }
         Ok(finished)
     };
-    let shrunk = shrink(subject, &repro.plan, limits, &mut observed_run, &mut |_, _, _| {}).ok()?;
+    let outcome =
+        shrink_with_obstacles(subject, &repro.plan, limits, &mut observed_run, &mut |_, _, _| {})
+            .ok()?;
+    let (obstacles, shrunk) = (outcome.notable_obstacles(), outcome.result);
     let mut has_legacy_entry = false;
     if !known.is_empty() {
         let mut history = CausalHistoryReader::default();
@@ -52,5 +56,5 @@ pub(super) fn shrink_sample(
             has_legacy_entry = !possible.is_disjoint(known);
         }
     }
-    Some(ShrunkSample { shrunk, has_legacy_entry })
+    Some(ShrunkSample { shrunk, obstacles, has_legacy_entry })
 }

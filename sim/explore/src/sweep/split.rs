@@ -11,7 +11,7 @@ use super::workers::SweepEnvironment;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::results::fingerprint::Fingerprint;
 use crate::results::verdict::RunVerdict;
-use crate::shrink::{ShrinkLimits, ShrinkResult, StopReason};
+use crate::shrink::{Obstacle, ShrinkLimits, ShrinkResult, StopReason};
 use crate::store::repro::Repro;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
@@ -63,6 +63,16 @@ pub fn shrink_and_split(
     options: &ShrinkOptions<'_>,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> SplitGroups {
+    shrink_and_split_with_obstacles(findings, options, on_progress).0
+}
+
+/// Like [`shrink_and_split`], but also returns the notable obstacles to shrinking each group,
+/// indexed by the group's file stem.
+pub fn shrink_and_split_with_obstacles(
+    findings: &Findings,
+    options: &ShrinkOptions<'_>,
+    on_progress: &mut dyn FnMut(u64, u64),
+) -> (SplitGroups, BTreeMap<String, Vec<Obstacle>>) {
     let groups = findings.groups_with_samples();
     let tasks = list_shrink_tasks(&groups);
     let shared = SharedState {
@@ -83,13 +93,18 @@ pub fn shrink_and_split(
         shrunk.values().filter(|sample| sample.shrunk.ended != StopReason::Stopped).count() as u64;
     let changed = shared.done.load(Ordering::Relaxed) - shrunk.len() as u64;
     let mut split: Vec<FailureGroup> = Vec::new();
+    let mut obstacles = BTreeMap::new();
     for (index, (finding, samples)) in groups.iter().enumerate() {
         let results: Vec<Option<ShrunkSample>> =
             (0..samples.len()).map(|sample| shrunk.remove(&(index, sample))).collect();
         let legacy = results.iter().flatten().filter(|sample| sample.has_legacy_entry);
         let legacy: Vec<Fingerprint> = legacy.map(|sample| sample.shrunk.fingerprints.1).collect();
-        let results = results.into_iter().map(|sample| Some(sample?.shrunk)).collect();
-        for mut group in split_group(finding, samples, results) {
+        let plans = results.iter().map(|sample| Some(sample.as_ref()?.shrunk.clone())).collect();
+        for mut group in split_group(finding, samples, plans) {
+            let position = samples.iter().position(|it| Arc::ptr_eq(&it.repro, &group.repro));
+            if let Some(sample) = position.and_then(|position| results[position].as_ref()) {
+                obstacles.insert(group.finding.stem.clone(), sample.obstacles.clone());
+            }
             // A group shrunk by an earlier sweep has already been compared with that sweep's
             // baseline.
             if finding.shrunk.is_none() && group.finding.shrunk.is_some() {
@@ -102,7 +117,7 @@ pub fn shrink_and_split(
         }
     }
     split.sort_by_key(|group| severity_key(&group.finding));
-    SplitGroups { groups: split, wanted: tasks.len() as u64 - changed, done }
+    (SplitGroups { groups: split, wanted: tasks.len() as u64 - changed, done }, obstacles)
 }
 
 /// A group index and the index of a sample within the group.

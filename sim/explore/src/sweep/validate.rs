@@ -18,7 +18,11 @@ const WALL_NS_MAX: u64 = 1 << 60;
 const BUCKET_MAX: u64 = 3_775;
 
 pub(super) fn validate_sweep(stored: &StoredSweep) -> Result<(), InvalidValue> {
-    let summary = &stored.summary;
+    validate_summary(&stored.summary)?;
+    validate_groups_have_repros(stored)
+}
+
+pub(super) fn validate_summary(summary: &Summary) -> Result<(), InvalidValue> {
     validate_header(summary)?;
     for (index, variant) in summary.lanes.iter().enumerate() {
         let path = JsonPath::parse("lanes").join(index).join("tally");
@@ -28,7 +32,7 @@ pub(super) fn validate_sweep(stored: &StoredSweep) -> Result<(), InvalidValue> {
             validate_failures_have_groups(summary, variant, &path)?;
         }
     }
-    validate_groups(stored)
+    validate_groups(summary)
 }
 
 fn validate_header(summary: &Summary) -> Result<(), InvalidValue> {
@@ -117,7 +121,7 @@ fn validate_failures_have_groups(
     Ok(())
 }
 
-fn validate_groups(StoredSweep { summary, repros }: &StoredSweep) -> Result<(), InvalidValue> {
+fn validate_groups(summary: &Summary) -> Result<(), InvalidValue> {
     for (index, group) in summary.groups.iter().enumerate() {
         let path = JsonPath::parse("groups").join(index);
         check_at_most(group.runs, COUNT_MAX, path.join("runs"))?;
@@ -128,6 +132,15 @@ fn validate_groups(StoredSweep { summary, repros }: &StoredSweep) -> Result<(), 
                 "a run that passed",
             ));
         }
+    }
+    Ok(())
+}
+
+fn validate_groups_have_repros(
+    StoredSweep { summary, repros }: &StoredSweep,
+) -> Result<(), InvalidValue> {
+    for (index, group) in summary.groups.iter().enumerate() {
+        let path = JsonPath::parse("groups").join(index);
         let stem = &group.stem;
         // The groups of a killed sweep are rebuilt from its repros, so a repro may be missing.
         if summary.state != SweepStatus::Running && !repros.iter().any(|(other, _)| other == stem) {

@@ -101,6 +101,8 @@ fn build_charts(stats: &Stats) -> Vec<Chart<'_>> {
         }
     }
     charts
+        .retain(|chart| chart.lines.iter().any(|(_, line)| line.iter().flatten().any(|n| *n > 0)));
+    charts
 }
 
 fn rate_per_second(count: u64, over_time: &TimeSeries) -> u64 {

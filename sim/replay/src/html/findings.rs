@@ -1,6 +1,7 @@
 //! Report sections that explain a violation: the failure rate of reseeded runs, and the parts of
 //! the run that the violation depends on.
 
+use super::table::{Row, render_table};
 use crate::findings::{FailureRate, FailureRateJump, Findings, Necessity};
 use squall_check::markup::escape_markup;
 use std::fmt::Write;
@@ -84,19 +85,16 @@ pub(super) fn render_removal_trials(findings: &Findings) -> String {
     if findings.parts.is_empty() {
         return "<p>nothing could be left out</p>\n".to_string();
     }
-    let mut table = String::from("<div class=\"wide\"><table>\n");
     let (needed, others): (Vec<_>, Vec<_>) =
         findings.parts.iter().partition(|part| part.need == Necessity::Needed);
-    for part in needed.into_iter().chain(others) {
-        let class = if part.need == Necessity::Spare { " class=\"spare\"" } else { "" };
-        let event = part.event.map(|event| event.to_string()).unwrap_or_default();
-        let _ = writeln!(
-            table,
-            "<tr{class}><td>{}</td><td>{event}</td><td>{}</td><td>{}</td></tr>",
-            part.kind,
+    let rows = needed.into_iter().chain(others).map(|part| Row {
+        class: (part.need == Necessity::Spare).then_some("spare"),
+        cells: vec![
+            part.kind.to_string(),
+            part.event.map(|event| event.to_string()).unwrap_or_default(),
             escape_markup(&part.what),
-            escape_markup(&part.without)
-        );
-    }
-    table + "</table></div>\n"
+            escape_markup(&part.without),
+        ],
+    });
+    render_table(&[], &rows.collect::<Vec<Row>>())
 }

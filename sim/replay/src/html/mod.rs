@@ -7,6 +7,8 @@
 mod charts;
 mod drawing;
 mod findings;
+pub(crate) mod sweep_index;
+mod table;
 
 use crate::findings::{Findings, Necessity};
 use crate::recording::Recording;

@@ -242,11 +242,18 @@ fn format_what_if_verdict(
     let failure_rate = failure_rate
         .map(|(failing, runs)| format!("{failing} of {runs} random continuations still fail; "));
     let message = match (old.violation(), new.violation()) {
-        (_, None) => format!("the violation is gone; the run ends {}", new.describe_ending()),
+        (None, None) => format!("still no violation; the run ends {}", new.describe_ending()),
+        (None, Some(after)) => format!("a new violation: {} at {}", after.property, after.event),
+        (Some(_), None) if !matches!(new.outcome.ending, squall_engine::run::Ending::Passed) => {
+            format!("no verdict; the run ends {}", new.describe_ending())
+        }
+        (Some(_), None) => format!("the violation is gone; the run ends {}", new.describe_ending()),
         (Some(before), Some(after)) if before.signature() == after.signature() => {
             format!("the violation remains, at {}", after.event)
         }
-        (_, Some(after)) => format!("another violation: {} at {}", after.property, after.event),
+        (Some(_), Some(after)) => {
+            format!("another violation: {} at {}", after.property, after.event)
+        }
     };
     format!("{}{message}", failure_rate.unwrap_or_default())
 }

@@ -10,7 +10,7 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::{Report, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::Origin;
-use squall_explore::shrink::{ShrinkLimits, Size, shrink};
+use squall_explore::shrink::{ShrinkLimits, Size, shrink_with_obstacles};
 use squall_explore::story::{FirstEvents, StoryBuilder, WIDTH};
 use squall_explore::text::{shell_quote_path, wrap_list};
 use squall_explore::{Executor, FinishedRun, files, panics};
@@ -89,8 +89,10 @@ impl DiagnosticsCollector<'_> {
     fn shrink_plan(&mut self, plan: &Plan) -> Option<(Plan, Report)> {
         let subject = self.executor.subject();
         let mut run = self.executor.runner();
-        let shrunk =
-            shrink(subject, plan, ShrinkLimits::SHORT, &mut run, &mut |_, _, _| {}).ok()?;
+        let limits = ShrinkLimits::SHORT;
+        let outcome =
+            shrink_with_obstacles(subject, plan, limits, &mut run, &mut |_, _, _| {}).ok()?;
+        let (obstacles, shrunk) = (outcome.notable_obstacles(), outcome.result);
         let report = run(&shrunk.plan, None).ok()?.report;
         let message = find_violation(&report)?.sentence.clone();
         let (before, after) = (size_summary(&shrunk.before), size_summary(&shrunk.after));
@@ -99,8 +101,13 @@ impl DiagnosticsCollector<'_> {
             seed => format!(" (seed {seed})"),
         };
         let story = &mut self.diagnostics.story;
-        story.push(format!("  shrunk from {before} to {after}{seed}:"));
+        if shrunk.after.is_smaller_than(&shrunk.before) && before != after {
+            story.push(format!("  shrunk from {before} to {after}{seed}:"));
+        } else {
+            story.push(format!("  {}{seed}:", shrunk.after.describe_reduction(&shrunk.before)));
+        }
         story.push(format!("  {message}"));
+        story.extend(obstacles.iter().map(|obstacle| format!("  no smaller: {obstacle}")));
         let mut changed: Vec<String> = shrunk.changed.iter().map(ToString::to_string).collect();
         if let Some(first) = changed.first_mut() {
             first.insert_str(0, "changed: ");

@@ -39,7 +39,7 @@ fn unknown_name_suggests_closest_match() {
     );
     assert_usage_error(
         "run office",
-        "squall: no scenario named `office`; `office/*` matches the scenarios of that protocol",
+        "squall: no scenario named `office`; `office/**` matches the scenarios of that protocol",
     );
     assert_usage_error(
         "run something/else",

@@ -147,7 +147,10 @@ fn time_limit_applies_to_shrink_explain_and_report() {
     // With one job, all runs execute on this thread. The mock clock advances one second per run.
     let env = CliEnv { clock: &|| Duration::from_secs(RUNS.get()), ..CliEnv::default() };
     for (command, want) in [
-        (format!("shrink {OVERFLOW} --out {path}/small.json"), "stopped, may not be minimal"),
+        (
+            format!("shrink {OVERFLOW} --out {path}/small.json"),
+            "stopped, so the run may not be minimal",
+        ),
         (format!("explain {OVERFLOW}"), "time ran out"),
         (format!("report {OVERFLOW} --html {path}/a.html"), "time ran out"),
         (format!("report {OVERFLOW} --no-shrink --html {path}/b.html"), "time ran out"),

@@ -46,6 +46,9 @@ pub(super) fn bench_kernel(
         };
         return Err(CliError::Usage(format!("no workload named `{unknown}`; {hint}")));
     }
+    if all.is_empty() {
+        return Err(CliError::Usage("this program has no workloads to measure".to_string()));
+    }
     if !options.json {
         console.print_line("million deliveries per second")?;
         console.print_line(&format!("{:<12} {:>9} {:>9} {:>9}", "", "squall", "bare", "ratio"))?;

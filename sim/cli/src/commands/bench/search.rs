@@ -157,6 +157,10 @@ fn scenarios_with_known_bugs<'a>(
             });
         }
     }
+    if variants.is_empty() {
+        let message = "no scenario expects a violation, so there is nothing to find";
+        return Err(CliError::Usage(message.to_string()));
+    }
     Ok(variants)
 }
 

@@ -15,7 +15,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
-use crate::output::formatting::shell_quote;
+use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::json;
 use crate::output::verdict::{VerdictInput, format_heading, format_verdict};
 use serde_json::Value;
@@ -503,13 +503,13 @@ fn format_command(
     let sets: String =
         options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let flags = format_limit_flags(subcommand, options);
-    format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote(name))
+    format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote_path(name))
 }
 
 /// Formats the command that passes a repro to `subcommand`.
 fn format_repro_command(program: &str, subcommand: &str, path: &str, options: &RunArgs) -> String {
     let flags = format_limit_flags(subcommand, options);
-    format!("{program} {subcommand} {}{flags}", shell_quote(path))
+    format!("{program} {subcommand} {}{flags}", shell_quote_path(path))
 }
 
 /// Formats `--isolate` and `--handler-timeout` for a suggested command. `replay` accepts only

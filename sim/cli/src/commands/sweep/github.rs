@@ -1,8 +1,9 @@
 //! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
-use super::report::{format_rerun_command, plan_file_path};
+use super::report::{ReportOptions, format_rerun_command, plan_file_path};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::text::to_single_line;
@@ -14,7 +15,8 @@ use std::path::{Path, PathBuf};
 /// to the step summary. Does nothing outside GitHub Actions.
 pub(super) fn report_to_github(
     summary: &Summary,
-    out: &str,
+    options: &ReportOptions<'_>,
+    paths: &HostPaths,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     if (console.environment)("GITHUB_ACTIONS").as_deref() != Some("true") {
@@ -26,10 +28,14 @@ pub(super) fn report_to_github(
     let missing =
         || summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation());
     for group in new_groups() {
-        console.eprint_line(&failure_annotation(group, out, root.as_deref()));
+        console.eprint_line(&paths.redact(&failure_annotation(
+            group,
+            options.out,
+            root.as_deref(),
+        )));
     }
     for variant in missing() {
-        console.eprint_line(&missing_violation_annotation(variant, root.as_deref()));
+        console.eprint_line(&paths.redact(&missing_violation_annotation(variant, root.as_deref())));
     }
     let gaps = || {
         summary
@@ -40,10 +46,13 @@ pub(super) fn report_to_github(
     for (variant, gap) in gaps() {
         let (level, title) =
             if gap.is_vacuous { ("error", "vacuous") } else { ("warning", "not tested") };
-        let message = escape_data(&format!("{}: {}", variant.scenario, gap.message()));
+        let message =
+            escape_data(&paths.redact(&format!("{}: {}", variant.scenario, gap.message())));
         console.eprint_line(&format!("::{level} title={title}::{message}"));
     }
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
+    let escape_markdown = |text: &str| escape_markdown(&paths.redact(text));
+    let program = paths.portable_program(&console.program);
     let mut text =
         format!("### squall: {} runs, {} groups\n\n", summary.runs, new_groups().count());
     if new_groups().next().is_some() {
@@ -55,7 +64,9 @@ pub(super) fn report_to_github(
         let Finding { signature, scenario, runs, seed, sentence: message, .. } = group;
         let (signature, rerun_command) = (
             format_inline_code(signature),
-            format_inline_code(&format_rerun_command(summary, group, out, &console.program)),
+            format_inline_code(
+                &paths.redact(&format_rerun_command(summary, group, options, &program)),
+            ),
         );
         let (scenario, message) = (escape_markdown(scenario), escape_markdown(message));
         text.push_str(&format!(

@@ -12,7 +12,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::available_cores;
-use crate::output::formatting::{format_number, shell_quote, to_single_line};
+use crate::output::formatting::{format_number, shell_quote_path, to_single_line};
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
 };
@@ -56,21 +56,21 @@ pub(crate) fn merge(
     merged.exit = exit.code();
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
+    let paths = output::host_paths(&merged, &options.out, console);
     let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
-        .and_then(|others| output::write_results(catalogue, &dir, &merged, &others, &host));
-    let dirs = options.dirs.iter().map(|name| shell_quote(name));
+        .and_then(|others| output::write_results(catalogue, &merged, &others, &host, &paths));
+    let dirs = options.dirs.iter().map(|name| shell_quote_path(name));
     let dirs = dirs.collect::<Vec<_>>().join(" ");
-    let command = format!("{} merge {dirs} --out {}", console.program, shell_quote(&options.out));
-    print_sweep_report(
-        &merged,
-        &ReportOptions { out: &options.out, json: options.json, command },
-        console,
-    )?;
+    let command =
+        format!("{} merge {dirs} --out {}", console.program, shell_quote_path(&options.out));
+    let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
+    let report_options = ReportOptions { out, json, command, limit: None, obstacles };
+    print_sweep_report(&merged, &report_options, console)?;
     console.flush()?;
     for remark in problems.iter().chain(&rechecked.warnings) {
         console.eprint_line(&format!("squall: {}", to_single_line(remark)));
     }
-    github::report_to_github(&merged, &options.out, console)?;
+    github::report_to_github(&merged, &report_options, &paths, console)?;
     if !reproduced? || rechecked.diverged {
         console.eprint_line(NOT_DETERMINISTIC);
         return Ok(exit.max_severity(Exit::Nondeterministic));

@@ -103,9 +103,11 @@ pub(crate) fn sweep(
 
     let state = if interrupted() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
-    let finished = finalizer.finalize(&progress.findings, console)?;
+    let mut finished = finalizer.finalize(&progress.findings, console)?;
+    let obstacles = std::mem::take(&mut finished.obstacles);
     let summary = summary_builder.build_summary(&progress, finished, state);
-    let written = output::write_results(catalogue, &dir, &summary, &summary.groups, &host);
+    let paths = output::host_paths(&summary, &options.out, console);
+    let written = output::write_results(catalogue, &summary, &summary.groups, &host, &paths);
     let written = written.and_then(|reproduced| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
             baseline::write_baseline(path, known, &summary.groups)?;
@@ -113,12 +115,13 @@ pub(crate) fn sweep(
         Ok(reproduced)
     });
     let command = options.format_rerun_command(&console.program);
-    let report_options = ReportOptions { out: &options.out, json: options.json, command };
+    let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
+    let report_options = ReportOptions { out, json, command, limit, obstacles };
     print_sweep_report(&summary, &report_options, console)?;
     if let Some(points) = &points {
         crash_points::report_crash_points(points.points(), &dir, options.json, console)?;
     }
-    github::report_to_github(&summary, &options.out, console)?;
+    github::report_to_github(&summary, &report_options, &paths, console)?;
     // Check for write errors only now, so that the findings are printed even if writing failed.
     if !written? {
         console.flush()?;
@@ -151,7 +154,10 @@ fn run_with_progress(
     console: &mut Console<'_>,
 ) -> Result<Progress, CliError> {
     let save_summary = |progress: &Progress| {
-        let found = FinalGroups { groups: progress.findings.sorted_by_severity(), unshrunk: 0 };
+        let found = FinalGroups {
+            groups: progress.findings.sorted_by_severity(),
+            ..FinalGroups::default()
+        };
         host.dir.write_summary(&summary_builder.build_summary(
             progress,
             found,

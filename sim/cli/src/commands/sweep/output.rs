@@ -6,7 +6,9 @@
 use super::host::SweepHost;
 use super::shrinking::FinalGroups;
 use crate::catalogue::Catalogue;
+use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::host::paths::HostPaths;
 use serde_json::{Value, json};
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
@@ -71,15 +73,22 @@ pub(super) fn has_unmet_expectations(variant: &VariantSummary) -> bool {
         && (variant.tally.lacks_expected_violation() || variant.tally.is_vacuous())
 }
 
+/// Returns the directories to hide in the reports of a sweep whose output directory is `out`.
+pub(super) fn host_paths(summary: &Summary, out: &str, console: &Console<'_>) -> HostPaths {
+    let scenarios = summary.lanes.iter().map(|variant| variant.scenario.as_str());
+    HostPaths::new(console).with_inputs(scenarios).with_inputs([out])
+}
+
 /// Writes the traces of the `traced` groups, then the reports and the summary. Returns true if
 /// every traced run reproduced its recorded result.
 pub(super) fn write_results(
     catalogue: &Catalogue,
-    dir: &OutputDir,
     summary: &Summary,
     traced: &[Finding],
     host: &SweepHost<'_>,
+    paths: &HostPaths,
 ) -> Result<bool, CliError> {
+    let dir = host.dir;
     if let Some(message) = dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
@@ -90,7 +99,7 @@ pub(super) fn write_results(
     let mut coverage = coverage_json(summary).to_string();
     coverage.push('\n');
     dir.write("coverage.json", coverage.as_bytes())?;
-    dir.write("junit.xml", super::junit::format_junit_report(summary).as_bytes())?;
+    dir.write("junit.xml", paths.redact(&super::junit::format_junit_report(summary)).as_bytes())?;
     dir.write_summary(summary)?;
     Ok(reproduced)
 }

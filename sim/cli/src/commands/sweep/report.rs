@@ -3,14 +3,19 @@
 use super::output::{has_unmet_expectations, sweep_exit_code};
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
-use crate::output::formatting::{format_count, format_duration, format_number, shell_quote};
+use crate::options::LimitArgs;
+use crate::output::formatting::{
+    format_count, format_duration, format_number, shell_quote, shell_quote_path,
+};
 use crate::output::json::VERSION;
-use crate::output::shrink_summary::format_changed_settings;
+use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::tally;
 use crate::output::verdict::format_row;
 use serde_json::{Value, json};
+use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{Finding, ShrinkSummary, Summary, SweepStatus, VariantSummary};
 use squall_explore::{RunVerdict, Tally};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 /// Maximum number of failure groups for which a rerun command is printed.
@@ -23,6 +28,10 @@ pub(super) struct ReportOptions<'a> {
     pub(super) json: bool,
     /// The full command line that repeats the sweep.
     pub(super) command: String,
+    /// The sweep's `--isolate` and `--handler-timeout`, which its runs need again.
+    pub(super) limit: Option<&'a LimitArgs>,
+    /// The reasons why each group's run is no smaller, indexed by the group's file stem.
+    pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
 }
 
 pub(super) fn print_sweep_report(
@@ -38,9 +47,11 @@ pub(super) fn print_sweep_report(
     }
     let paint = console.paint;
     let mut lines = vec![String::new(), format_verdict(summary, paint)];
-    lines.extend(
-        summary.groups.iter().enumerate().flat_map(|(i, group)| format_group(i, group, paint)),
-    );
+    for (index, group) in summary.groups.iter().enumerate() {
+        lines.extend(format_group(index, group, paint));
+        let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
+        lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
+    }
     lines.extend(match summary.lanes.as_slice() {
         [variant] => [
             format_coverage_rows(&variant.tally, paint),
@@ -150,6 +161,7 @@ fn describe_shortest_run(group: &Finding) -> String {
     let ShrinkSummary { before, after, alike: same_cause_runs, of: shrunk_runs, complete, .. } =
         shrunk;
     let shrink_note = match (shrunk.fingerprint, complete) {
+        (None, _) if !after.is_smaller_than(before) => String::new(),
         (None, _) => " before time ran out".to_string(),
         (Some(_), false) => ", may not be minimal".to_string(),
         (Some(_), true) => String::new(),
@@ -163,10 +175,9 @@ fn describe_shortest_run(group: &Finding) -> String {
         false => String::new(),
     };
     format!(
-        "seed {}, shrunk from {} to {}, {}, {}{shrink_note}{cause_note}",
+        "seed {}, {}, {}, {}{shrink_note}{cause_note}",
         group.seed,
-        format_number(before.events),
-        format_count(after.events, "event"),
+        after.describe_reduction(before),
         format_count(after.faults, "fault"),
         format_count(after.operations, "operation"),
     )
@@ -243,7 +254,7 @@ fn format_next_commands(
     let mut commands: Vec<String> = groups
         .clone()
         .take(MAX_RERUN_COMMANDS)
-        .map(|group| format_rerun_command(summary, group, options.out, &console.program))
+        .map(|group| format_rerun_command(summary, group, options, &console.program))
         .collect();
     if !summary.groups.iter().any(Finding::is_new_failure) && sweep_exit_code(summary) != Exit::Fine
     {
@@ -255,14 +266,19 @@ fn format_next_commands(
     let mut lines: Vec<String> = commands.iter().map(|command| line("again", command)).collect();
     let has_plan_file = |group: &&Finding| Path::new(&plan_file_path(group, options.out)).is_file();
     if let Some(first) = groups.clone().next().filter(has_plan_file) {
-        let file = shell_quote(&plan_file_path(first, options.out));
-        let next = match first.shrunk {
-            Some(_) => [("watch", "replay"), ("why", "explain")],
-            None => [("watch", "replay"), ("smaller", "shrink")],
-        };
-        let next =
-            next.map(|(name, verb)| line(name, &format!("{} {verb} {file}", console.program)));
-        lines.extend(next);
+        let (program, file) =
+            (&console.program, shell_quote_path(&plan_file_path(first, options.out)));
+        let flags = options.limit.map(LimitArgs::format_flags).unwrap_or_default();
+        let isolate = options.limit.map_or("", |limit| limit.isolation.format_flag());
+        lines.push(line("watch", &format!("{program} replay {file}{isolate}")));
+        // A run without a verdict has no violation to shrink or explain.
+        if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
+            let (name, verb) =
+                if first.shrunk.is_some() { ("why", "explain") } else { ("smaller", "shrink") };
+            lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
+        }
+        let dir = shell_quote_path(options.out);
+        lines.push(line("report", &format!("{program} report {dir}{isolate}")));
     }
     let blank = (!lines.is_empty()).then(String::new);
     blank.into_iter().chain(lines).collect()
@@ -273,17 +289,22 @@ fn format_next_commands(
 pub(super) fn format_rerun_command(
     summary: &Summary,
     group: &Finding,
-    out: &str,
+    options: &ReportOptions<'_>,
     program: &str,
 ) -> String {
-    let file = plan_file_path(group, out);
+    let file = plan_file_path(group, options.out);
+    let flags = options.limit.map(LimitArgs::format_flags).unwrap_or_default();
     if Path::new(&file).is_file() {
-        return format!("{program} run {}", shell_quote(&file));
+        return format!("{program} run {}{flags}", shell_quote_path(&file));
     }
     let varied = group.varied.iter().map(|(key, value)| format!("{key}={value}"));
     let sets = summary.swept.sets.iter().cloned().chain(varied);
     let sets: String = sets.map(|set| format!(" --set {}", shell_quote(&set))).collect();
-    format!("{program} run {} --seed {}{sets}", shell_quote(&group.scenario), group.seed)
+    format!(
+        "{program} run {} --seed {}{sets}{flags}",
+        shell_quote_path(&group.scenario),
+        group.seed
+    )
 }
 
 /// Returns the path of a failure group's plan file.
@@ -307,12 +328,12 @@ fn group_json(
         "known": group.known,
         "runs": group.runs,
         "seed": group.seed.to_string(),
-        "varied": group.varied.iter().cloned().collect::<std::collections::BTreeMap<_, _>>(),
+        "varied": group.varied.iter().cloned().collect::<BTreeMap<_, _>>(),
         "events": group.events,
         "sentence": group.sentence,
         "file": plan_file_path(group, options.out),
         "shrunk": group.shrunk,
-        "again": format_rerun_command(summary, group, options.out, &console.program),
+        "again": format_rerun_command(summary, group, options, &console.program),
     })
 }
 

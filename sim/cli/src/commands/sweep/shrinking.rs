@@ -6,9 +6,12 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use squall_explore::Executor;
 use squall_explore::repro::Origin;
+use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
-    FailureGroup, Finding, Findings, ShrinkOptions, SplitGroups, SweepEnvironment, shrink_and_split,
+    FailureGroup, Finding, Findings, ShrinkOptions, SplitGroups, SweepEnvironment,
+    shrink_and_split_with_obstacles,
 };
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Shrinks and saves the findings after all seeds have run.
@@ -31,10 +34,12 @@ pub(super) enum ShrinkMode {
 }
 
 /// The final failure groups, and the number of runs that could not be shrunk in time.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct FinalGroups {
     pub(super) groups: Vec<Finding>,
     pub(super) unshrunk: u64,
+    /// The reasons why each group's run is no smaller, indexed by the group's file stem.
+    pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
 }
 
 impl Finalizer<'_> {
@@ -54,8 +59,8 @@ impl Finalizer<'_> {
         let subject =
             |plan: &squall_engine::plan::Plan| self.catalogue.subject(&plan.scenario.protocol);
         let shrinker = ShrinkOptions { jobs: self.jobs, subject: &subject, outside: &host };
-        let SplitGroups { groups, wanted: total, done } =
-            shrink_and_split(findings, &shrinker, &mut |done, total_runs| {
+        let (SplitGroups { groups, wanted: total, done }, obstacles) =
+            shrink_and_split_with_obstacles(findings, &shrinker, &mut |done, total_runs| {
                 console.show_progress(&format!("shrinking, {done} of {total_runs} runs"));
             });
         console.show_progress("");
@@ -63,7 +68,7 @@ impl Finalizer<'_> {
             self.write_group_repro(group)?;
         }
         let groups = groups.into_iter().map(|group| group.finding).collect();
-        Ok(FinalGroups { groups, unshrunk: total - done })
+        Ok(FinalGroups { groups, unshrunk: total - done, obstacles })
     }
 
     /// Writes up to `limit` of each group's shortest runs without shrinking them.
@@ -82,7 +87,7 @@ impl Finalizer<'_> {
             }
         }
         let groups = sampled.into_iter().map(|(finding, _)| finding).collect();
-        Ok(FinalGroups { groups, unshrunk: 0 })
+        Ok(FinalGroups { groups, ..FinalGroups::default() })
     }
 
     fn write_group_repro(&self, group: &FailureGroup) -> Result<(), CliError> {

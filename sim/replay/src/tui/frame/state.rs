@@ -57,7 +57,10 @@ fn render_node_table(scene: &RenderContext<'_>, width: usize, max_rows: usize) -
     let (roles, wide) = build_column("role", &shown, |node| {
         truncate_end(&format_role(recording, node, at), MAX_ROLE_WIDTH)
     });
-    columns.push((roles, wide.max(max_role_width(recording, &shown))));
+    let role_width = max_role_width(recording, &shown);
+    if role_width > 0 || shown.iter().any(|node| recording.status(*node, at) != NodeStatus::Up) {
+        columns.push((roles, wide.max(role_width)));
+    }
     let mut used_width: usize = columns.iter().map(|(_, width)| width + 1).sum();
     for name in select_fields(recording, &shown, width - used_width.min(width)) {
         let value = |node: usize| {

@@ -1,0 +1,111 @@
+//! Writes the reports of a sweep: a page for each failure group, and an index that links them.
+
+use super::{ReportArgs, ReportPage, render_report};
+use crate::catalogue::Catalogue;
+use crate::host::console::Console;
+use crate::host::exit::{CliError, Exit};
+use crate::host::paths::HostPaths;
+use crate::ops::inputs::is_file_path;
+use crate::ops::limits::{SearchLimits, search_exit_status};
+use crate::ops::recording::load_run;
+use crate::options::SourceArgs;
+use crate::output::formatting::{format_count, to_single_line};
+use squall_explore::sweep::{Finding, read_summary};
+use squall_explore::{RunVerdict, files};
+use squall_replay::{GroupReport, render_sweep_index};
+use std::path::{Path, PathBuf};
+
+/// Returns true if the argument names a directory, whether it exists or not.
+pub(super) fn is_sweep_argument(catalogue: &Catalogue, source: &SourceArgs) -> bool {
+    let (name, path) = (source.source.as_str(), Path::new(&source.source));
+    if catalogue.scenario_text(name).is_some() {
+        return false;
+    }
+    let is_directory_name = name == "squall-out"
+        || name.ends_with('/')
+        || (is_file_path(name) && path.extension().is_none());
+    path.is_dir() || (is_directory_name && source.seed.is_none() && !path.exists())
+}
+
+/// Writes the index, and the report of each group next to it.
+pub(super) fn write_sweep_reports(
+    catalogue: &Catalogue,
+    options: &ReportArgs,
+    limits: SearchLimits,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let SourceArgs { source: dir, seed, sets, .. } = &options.source;
+    let summary = read_summary(Path::new(dir))?;
+    if seed.is_some() || !sets.is_empty() {
+        let message = format!("{dir} is the directory of a sweep: omit --seed and --set");
+        return Err(CliError::Usage(message));
+    }
+    let index = options.html.as_ref().map_or(Path::new(dir).join("index.html"), PathBuf::from);
+    let (mut reports, mut is_incomplete) = (Vec::new(), false);
+    for group in &summary.groups {
+        let report = match render_group(catalogue, group, options, limits, console) {
+            Ok(page) => {
+                let file = format!("{}.html", group.stem);
+                files::write(&index.with_file_name(&file), page.html).map_err(CliError::Usage)?;
+                is_incomplete |= page.is_incomplete;
+                GroupReport::File(file)
+            }
+            Err(reason) => {
+                let warning = format!("no report for {}: {reason}", group.signature);
+                console.eprint_line(&format!("squall: {}", to_single_line(&warning)));
+                GroupReport::Missing(reason)
+            }
+        };
+        reports.push(report);
+    }
+    let scenarios = summary.lanes.iter().map(|variant| variant.scenario.as_str());
+    let paths = HostPaths::new(console).with_inputs(scenarios).with_inputs([dir.as_str()]);
+    let page = paths.redact(&render_sweep_index(&summary, &reports));
+    let exit = search_exit_status(is_incomplete, console);
+    files::write(&index, page).map_err(CliError::Usage)?;
+    let written = reports.iter().filter(|report| matches!(report, GroupReport::File(_))).count();
+    let contents = match summary.groups.len() {
+        0 => "the sweep has no failure groups".to_string(),
+        _ => format!("it links {}", format_count(written as u64, "report")),
+    };
+    console.eprint_line(&format!("index written to {}; {contents}", index.display()));
+    Ok(exit)
+}
+
+/// Renders a group's report from its repro. Uses the trace if the repro cannot be run or no longer
+/// fails in the same way. Returns the reason if neither shows the failure.
+fn render_group(
+    catalogue: &Catalogue,
+    group: &Finding,
+    options: &ReportArgs,
+    limits: SearchLimits,
+    console: &mut Console<'_>,
+) -> Result<ReportPage, String> {
+    // The stem comes from a file, and must not lead out of the directory.
+    if group.stem.contains(std::path::is_separator) {
+        return Err(format!("`{}` is not a file name", group.stem));
+    }
+    let is_violation = !matches!(group.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps);
+    let mut first_problem = None;
+    for extension in ["json", "trace"] {
+        let path = Path::new(&options.source.source).join(format!("{}.{extension}", group.stem));
+        if !path.is_file() {
+            continue;
+        }
+        let mut options = options.clone();
+        options.source.source = path.display().to_string();
+        options.no_shrink |= group.shrunk.is_some();
+        let page = load_run(catalogue, &options.source, console).and_then(|run| {
+            let signature = run.recording.violation().map(|violation| violation.signature());
+            if is_violation && signature.as_ref() != Some(&group.signature) {
+                return Err(CliError::Usage("its run no longer fails in this way".to_string()));
+            }
+            render_report(run, &options, limits, console)
+        });
+        match page {
+            Ok(page) => return Ok(page),
+            Err(error) => first_problem = first_problem.or(Some(error.into_message())),
+        }
+    }
+    Err(first_problem.unwrap_or_else(|| "its repro and its trace are missing".to_string()))
+}
