@@ -10,6 +10,7 @@ use crate::base::digest::Digest;
 use crate::base::ids::Time;
 use crate::config::plan::Plan;
 use crate::config::scenario::protocol_info::{FINAL_READS, PROGRESS, ROLES, SERVES, SERVICE};
+use crate::sim::BoundSeries;
 use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -77,6 +78,9 @@ pub struct Outcome {
     pub unfired: Vec<String>,
     /// The names of the metrics whose bounds were not checked because there were no samples.
     pub unsampled: Vec<String>,
+    /// If the violation is that of a bound, the measure over time and when it crossed the bound.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bound_series: Option<Box<BoundSeries>>,
     /// Warnings about likely mistakes in the protocol.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub oversights: Vec<ProtocolWarning>,

@@ -17,6 +17,7 @@ pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{capture, determinism, isolated, panics, watchdog, worker};
+pub use results::bound_chart;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::symptom::Symptom;
 pub use results::tally::{Failures, Tally};

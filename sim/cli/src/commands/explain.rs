@@ -6,7 +6,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::explanation::explain_with_progress;
+use crate::ops::explanation::{chart_violated_bound, explain_with_progress};
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::repro_file::planner_from_origin;
@@ -74,7 +74,8 @@ pub(crate) fn explain(
         object["complete"] = (!timed_out).into();
         console.print_line(&object.to_string())?;
     } else {
-        for line in format_explanation(&explanation, timed_out, console.paint) {
+        let chart = chart_violated_bound(subject, &plan, &explanation, console, limits)?;
+        for line in format_explanation(&explanation, chart, timed_out, console.paint) {
             console.print_line(&line)?;
         }
     }
@@ -85,6 +86,7 @@ pub(crate) fn explain(
 /// Formats the full explanation. `timed_out` is true if the analysis was cut short by the deadline.
 fn format_explanation(
     explanation: &Explanation,
+    chart: Vec<String>,
     timed_out: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
@@ -95,6 +97,7 @@ fn format_explanation(
     lines.push(format!("{head} at {event}, {at} ms simulated"));
     lines.extend(paint.wrap_message(violation.sentence.trim(), 2));
     lines.push(format!("  fingerprint {}", explanation.fingerprint));
+    lines.extend(chart);
     push_section_title(&mut lines, "space-time", paint);
     lines.extend(render_diagram(explanation, paint));
     push_section_title(&mut lines, "story", paint);

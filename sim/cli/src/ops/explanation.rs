@@ -5,6 +5,7 @@ use crate::host::exit::CliError;
 use crate::ops::limits::SearchLimits;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Planner, Subject};
+use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::explain::{Explanation, Options, Scope, explain_with};
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
@@ -39,4 +40,20 @@ pub(crate) fn explain_with_progress(
             "{name}: nothing to explain: no property was violated ({ending})"
         )),
     })
+}
+
+/// Reruns the plan to chart the measure whose bound it violates. Returns no lines for any other
+/// violation.
+pub(crate) fn chart_violated_bound(
+    subject: &dyn Subject,
+    plan: &Plan,
+    explanation: &Explanation,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Result<Vec<String>, CliError> {
+    if !plan.measures.contains_key(&explanation.violation.property) {
+        return Ok(Vec::new());
+    }
+    let run = limits.executor(subject, console).run_without_history(plan.clone(), None)?;
+    Ok(format_bound_chart(plan, &run.report.outcome, console.paint.max_width()))
 }

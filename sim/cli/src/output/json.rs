@@ -8,6 +8,8 @@ use serde_json::{Map, Value, json};
 use squall_engine::derived::Quantity;
 use squall_engine::measure::Distribution;
 use squall_engine::run::Ending;
+use squall_engine::scenario::bound::Unit;
+use squall_engine::sim::{BoundSeries, SeriesPoint};
 use squall_engine::sim::{
     DerivedValue, MeasureSeries, MeasureStats, PhaseStats, Progress, PropertyStatus, SampleSummary,
     Stats, Tally, TimeSeries,
@@ -90,6 +92,42 @@ fn violation_to_json(run: &FinishedRun) -> Value {
         "at_ns": violation.at.as_nanos(),
         "witnesses": violation.witnesses,
         "panicked_at": run.panicked_at,
+        "bound": run.report.outcome.bound_series.as_deref().map(bound_to_json),
+    })
+}
+
+/// Serializes a violated bound. Values have the same units as in `measures`.
+fn bound_to_json(series: &BoundSeries) -> Value {
+    let (unit, size) = match series.unit {
+        Unit::Span => ("ns", 1.0),
+        Unit::Ratio => ("ratio", 1e6),
+        Unit::Rate => ("per_second", 1e3),
+        Unit::Number => ("number", 1e6),
+    };
+    let value = |value: u64| series.scaled(value) as f64 / size;
+    let point = |point: &SeriesPoint| {
+        let (from, until) = (point.from.as_nanos(), point.until.as_nanos());
+        json!({ "from_ns": from, "until_ns": until, "value": point.value.map(value) })
+    };
+    let crossing = series.crossing.map(|crossing| {
+        json!({
+            "at_ns": crossing.at.as_nanos(),
+            "until_ns": crossing.until.map(|until| until.as_nanos()),
+            "event": crossing.event,
+            "at_end": crossing.at_end,
+        })
+    });
+    json!({
+        "measure": series.measure,
+        "part": series.part,
+        "kind": series.kind,
+        "key": series.key,
+        "unit": unit,
+        "limit": series.bound.raw() as f64 / size,
+        "value": value(series.value),
+        "checked_from_ns": series.checked_from.as_nanos(),
+        "crossing": crossing,
+        "series": series.points.iter().map(point).collect::<Vec<Value>>(),
     })
 }
 

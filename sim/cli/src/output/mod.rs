@@ -1,5 +1,6 @@
 //! Formats results for the terminal and as JSON.
 
+mod checked_measure;
 pub(crate) mod event_log;
 pub(crate) mod formatting;
 pub(crate) mod ingredients;

@@ -3,6 +3,7 @@
 //! A passing run takes at most 15 lines, including the heading.
 
 use crate::host::console::OutputStyle;
+use crate::output::checked_measure::{checked_item, checked_latency};
 use crate::output::formatting::{
     format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
     wrap_list,
@@ -19,6 +20,7 @@ use squall_engine::sim::{
     Violation,
 };
 use squall_engine::subject::Subject;
+use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::story::Story;
 use squall_explore::text::wrap_words;
 use squall_explore::{FinishedRun, RunVerdict};
@@ -51,6 +53,7 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     let mut lines = vec![String::new()];
     lines.extend(format_headline(input, paint));
     lines.extend(input.note.iter().flat_map(|note| paint.wrap_message(note, 2)));
+    lines.extend(format_bound_chart(&input.run.plan, &input.run.report.outcome, paint.max_width()));
     if let Some(story) = input.story {
         lines.push(String::new());
         lines.extend(story.lines(paint.max_width(), |line| paint.bold(line)));
@@ -252,8 +255,9 @@ fn operation_items(run: &FinishedRun) -> Vec<String> {
         let sent = format!("none; {} sent", format_count(stats.sent, "message"));
         return vec![sent, format!("{} lost", format_number(stats.lost))];
     }
+    let (label, latency) = checked_latency(&run.report.outcome);
     let mut items =
-        format_operation_counts([stats.ok, stats.unknown, stats.failed], &stats.latency);
+        format_counts_and_latency([stats.ok, stats.unknown, stats.failed], &label, latency);
     let messages_per_operation = format_ratio(stats.sent, stats.operations());
     let last = items.pop().unwrap_or_default();
     items.push(format!("{last}; {messages_per_operation} messages each"));
@@ -261,8 +265,13 @@ fn operation_items(run: &FinishedRun) -> Vec<String> {
 }
 
 /// Formats operation counts by result (`61 ok`, `3 unknown`, …), followed by latency percentiles.
-pub(crate) fn format_operation_counts(
+pub(crate) fn format_operation_counts(counts: [u64; 3], latency: &Distribution) -> Vec<String> {
+    format_counts_and_latency(counts, "latency", latency)
+}
+
+fn format_counts_and_latency(
     [ok, unknown, failed]: [u64; 3],
+    label: &str,
     latency: &Distribution,
 ) -> Vec<String> {
     let mut items =
@@ -271,7 +280,7 @@ pub(crate) fn format_operation_counts(
     match format_distribution(latency, true) {
         None => items.push(failed),
         Some(text) => {
-            let text = format!("{failed}; latency {text}");
+            let text = format!("{failed}; {label} {text}");
             items.extend(text.split(", ").map(str::to_string));
         }
     }
@@ -348,9 +357,10 @@ fn measure_items(run: &FinishedRun) -> Vec<String> {
     let items = reported.map(|measure| {
         let spread = format_distribution(&measure.samples, measure.time);
         let spread = spread.unwrap_or_else(|| format_number(measure.count));
-        format!("{} {spread}", measure.name)
+        let checked = checked_item(&run.report.outcome, &measure.name);
+        checked.unwrap_or_else(|| format!("{} {spread}", measure.name))
     });
-    items.chain(derived_measure_items(stats)).collect()
+    items.chain(derived_measure_items(&run.report.outcome)).collect()
 }
 
 fn event_items(run: &FinishedRun) -> Vec<String> {
@@ -548,7 +558,8 @@ fn align_columns(rows: &[Vec<String>]) -> Vec<String> {
 
 /// Formats each derived metric as a list item, such as `goodput 758.2/s`. If the scenario bounds a
 /// metric for only part of the run, shows the value for that part.
-fn derived_measure_items(stats: &Stats) -> Vec<String> {
+fn derived_measure_items(outcome: &Outcome) -> Vec<String> {
+    let stats = &outcome.stats;
     let is_protocol_measure = |name: &str| {
         !is_client_measure(name) && !["retry-ratio", PER_NODE_MESSAGE_RATE].contains(&name)
     };
@@ -556,7 +567,7 @@ fn derived_measure_items(stats: &Stats) -> Vec<String> {
         stats.derived.iter().filter(|measure| measure.asked || is_protocol_measure(&measure.name));
     let item = |measure: &DerivedValue| {
         let value = measure.judged.filter(|_| measure.asked).or(measure.whole)?;
-        Some(format!("{} {value}", measure.name))
+        checked_item(outcome, &measure.name).or_else(|| Some(format!("{} {value}", measure.name)))
     };
     shown.filter_map(item).collect()
 }

@@ -11,7 +11,7 @@ use super::extension::Extension;
 use super::nodes::{NodeState, Nodes};
 use super::queue::Queue;
 use super::send_log::SendTracker;
-use super::stats::{Stats, StatsAggregator};
+use super::stats::{Stamp, Stats, StatsAggregator};
 use super::{Overflow, Scheduled, Violation};
 use crate::api::decider::Decider;
 use crate::api::event::{Event, EventKind};
@@ -314,16 +314,39 @@ impl Core {
         Digest(self.digest.finish())
     }
 
+    /// Takes the statistics snapshots that are due by `now`.
+    #[cold]
+    pub(super) fn take_snapshot(&mut self, now: Time) {
+        self.ledger.take_snapshot(now, &self.stats, self.last_event);
+    }
+
+    /// Returns the stamp for a count or sample that `event` reports now.
+    pub(super) fn stamp(&self, event: EventId) -> Stamp {
+        Stamp { event, at: self.now, at_end: self.ledger.has_ended }
+    }
+
     /// Increments a counter, optionally attributing the increment to a node.
-    pub(super) fn record_count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
+    pub(super) fn record_count(
+        &mut self,
+        node: Option<NodeId>,
+        measure: &str,
+        by: u64,
+        event: EventId,
+    ) {
         self.stats.count(measure, by);
-        self.ledger.record_count(node, measure, by);
+        self.ledger.record_count(node, measure, by, self.stamp(event));
     }
 
     /// Records a sample of a metric, optionally attributing it to a node.
-    pub(super) fn record_sample(&mut self, node: Option<NodeId>, measure: &str, value: u64) {
+    pub(super) fn record_sample(
+        &mut self,
+        node: Option<NodeId>,
+        measure: &str,
+        value: u64,
+        event: EventId,
+    ) {
         let index = self.stats.sample(measure, value);
-        self.ledger.record_sample(node, index, value);
+        self.ledger.record_sample(node, index, value, self.stamp(event));
     }
 
     /// Returns true if no property has been violated and no limit has been reached.

@@ -44,8 +44,10 @@ impl Core {
                 let item = Scheduled::Synced { node: node as u32, boot: state.boots };
                 self.schedule(self.now + after, item);
             }
-            PlainEffect::Count { measure, by } => self.record_count(Some(id), measure, by),
-            PlainEffect::Sample { measure, value } => self.record_sample(Some(id), measure, value),
+            PlainEffect::Count { measure, by } => self.record_count(Some(id), measure, by, event),
+            PlainEffect::Sample { measure, value } => {
+                self.record_sample(Some(id), measure, value, event)
+            }
             PlainEffect::Broken(name) => {
                 let message =
                     format!("{} reported that the property does not hold", self.roster.name(id));

@@ -31,6 +31,7 @@ pub use checks::warnings::ProtocolWarning;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;
+pub use stats::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,
@@ -251,7 +252,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.previous_step_time = self.core.now;
             self.core.now = self.core.now.max(at);
             if self.core.ledger.is_due(self.core.now) {
-                self.core.ledger.take_snapshot(self.core.now, &self.core.stats);
+                self.core.take_snapshot(self.core.now);
             }
             self.execute_next_entry();
         }

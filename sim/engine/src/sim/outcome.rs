@@ -3,7 +3,7 @@
 use super::checks::bounds;
 use super::checks::cause::{Cause, UndecidedCheck};
 use super::core::Core;
-use super::{Overflow, Sim};
+use super::{BoundSeries, Overflow, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::Event;
 use crate::api::host::Host;
@@ -22,12 +22,14 @@ pub(crate) struct FinalChecks {
     undecided: Option<UndecidedCheck>,
     /// Metrics whose bounds could not be checked because they have no samples.
     unsampled: Vec<String>,
+    bound_series: Option<Box<BoundSeries>>,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Runs the end-of-run checks. `finished` is true if the run reached its planned end.
     pub(crate) fn run_final_checks(&mut self, finished: bool) -> FinalChecks {
         self.core.restore_statistics();
+        self.core.ledger.has_ended = true;
         self.measure_at_end();
         if finished {
             self.check_calm();
@@ -46,8 +48,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         // The only protocol code that runs after this point is the destructors, when the run is
         // dropped.
         self.core.enter_callback(Callback::Drop);
-        let unsampled = if finished { bounds::check_bounds(&mut self.core) } else { Vec::new() };
-        FinalChecks { undecided, unsampled }
+        let (unsampled, bound_series) =
+            if finished { bounds::check_bounds(&mut self.core) } else { (Vec::new(), None) };
+        FinalChecks { undecided, unsampled, bound_series }
     }
 
     /// Checks progress and the `eventually` properties at the planned end of the run. Later calls
@@ -83,7 +86,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Records any statistics snapshots that fall due between the last event and `end`.
     pub(crate) fn flush_statistics(&mut self, end: Time) {
         if self.core.ledger.is_due(end) {
-            self.core.ledger.take_snapshot(end, &self.core.stats);
+            self.core.take_snapshot(end);
         }
     }
 
@@ -123,7 +126,7 @@ impl Core {
         storm: &Storm,
         reproducible: bool,
     ) -> Outcome {
-        let FinalChecks { undecided, unsampled } = checks;
+        let FinalChecks { undecided, unsampled, bound_series } = checks;
         let (ending, cause) = match (&self.violation, self.overflow, undecided) {
             (Some(violation), _, _) => (Ending::Violated(violation.clone()), None),
             (None, Some(overflow), _) => {
@@ -147,6 +150,7 @@ impl Core {
             strikes: storm.injections().to_vec(),
             unfired: storm.untriggered_faults(),
             unsampled,
+            bound_series,
             oversights: self.collect_warnings(),
             reproducible,
             failed_at_end: self.failed_at_end,

@@ -40,6 +40,7 @@ impl FinishedRun {
             strikes: Vec::new(),
             unfired: triggered_faults.map(|fault| fault.name.clone()).collect(),
             unsampled: Vec::new(),
+            bound_series: None,
             oversights: Vec::new(),
             reproducible: false,
             failed_at_end: false,

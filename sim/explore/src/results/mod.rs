@@ -1,6 +1,7 @@
 //! Interprets finished runs: verdicts, failure grouping, coverage and the events behind a
 //! violation.
 
+pub mod bound_chart;
 pub mod causal_history;
 pub mod coverage;
 pub mod fingerprint;

@@ -4,6 +4,7 @@
 //! The report loads no external resources. Everything except the state inspector works without
 //! JavaScript.
 
+mod bound;
 mod charts;
 mod drawing;
 mod findings;
@@ -61,6 +62,7 @@ pub fn render_html(
         page += &format!("<p class=\"quiet\">{}</p>\n", escape_markup(line));
     }
     page += &format!("{}</header>\n<main>\n", render_verdict(recording));
+    page += &bound::render_bound_section(recording);
     push_section(&mut page, "Story", &render_story_table(recording, &story_events, findings));
     push_section(&mut page, "Space-time", &render_space_time(recording, &events, view.cursor));
     if let Some(findings) = findings {

@@ -9,6 +9,7 @@ use squall_engine::run::Ending;
 use squall_engine::sim::Violation;
 use squall_engine::subject::{Report, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::{ShrinkLimits, Size, shrink_with_obstacles};
 use squall_explore::story::{FirstEvents, StoryBuilder, WIDTH};
@@ -181,6 +182,7 @@ impl DiagnosticsCollector<'_> {
         }
         if let Some(story_builder) = story_builder {
             let story = story_builder.build(first, &second);
+            self.diagnostics.story.extend(format_bound_chart(plan, &first.outcome, WIDTH));
             self.diagnostics.story.push(String::new());
             self.diagnostics.story.extend(story.lines(WIDTH, str::to_string));
         }

@@ -49,6 +49,13 @@ fn assert_failure_message(fails: impl FnOnce(), want: Expect) {
 }
 
 #[test]
+fn violated_bound_is_charted() {
+    let check = copies_check("[checks]\nconsistency = 'none'\n[measures]\nlatency.max = '1us'");
+    let message = failure_message(|| check.seeds(0..1).holds());
+    assert!(message.contains("max 1 us ┤") && message.contains("crossed │"), "{message}");
+}
+
+#[test]
 fn violation_reports_seed() {
     assert_failure_message(
         || copies_check("").seeds(0..50).holds(),

@@ -137,7 +137,7 @@ fn shrinking_preserves_magnitude_of_bound_violation() {
     let after = message.strip_prefix("writes is ").and_then(|rest| rest.split(';').next());
     let after: u64 = after.expect("a count").parse().expect("a number");
     assert!(after * 2 > before && after <= before, "{message}; before, it was {before}");
-    assert!(message.ends_with("; it must be at most 3"), "{message}");
+    assert!(message.contains("; it must be at most 3,"), "{message}");
     assert_eq!(repro["plan"]["measures"]["writes"]["max"], 3);
 }
 

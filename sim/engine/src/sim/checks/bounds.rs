@@ -3,31 +3,40 @@
 //! A counter that was never incremented is checked with the value 0. A distribution without samples
 //! is not checked and is reported as unsampled.
 
+use super::crossing::trace_crossing;
 use crate::api::monitor::PropertyFailure;
 use crate::base::ids::Time;
 use crate::base::measure::Distribution;
-use crate::base::units::Span;
-use crate::config::derived::{Formula, Quantity};
-use crate::config::scenario::bound::Bound;
+use crate::config::derived::Formula;
+use crate::config::scenario::bound::Unit;
 use crate::config::scenario::tables::Bounds;
 use crate::sim::core::Core;
-use crate::sim::{Tally, Totals};
-
-/// Scale factor for numeric bounds, which are stored in millionths.
-const MILLION: i128 = 1_000_000;
+use crate::sim::{BoundKey, BoundSeries, Crossing, MeasureKind, Tally, Totals};
 
 /// The result of checking one metric against its bounds.
 enum BoundResult {
     /// There was no data to check.
     Vacuous,
     Satisfied,
-    /// A bound was violated, as described by the message.
-    Violated(String),
+    /// A bound was violated. The series has no points yet.
+    Violated(Box<BoundSeries>),
+}
+
+/// The data of one metric, or of one of its parts, in the window in which it is checked.
+struct Measured<'a> {
+    name: &'a str,
+    part: Option<String>,
+    kind: MeasureKind,
+    unit: Unit,
+    /// The count or the derived value.
+    value: u64,
+    samples: Distribution,
+    from: Time,
 }
 
 /// Checks every bounded metric and records the first one that is out of bounds as a violation.
-/// Returns the names of the metrics that had no data.
-pub(in crate::sim) fn check_bounds(run: &mut Core) -> Vec<String> {
+/// Returns the names of the metrics that had no data, and the evidence for that violation.
+pub(in crate::sim) fn check_bounds(run: &mut Core) -> (Vec<String>, Option<Box<BoundSeries>>) {
     let bounds: Vec<(String, Bounds)> =
         run.plan.measures.iter().map(|(name, bounds)| (name.clone(), bounds.clone())).collect();
     let mut unsampled = Vec::new();
@@ -39,35 +48,32 @@ pub(in crate::sim) fn check_bounds(run: &mut Core) -> Vec<String> {
         match result {
             BoundResult::Satisfied => {}
             BoundResult::Vacuous => unsampled.push(name.clone()),
-            BoundResult::Violated(message) => {
-                let event = run.last_event;
-                run.record_violation(name, PropertyFailure::new("out-of-bounds", message), event);
-                break;
+            BoundResult::Violated(_) if run.violation.is_some() => break,
+            BoundResult::Violated(mut series) => {
+                let witnesses = trace_crossing(run, &mut series);
+                let failure = PropertyFailure::new("out-of-bounds", describe_violation(&series));
+                run.record_violation(name, failure.with_witnesses(witnesses), run.last_event);
+                return (unsampled, Some(series));
             }
         }
     }
-    unsampled
+    (unsampled, None)
 }
 
 /// Checks a metric that is derived from counters.
 fn check_derived_measure(run: &Core, name: &str, formula: Formula, bounds: &Bounds) -> BoundResult {
-    let Some((totals, window_start)) = run.ledger.totals_since_window_opened(name, &run.stats)
-    else {
+    let Some((totals, from)) = run.ledger.totals_since_window_opened(name, &run.stats) else {
         return BoundResult::Vacuous;
     };
     let end = Time::ZERO + run.plan.scenario.duration;
-    let value =
-        run.ledger.evaluate_formula(formula, &totals, [window_start, end.max(window_start)]);
+    let value = run.ledger.evaluate_formula(formula, &totals, [from, end.max(from)]);
     let Some(value) = value.filter(|_| !is_idle_client_rate(run, formula, &totals)) else {
         return BoundResult::Vacuous;
     };
-    let from = match window_start {
-        Time::ZERO => String::new(),
-        _ => format!(" from {} on", window_start.since(Time::ZERO)),
-    };
-    describe_violated_bound(value, bounds).map_or(BoundResult::Satisfied, |bound| {
-        BoundResult::Violated(format!("{name}{from} is {value}; it must be {bound}"))
-    })
+    let (kind, samples) = (MeasureKind::Derived, Distribution::default());
+    let measured =
+        Measured { name, part: None, kind, unit: value.unit, value: value.raw, samples, from };
+    find_violated_bound(run, measured, bounds).map_or(BoundResult::Satisfied, BoundResult::Violated)
 }
 
 /// Returns true if `formula` is an operation rate and the clients had no operations, so there is
@@ -80,18 +86,10 @@ fn is_idle_client_rate(run: &Core, formula: Formula, totals: &Totals) -> bool {
         && operations == 0
 }
 
-fn describe_violated_bound(value: Quantity, bounds: &Bounds) -> Option<String> {
-    let raw = i128::from(value.raw);
-    let low = bounds.min.filter(|bound| raw < bound.raw());
-    let high = bounds.max.filter(|bound| raw > bound.raw());
-    let low = low.map(|bound| format!("at least {bound}"));
-    low.or(high.map(|bound| format!("at most {bound}")))
-}
-
 /// Checks a metric that is reported by nodes, monitors or clients.
 fn check_reported_measure(run: &Core, name: &str, bounds: &Bounds) -> BoundResult {
     let ledger = &run.ledger;
-    let (Some(window), Some((totals, _))) =
+    let (Some(window), Some((totals, from))) =
         (ledger.window(name), ledger.totals_since_window_opened(name, &run.stats))
     else {
         return BoundResult::Vacuous;
@@ -103,75 +101,101 @@ fn check_reported_measure(run: &Core, name: &str, bounds: &Bounds) -> BoundResul
         [bounds.p50, bounds.p90, bounds.p99, bounds.p999].iter().any(Option::is_some);
     let is_sampled = run.declared.sampled.contains(&name);
     let is_distribution = is_sampled || is_duration || has_quantiles || window.samples.count() > 0;
-    let mut parts: Vec<(String, Tally)> = Vec::new();
+    let mut parts: Vec<(Option<String>, Tally)> = Vec::new();
     if window.by.is_some() {
-        let named = |(part, tally)| (format!("{name} of {part}"), tally);
+        let named = |(part, tally)| (Some(part), tally);
         parts.extend(window.breakdown(&run.roster).into_iter().map(named));
     }
     // If no node has incremented the counter, there are no per-node counts to check. Every node's
     // count would be 0, so check the total, which is also 0.
     if window.by.is_none() || (parts.is_empty() && count == 0 && !is_distribution) {
-        parts.push((name.to_string(), Tally { count, samples: window.samples.clone() }));
+        parts.push((None, Tally { count, samples: window.samples.clone() }));
     }
     let mut result = BoundResult::Vacuous;
-    for (part, tally) in parts {
-        let violation = match (tally.samples.count(), tally.count) {
+    for (part, Tally { count, samples }) in parts {
+        let (kind, unit) = match (samples.count(), count) {
             (0, 0) if is_distribution => continue,
-            (0, count) => check_counter(&part, count, bounds),
-            _ => check_distribution(&part, &tally.samples, is_duration, bounds),
+            (0, _) => (MeasureKind::Count, Unit::Number),
+            _ if is_duration => (MeasureKind::Distribution, Unit::Span),
+            _ => (MeasureKind::Distribution, Unit::Number),
         };
-        match violation {
-            Some(message) => return BoundResult::Violated(message),
+        let measured = Measured { name, part, kind, unit, value: count, samples, from };
+        match find_violated_bound(run, measured, bounds) {
+            Some(series) => return BoundResult::Violated(series),
             // A counter has no quantiles, so the quantile bounds remain unchecked.
-            None if has_quantiles && tally.samples.count() == 0 => {}
+            None if has_quantiles && kind == MeasureKind::Count => {}
             None => result = BoundResult::Satisfied,
         }
     }
     result
 }
 
-fn check_counter(name: &str, count: u64, bounds: &Bounds) -> Option<String> {
-    let value = i128::from(count) * MILLION;
-    let low = bounds.min.filter(|bound| value < bound.raw());
-    let high = bounds.max.filter(|bound| value > bound.raw());
-    let bound = low.map(|bound| ("at least", bound)).or(high.map(|bound| ("at most", bound)))?;
-    Some(format!("{name} is {count}; it must be {} {}", bound.0, bound.1))
+fn find_violated_bound(
+    run: &Core,
+    measured: Measured<'_>,
+    bounds: &Bounds,
+) -> Option<Box<BoundSeries>> {
+    let Measured { name, part, kind, unit, value, samples, from } = measured;
+    let (key, bound, value) = BoundKey::ALL.into_iter().find_map(|key| {
+        let bound = key.bound(bounds)?;
+        let value = match kind {
+            MeasureKind::Distribution => key.statistic(&samples)?,
+            _ if key.per_mille().is_some() => return None,
+            _ => value,
+        };
+        (key.excess(i128::from(value) * kind.scale(unit), bound) > 0).then_some((key, bound, value))
+    })?;
+    Some(Box::new(BoundSeries {
+        measure: name.to_string(),
+        part,
+        kind,
+        unit,
+        key,
+        bound,
+        value,
+        samples,
+        checked_from: from,
+        until: Time::ZERO + run.plan.scenario.duration,
+        measured_at_end: false,
+        points: Vec::new(),
+        crossing: None,
+    }))
 }
 
-fn check_distribution(
-    name: &str,
-    samples: &Distribution,
-    is_duration: bool,
-    bounds: &Bounds,
-) -> Option<String> {
-    let unit =
-        |value: u64| if is_duration { i128::from(value) } else { i128::from(value) * MILLION };
-    let format_value = |value: u64| match is_duration {
-        true => Span::nanos(value).to_string(),
-        false => value.to_string(),
+fn describe_violation(series: &BoundSeries) -> String {
+    let article = if series.kind == MeasureKind::Distribution { "the " } else { "" };
+    let limit = if series.key == BoundKey::Min { "at least" } else { "at most" };
+    format!(
+        "{article}{}{} is {}; it must be {limit} {}{}",
+        series.title(),
+        series.format_window(),
+        series.format_value(series.value),
+        series.format_bound(),
+        describe_crossing(series)
+    )
+}
+
+/// Returns the clause of the violation message that says when the bound was crossed.
+fn describe_crossing(series: &BoundSeries) -> String {
+    let is_lower = series.key == BoundKey::Min;
+    let Some(Crossing { at, until, at_end, .. }) = series.crossing else {
+        let is_unreached = is_lower && series.kind == MeasureKind::Count;
+        return if is_unreached { ", and never reached that" } else { "" }.to_string();
     };
-    if let (Some(bound), Some(min)) = (bounds.min, samples.min())
-        && unit(min) < bound.raw()
-    {
-        return Some(format!(
-            "the least {name} is {}; it must be at least {bound}",
-            format_value(min)
-        ));
-    }
-    let quantiles: [(&str, Option<Bound>, u64); 5] = [
-        ("greatest", bounds.max, 1000),
-        ("p50 of", bounds.p50, 500),
-        ("p90 of", bounds.p90, 900),
-        ("p99 of", bounds.p99, 990),
-        ("p99.9 of", bounds.p999, 999),
-    ];
-    for (label, bound, per_mille) in quantiles {
-        if let (Some(bound), Some(value)) = (bound, samples.quantile(per_mille))
-            && unit(value) > bound.raw()
-        {
-            let value = format_value(value);
-            return Some(format!("the {label} {name} is {value}; it must be at most {bound}"));
+    let side = if is_lower { "below" } else { "above" };
+    let from = BoundSeries::format_time(at);
+    match until {
+        _ if at_end => format!(", and was {side} that when measured at the end of the run"),
+        None => format!(", and first went {side} that at {from}"),
+        Some(until) => {
+            let from =
+                if at == Time::ZERO { "the start".to_string() } else { format!("about {from}") };
+            let until = if until < series.until {
+                BoundSeries::format_time(until)
+            } else {
+                "the end".to_string()
+            };
+            format!(", and was {side} that from {from} to {until}")
         }
     }
-    None
 }

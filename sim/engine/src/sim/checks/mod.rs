@@ -3,6 +3,7 @@
 
 pub(super) mod bounds;
 pub(super) mod cause;
+mod crossing;
 pub(super) mod history;
 pub(super) mod monitors;
 pub(super) mod progress;

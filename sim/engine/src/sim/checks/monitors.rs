@@ -204,11 +204,11 @@ impl Core {
     }
 
     /// Adds the counts and samples that monitors recorded in `gauge` to the run's metrics.
-    fn record_measurements(&mut self, node: Option<NodeId>, gauge: &mut Gauge) {
+    fn record_measurements(&mut self, node: Option<NodeId>, gauge: &mut Gauge, event: EventId) {
         for (measure, added) in gauge.updates.drain(..) {
             match added {
-                MeasureUpdate::Count(by) => self.record_count(node, measure, by),
-                MeasureUpdate::Sample(value) => self.record_sample(node, measure, value),
+                MeasureUpdate::Count(by) => self.record_count(node, measure, by, event),
+                MeasureUpdate::Sample(value) => self.record_sample(node, measure, value, event),
             }
         }
     }
@@ -393,7 +393,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             monitor(&world, moment, &mut self.monitors.gauge);
         }
         let (Moment::Rest(node) | Moment::Mark(node, _) | Moment::Down(node)) = moment;
-        self.core.record_measurements(Some(node), &mut self.monitors.gauge);
+        self.core.record_measurements(Some(node), &mut self.monitors.gauge, event);
     }
 
     /// Runs the monitors that record measurements at the end of the run.
@@ -403,7 +403,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         for monitor in self.monitors.at_end.drain(..) {
             monitor(&world, &self.operations.history, &mut gauge);
         }
-        self.core.record_measurements(None, &mut gauge);
+        self.core.record_measurements(None, &mut gauge, self.core.last_event);
     }
 
     /// Runs the protocol's own checks on the client history. Returns the reason if a check was
@@ -428,7 +428,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 }
             }
         }
-        self.core.record_measurements(None, &mut gauge);
+        self.core.record_measurements(None, &mut gauge, self.core.last_event);
         if let Some((name, property_failure)) = failure {
             let detected_at =
                 property_failure.witnesses.last().copied().unwrap_or(self.core.last_event);

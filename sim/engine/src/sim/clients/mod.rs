@@ -367,6 +367,9 @@ impl Core {
                 pending.attempt += 1;
                 pending.tries = 0;
                 pending.deadline = self.now + self.plan.workload.timeout;
+                let event = self.emit_retry(client, lane);
+                self.ledger.record_client_setback("retries", self.stamp(event));
+                return WakeResult::Resend(event);
             }
         }
         WakeResult::Resend(self.emit_retry(client, lane))
@@ -553,10 +556,16 @@ impl Core {
                 self.stats.first_success.get_or_insert(self.now);
                 self.stats.good += u64::from(latency <= self.plan.workload.timeout);
                 self.stats.latency.add(latency.as_nanos());
-                self.ledger.record_latency(latency.as_nanos());
+                self.ledger.record_latency(latency.as_nanos(), self.stamp(event));
             }
-            OperationOutcome::Failed => self.stats.failed += 1,
-            OperationOutcome::Unknown | OperationOutcome::Abandoned => self.stats.unknown += 1,
+            OperationOutcome::Failed => {
+                self.stats.failed += 1;
+                self.ledger.record_client_setback("failed", self.stamp(event));
+            }
+            OperationOutcome::Unknown | OperationOutcome::Abandoned => {
+                self.stats.unknown += 1;
+                self.ledger.record_client_setback("unknown", self.stamp(event));
+            }
         }
         self.schedule_next_operation(client, lane, pending.invoked_at);
         pending.index

@@ -4,9 +4,9 @@
 use super::phases::PhaseRecorder;
 use super::time_series::TimeSeriesBuilder;
 use super::windows::{BoundWindow, BoundWindows};
-use super::{DerivedValue, Stats, Totals};
+use super::{BoundRecorder, DerivedValue, Stamp, Stats, Totals};
 use crate::api::protocol::{Measure, ProtocolConstants};
-use crate::base::ids::{NodeId, Time};
+use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::misuse::blame_protocol;
 use crate::config::derived::{DerivedMeasure, Formula, Quantity, built_in_measures};
 use crate::config::plan::Plan;
@@ -16,6 +16,8 @@ use crate::config::scenario::roster::Roster;
 #[derive(Debug)]
 pub(crate) struct StatsAggregator {
     windows: BoundWindows,
+    /// One recorder for each measure that is checked.
+    recorders: Vec<BoundRecorder>,
     phases: PhaseRecorder,
     time_series: TimeSeriesBuilder,
     /// The latest snapshot. Its allocation is reused.
@@ -26,6 +28,8 @@ pub(crate) struct StatsAggregator {
     derived: Vec<DerivedMeasure>,
     /// Number of initial cluster members.
     nodes: u32,
+    /// Whether the run is over, so that only end-of-run monitors report data.
+    pub(in crate::sim) has_ended: bool,
 }
 
 impl StatsAggregator {
@@ -42,6 +46,7 @@ impl StatsAggregator {
         });
         let mut aggregator = StatsAggregator {
             windows: BoundWindows::new(plan),
+            recorders: Vec::new(),
             phases: PhaseRecorder::new(plan, &totals),
             time_series: TimeSeriesBuilder::new(plan.scenario.duration, stats, &totals),
             totals,
@@ -49,8 +54,14 @@ impl StatsAggregator {
             declared,
             derived: derived.iter().copied().chain(rest).collect(),
             nodes: roster.initial_member_count(),
+            has_ended: false,
         };
-        aggregator.take_snapshot(Time::ZERO, stats);
+        for (name, bounds) in plan.measures.iter().filter(|(_, bounds)| !bounds.report) {
+            let (formula, duration) = (aggregator.formula(name), plan.scenario.duration);
+            let recorder = BoundRecorder::new((name, bounds), formula, declared, roster, duration);
+            aggregator.recorders.push(recorder);
+        }
+        aggregator.take_snapshot(Time::ZERO, stats, EventId::BEGINNING);
         aggregator
     }
 
@@ -62,9 +73,13 @@ impl StatsAggregator {
 
     /// Takes a snapshot, and opens or closes the windows and phases that are due.
     #[cold]
-    pub(in crate::sim) fn take_snapshot(&mut self, now: Time, stats: &Stats) {
+    pub(in crate::sim) fn take_snapshot(&mut self, now: Time, stats: &Stats, last_event: EventId) {
         self.totals.update_from(stats);
         self.windows.open_due_windows(now, &self.totals);
+        for recorder in &mut self.recorders {
+            let opens = self.windows.for_measure(&recorder.measure).and_then(|window| window.opens);
+            recorder.advance_to(now, opens, &self.totals, last_event);
+        }
         self.phases.advance_to(now, &self.totals);
         self.time_series.advance_to(now, &self.totals);
         self.update_next_snapshot_time();
@@ -72,7 +87,8 @@ impl StatsAggregator {
 
     fn update_next_snapshot_time(&mut self) {
         let next = [self.windows.next_opening(), self.phases.next_start(), self.time_series.next];
-        self.next = next.into_iter().flatten().min().unwrap_or(Time::MAX);
+        let intervals = self.recorders.iter().map(|recorder| recorder.next);
+        self.next = next.into_iter().chain(intervals).flatten().min().unwrap_or(Time::MAX);
     }
 
     /// Schedules the start of the time windows for metric bounds that apply only after `fault`
@@ -82,13 +98,38 @@ impl StatsAggregator {
         self.update_next_snapshot_time();
     }
 
-    pub(in crate::sim) fn record_count(&mut self, node: Option<NodeId>, measure: &str, by: u64) {
+    pub(in crate::sim) fn record_count(
+        &mut self,
+        node: Option<NodeId>,
+        measure: &str,
+        by: u64,
+        stamp: Stamp,
+    ) {
         self.windows.record_count(node, measure, by);
+        for recorder in &mut self.recorders {
+            recorder.record_count(node, measure, by, stamp);
+        }
+    }
+
+    /// Records a client's `retries`, or an operation that ended as `failed` or `unknown`.
+    pub(in crate::sim) fn record_client_setback(&mut self, counter: &str, stamp: Stamp) {
+        for recorder in &mut self.recorders {
+            recorder.record_client_setback(counter, stamp);
+        }
     }
 
     /// Records a sample of the declared metric at `index`.
-    pub(in crate::sim) fn record_sample(&mut self, node: Option<NodeId>, index: usize, value: u64) {
+    pub(in crate::sim) fn record_sample(
+        &mut self,
+        node: Option<NodeId>,
+        index: usize,
+        value: u64,
+        stamp: Stamp,
+    ) {
         self.windows.record_sample(node, self.declared[index].name, value);
+        for recorder in &mut self.recorders {
+            recorder.record_sample(node, self.declared[index].name, value, stamp);
+        }
         self.time_series.sample(index, value);
         if let Some(phase) = self.phases.current() {
             phase.samples[index].add(value);
@@ -96,8 +137,11 @@ impl StatsAggregator {
     }
 
     /// Records the latency of a successful operation.
-    pub(in crate::sim) fn record_latency(&mut self, nanos: u64) {
+    pub(in crate::sim) fn record_latency(&mut self, nanos: u64, stamp: Stamp) {
         self.windows.record_sample(None, "latency", nanos);
+        for recorder in &mut self.recorders {
+            recorder.record_sample(None, "latency", nanos, stamp);
+        }
         self.time_series.record_latency(nanos);
         if let Some(phase) = self.phases.current() {
             phase.latency.add(nanos);
@@ -107,6 +151,11 @@ impl StatsAggregator {
     /// Returns the time window over which a metric's bound is checked.
     pub(crate) fn window(&self, measure: &str) -> Option<&BoundWindow> {
         self.windows.for_measure(measure)
+    }
+
+    /// Returns the recorded course of a measure, if it is checked.
+    pub(crate) fn recorder(&self, measure: &str) -> Option<&BoundRecorder> {
+        self.recorders.iter().find(|recorder| recorder.measure == measure)
     }
 
     /// Returns the formula of a derived metric, or `None` if the metric is not derived.

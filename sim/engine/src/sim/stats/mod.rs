@@ -2,12 +2,16 @@
 //!
 //! Invariant: memory use does not grow with the length of the run.
 
+mod bound_recorder;
+mod bound_series;
 mod ledger;
 mod phases;
 mod time_series;
 mod totals;
 mod windows;
 
+pub(crate) use bound_recorder::{BoundRecorder, Stamp, Track};
+pub use bound_series::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint};
 pub(crate) use ledger::StatsAggregator;
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

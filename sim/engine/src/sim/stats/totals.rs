@@ -29,7 +29,7 @@ pub struct Totals {
 }
 
 impl Totals {
-    pub(super) fn from_stats(stats: &Stats) -> Totals {
+    pub(crate) fn from_stats(stats: &Stats) -> Totals {
         let mut totals = Totals { counts: vec![0; stats.measures.len()], ..Totals::default() };
         totals.update_from(stats);
         totals
@@ -55,7 +55,7 @@ impl Totals {
     }
 
     /// Subtracts an earlier snapshot, leaving the counts accumulated since that snapshot.
-    pub(super) fn subtract(&mut self, before: &Totals) {
+    pub(crate) fn subtract(&mut self, before: &Totals) {
         let Totals { called, ok, good, failed, unknown, retries, sent, counts } = self;
         let mine = [called, ok, good, failed, unknown, retries, sent];
         let theirs = [

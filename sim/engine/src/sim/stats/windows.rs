@@ -131,12 +131,7 @@ impl BoundWindow {
         let mut breakdown: Vec<(String, Tally)> = Vec::new();
         for id in nodes {
             let tally = self.nodes.get(&id).cloned().unwrap_or_default();
-            let kind = roster.kind_of(id).and_then(|kind| roster.kinds().nth(kind));
-            let name = match (self.by, kind) {
-                (Some(GroupBy::Kind), Some(kind)) => kind.to_string(),
-                (Some(GroupBy::Kind), None) => "nodes".to_string(),
-                (Some(GroupBy::Node) | None, _) => roster.name(id),
-            };
+            let name = part_name(self.by, roster, id);
             match breakdown.last_mut().filter(|(last, _)| *last == name) {
                 Some((_, sum)) => {
                     sum.count += tally.count;
@@ -146,5 +141,15 @@ impl BoundWindow {
             }
         }
         breakdown
+    }
+}
+
+/// Returns the name of the group in which a node's counts and samples are checked.
+pub(super) fn part_name(by: Option<GroupBy>, roster: &Roster, id: NodeId) -> String {
+    let kind = roster.kind_of(id).and_then(|kind| roster.kinds().nth(kind));
+    match (by, kind) {
+        (Some(GroupBy::Kind), Some(kind)) => kind.to_string(),
+        (Some(GroupBy::Kind), None) => "nodes".to_string(),
+        (Some(GroupBy::Node) | None, _) => roster.name(id),
     }
 }

@@ -109,9 +109,12 @@ fn run_with_measures(measures: &str) -> Outcome {
     run_plan::<TickProtocol>(&plan, config)
 }
 
+/// Asserts that the violation message begins with `expected`.
 fn assert_bound_violated(measures: &str, expected: &str) {
     match run_with_measures(measures).ending {
-        Ending::Violated(violation) => assert_eq!(violation.sentence, expected),
+        Ending::Violated(violation) => {
+            assert!(violation.sentence.starts_with(expected), "{}", violation.sentence);
+        }
         other => panic!("{measures}: {other:?}"),
     }
 }
@@ -143,7 +146,7 @@ fn ratios_and_rates_are_derived_from_node_counters() {
 fn bounds_apply_per_node_or_per_kind() {
     assert_bound_violated(
         r#"ticks = { max = 299, by = "node" }"#,
-        "ticks of fast1 is 300; it must be at most 299",
+        "ticks of fast1 is 300; it must be at most 299, and first went above that at 30 s",
     );
     assert_bound_violated(
         r#"ticks = { min = 100, by = "node" }"#,
@@ -156,7 +159,7 @@ fn bounds_apply_per_node_or_per_kind() {
     );
     assert_bound_violated(
         r#"gap = { p50 = "900ms", by = "node" }"#,
-        "the p50 of gap of slow1 is 1s; it must be at most 900ms",
+        "the p50 of gap of slow1 is 1 s; it must be at most 900 ms",
     );
     let stats = run_with_measures(r#"ticks = { report = true, by = "kind" }"#).stats;
     let by: Vec<(&str, u64)> =
@@ -173,6 +176,15 @@ fn monitors_record_metrics_during_and_after_run() {
         "last-ticks = { min = 31 }",
         "the least last-ticks is 30; it must be at least 31",
     );
+}
+
+#[test]
+fn measure_taken_at_end_has_no_witnesses() {
+    let outcome = run_with_measures("last-ticks = { max = 31 }");
+    let violation = outcome.violation().expect("the bound is violated");
+    assert!(violation.sentence.ends_with("when measured at the end of the run"), "{violation:?}");
+    assert_eq!(violation.witnesses, []);
+    assert!(outcome.bound_series.is_some_and(|series| series.measured_at_end));
 }
 
 #[test]

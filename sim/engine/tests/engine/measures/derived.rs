@@ -57,10 +57,11 @@ fn rate_bound_applies_to_whole_run_or_given_window() {
     // The node serves 100 operations per second for 8.5 of the 10 seconds, plus 200 extra
     // operations during the surge.
     let whole = violation_message(r#"goodput = { min = "106/s" }"#);
-    assert_eq!(whole, "goodput is 104.6/s; it must be at least 106/s");
+    assert!(whole.starts_with("goodput is 104.6/s; it must be at least 106/s,"), "{whole}");
     assert_bounds_hold(r#"goodput = { min = "104/s", max = "106/s" }"#);
     let after = violation_message(r#"goodput = { min = "80/s", after = "surge" }"#);
-    assert_eq!(after, "goodput from 3s on is 78.1/s; it must be at least 80/s");
+    let start = "goodput from 3 s on is 78.1/s; it must be at least 80/s, and was below that from";
+    assert!(after.starts_with(start) && after.ends_with(" to 5 s"), "{after}");
     assert_bounds_hold(
         r#"goodput = { min = "99/s", max = "101/s", after = "stall", within = "1s" }"#,
     );

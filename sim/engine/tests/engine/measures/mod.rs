@@ -1,5 +1,6 @@
 //! Tests of metrics and their bounds.
 
+mod crossing;
 mod custom;
 mod derived;
 mod validation;
@@ -38,7 +39,11 @@ fn bound_can_exclude_samples_before_fault_ends() {
     let (whole, _) = run_with_measures(r#"latency = { max = "100ms" }"#);
     let Ending::Violated(violation) = whole else { panic!("{whole:?}") };
     assert_eq!(violation.signature(), "latency/out-of-bounds");
-    assert_eq!(violation.sentence, "the greatest latency is 501ms; it must be at most 100ms");
+    assert_eq!(
+        violation.sentence,
+        "the greatest latency is 501 ms; it must be at most 100 ms, and first went above \
+         that at 1.5 s"
+    );
     let (after, unsampled) =
         run_with_measures(r#"latency = { max = "100ms", after = "stall", within = "100ms" }"#);
     assert_eq!((after, unsampled.len()), (Ending::Passed, 0));

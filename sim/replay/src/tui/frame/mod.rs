@@ -1,6 +1,7 @@
 //! Renders one frame of the replay viewer, as a pure function of the recording, view, screen size
 //! and theme.
 
+mod bound;
 mod canvas;
 mod diagram;
 mod history;
@@ -246,14 +247,15 @@ fn draw_wide_layout(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>) {
         panel_area,
         &panels::render_panel(scene, side, panel_area.width, panel_area.height),
     );
-    canvas.draw_rule(history, 0, width, &format_panel_title(scene, Panel::History));
+    let panel_area = Rect::new(1, history + 1, left - 1, 6);
+    let (title, rows) = bound::render_beside_properties(scene, panel_area).unwrap_or_else(|| {
+        let rows = panels::render_panel(scene, Panel::History, panel_area.width, panel_area.height);
+        (format_panel_title(scene, Panel::History), rows)
+    });
+    canvas.draw_rule(history, 0, width, &title);
     canvas.draw_text(left, history, "┼─ ", TextStyle::Dim);
     draw_tabs(canvas, scene, left + 3, history, &[Panel::Invariants], scene.view.panel);
-    let panel_area = Rect::new(1, history + 1, left - 1, 6);
-    canvas.draw_rows(
-        panel_area,
-        &panels::render_panel(scene, Panel::History, panel_area.width, panel_area.height),
-    );
+    canvas.draw_rows(panel_area, &rows);
     let panel_area = Rect::new(left + 2, history + 1, width - left - 2, 6);
     canvas.draw_rows(
         panel_area,

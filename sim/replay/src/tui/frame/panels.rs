@@ -2,7 +2,7 @@
 
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
-use super::{history, state};
+use super::{bound, history, state};
 use crate::findings::Necessity;
 use crate::recording::Recording;
 use crate::story::faults_before_focus;
@@ -58,6 +58,12 @@ fn render_properties_panel(scene: &RenderContext<'_>, width: usize, height: usiz
     let mut rows: Vec<Row> = rows.into_iter().map(|(_, row)| row).collect();
     let Some(violation) = violation else { return rows };
     let faults = fault_rows(scene.recording, width);
+    if let Some(chart) = bound::render_violated_bound(scene, width, height) {
+        // The title bar names the property too, so a low panel can do without its row.
+        let first = usize::from(chart.len() < height);
+        rows.splice(first..first, chart);
+        return rows;
+    }
     // A narrow panel omits the violation message, because the adjacent history panel shows it.
     let message = if width >= 60 { wrap_words(&violation.sentence, width) } else { Vec::new() };
     let message = message.into_iter().take(height.saturating_sub(1 + faults.len()).max(1));
