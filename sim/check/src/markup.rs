@@ -30,6 +30,16 @@ pub fn format_count(total: u64, noun: &str) -> String {
     }
 }
 
+/// Formats a number of nodes of one kind, such as `3 redis nodes`. A kind is the user's word, so it
+/// is not inflected.
+#[must_use]
+pub fn format_node_count(total: u64, kind: &str) -> String {
+    match kind {
+        "node" | "nodes" => format_count(total, "node"),
+        _ => format_count(total, &format!("{kind} node")),
+    }
+}
+
 fn pluralize(noun: &str) -> String {
     if let Some(stem) = noun.strip_suffix('y')
         && !stem.ends_with(['a', 'e', 'o', 'u'])

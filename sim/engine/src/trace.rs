@@ -168,11 +168,18 @@ pub trait RunState {
     fn everybody(&self) -> Vec<NodeId>;
     /// Returns the digest of the run so far.
     fn digest(&self) -> Digest;
+    /// Returns the text of the current event as protocol code would format it (`n3` rather than
+    /// `broker2`), if that may differ from [`Event::text`]. Fingerprints are derived from it.
+    fn plain_text(&self, event: EventId) -> Option<&str> {
+        let _ = event;
+        None
+    }
 }
 
 /// A type-erased observer of a run's events.
 pub trait Reader {
-    /// Returns true if events should include descriptive text, which is slow to format.
+    /// Returns true if events should include descriptive text, which is slow to format. Views
+    /// then show node names and rounded durations too.
     fn wants_text(&self) -> bool {
         self.words()
     }

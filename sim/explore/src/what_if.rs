@@ -60,7 +60,7 @@ pub fn drop_or_delay_message(
     let latency = Span::nanos(sent.arrival.unwrap_or(0));
     let delivery = delay.map_or(NamedDelivery::Drop, |delay| NamedDelivery::After(latency + delay));
     let (plan, description) = with_delivery_override(plan, sent, delivery, &roster);
-    let description = match delay {
+    let description = match delay.map(Span::to_rounded_string) {
         None => format!("{description} is lost"),
         Some(delay) if sent.arrival.is_ok() => format!("{description} arrives {delay} later"),
         Some(delay) => format!("{description} arrives after {delay}"),
@@ -112,7 +112,8 @@ pub fn crash_after_event(
         crash: Some(Crash { down: down.map(SpanRange::exactly), ..Crash::default() }),
         ..Fault::default()
     });
-    let until = down.map_or("until the calm".to_string(), |down| format!("for {down}"));
+    let until = down
+        .map_or("until the calm".to_string(), |down| format!("for {}", down.to_rounded_string()));
     ModifiedPlan { plan, what: format!("{node} crashes after {}, down {until}", event.id) }
 }
 

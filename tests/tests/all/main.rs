@@ -10,6 +10,8 @@ mod cli;
 mod dependencies;
 mod determinism;
 mod golden;
+mod lane_labels;
+mod readable;
 mod regressions;
 mod released_api;
 mod tidy;

@@ -3,6 +3,7 @@
 
 use crate::checkers::erased_history::describe_operation;
 use crate::history::History;
+use crate::markup::format_count;
 use crate::message::MessageTemplate;
 use crate::models::{Bank, BankAnswer, BankOp};
 use crate::verdict::{Evidence, OperationIndex, Order, PartitionOrder, Verdict};
@@ -36,9 +37,9 @@ pub fn check_total_balance(history: &History<BankOp, BankAnswer>) -> Verdict {
             }
             (None, Some(&first)) if (balances.len(), total) != (accounts, expected_total) => {
                 let message = format!(
-                    "{} shows {} accounts totalling {}, but {} showed {accounts} totalling {}.",
+                    "{} shows {} totalling {}, but {} showed {accounts} totalling {}.",
                     describe(index),
-                    balances.len(),
+                    format_count(balances.len() as u64, "account"),
                     total.cast_signed(),
                     describe(first),
                     expected_total.cast_signed()

@@ -561,7 +561,10 @@ impl<'h> KafkaChecker<'h> {
                         KafkaAnomaly::PollSkip
                     };
                     let skipped = position - before - 1;
-                    let problem = format!("{skipped} messages before {value} were skipped");
+                    let problem = match skipped {
+                        1 => format!("1 message before {value} was skipped"),
+                        _ => format!("{skipped} messages before {value} were skipped"),
+                    };
                     self.add_finding(kind, &[other, index], &problem);
                 }
             }

@@ -171,8 +171,9 @@ pub fn check_files_with_detail(
     }
     let BatchTotals { total, failures, undecided, unreadable, elapsed, .. } = totals;
     let passed = total - failures - undecided - unreadable;
+    let files = super::format_count(total, "file");
     let text = format!(
-        "{total} files: {passed} ok, {failures} violated, {undecided} undecided, {unreadable} \
+        "{files}: {passed} ok, {failures} violated, {undecided} undecided, {unreadable} \
          unreadable, in {elapsed:.1?}"
     );
     let data = json!({ "kind": "summary", "all": total, "ok": passed, "violated": failures,

@@ -380,9 +380,9 @@ impl CheckInput<'_> {
             Verdict::Ok(_) if self.key.is_some() => String::new(),
             Verdict::Ok(_) => format!("{consistency} as {model}\n"),
             Verdict::Undecided => {
-                let steps = format_thousands(self.options.budget.0 as usize);
-                let budget =
-                    format!("{steps} steps were not enough; raise the limit with --budget");
+                let steps = format_count(self.options.budget.0 as usize, "step");
+                let verb = if self.options.budget.0 == 1 { "was" } else { "were" };
+                let budget = format!("{steps} {verb} not enough; raise the limit with --budget");
                 let reason = self.model.undecided_reason().unwrap_or(&budget);
                 format!("undecided whether {consistency} as {model}{key_suffix}: {reason}\n")
             }

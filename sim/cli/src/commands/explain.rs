@@ -134,7 +134,8 @@ fn push_section_title(lines: &mut Vec<String>, title: &str, paint: OutputStyle) 
 fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     let mut lines = Vec::new();
     if explanation.cut > 0 {
-        lines.push(paint.dim(&format!("  ({} less important steps left out)", explanation.cut)));
+        let steps = format_count(explanation.cut, "less important step");
+        lines.push(paint.dim(&format!("  ({steps} left out)")));
     }
     let is_unneeded = |step: &Step| explanation.is_spare(step);
     if explanation.story.iter().any(is_unneeded) {

@@ -11,7 +11,7 @@ mod transcript;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::worker;
-use crate::output::formatting::format_number;
+use crate::output::formatting::format_count;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
@@ -61,9 +61,9 @@ impl DeterminismResult {
     pub(crate) fn print(self, json: bool, console: &mut Console<'_>) -> Result<Exit, CliError> {
         let (exit, lines) = match self {
             DeterminismResult::Same { events } => {
-                let events = format_number(events);
+                let events = format_count(events, "event");
                 let line = format!(
-                    "deterministic: {events} events and the outcome are the same in another process"
+                    "deterministic: {events} and the outcome are the same in another process"
                 );
                 (Exit::Fine, vec![line])
             }

@@ -2,7 +2,7 @@
 
 use squall_engine::measure::Distribution;
 
-pub(crate) use squall_check::markup::{format_count, format_number};
+pub(crate) use squall_check::markup::{format_count, format_node_count, format_number};
 pub(crate) use squall_explore::text::{
     shell_quote, shell_quote_path, to_single_line, truncate_middle, wrap_list, wrap_words,
 };
@@ -35,6 +35,14 @@ pub(crate) fn format_ratio(dividend: u64, divisor: u64) -> String {
     match fraction.trim_end_matches('0') {
         "" => whole,
         fraction => format!("{whole}.{fraction}"),
+    }
+}
+
+/// Formats a number of faults of one kind, such as `2 crashes` or `2 disk faults`.
+pub(crate) fn format_fault_count(total: u64, kind: &str) -> String {
+    match kind {
+        "crash" | "join" | "partition" | "pause" | "restart" | "wipe" => format_count(total, kind),
+        _ => format_count(total, &format!("{kind} fault")),
     }
 }
 

@@ -5,7 +5,7 @@ use crate::host::console::OutputStyle;
 use crate::output::formatting::truncate_middle;
 use squall_explore::causal_history::{Step, StepKind};
 use squall_explore::explain::Explanation;
-use squall_replay::abbreviate_name;
+use squall_replay::abbreviate_names;
 use std::collections::BTreeSet;
 
 /// The distance between diagram columns, in characters. The narrow spacing is for diagrams with
@@ -39,7 +39,9 @@ pub(crate) fn render_diagram(explanation: &Explanation, paint: OutputStyle) -> V
     let max_pitch =
         paint.max_width().saturating_sub(PREFIX_WIDTH + LABEL_WIDTH) / lanes.len().max(1);
     let pitch = pitch.min(max_pitch).max(NARROW_PITCH);
-    let chart = LaneLayout { lanes, pitch };
+    let labels = abbreviate_names(&lanes, pitch - 1);
+    let pitch = labels.iter().map(|label| label.chars().count() + 1).fold(pitch, usize::max);
+    let chart = LaneLayout { lanes, labels, pitch };
     let mut lines =
         vec![paint.dim(&format!("  {:>7} {:>12}  {}", "", "ms", chart.render_header()))];
     let mut down = BTreeSet::new();
@@ -85,14 +87,15 @@ fn step_label(step: &Step) -> String {
 
 struct LaneLayout<'a> {
     lanes: Vec<&'a str>,
+    labels: Vec<String>,
     pitch: usize,
 }
 
 impl LaneLayout<'_> {
     fn render_header(&self) -> String {
         let width = self.pitch;
-        let name = |name: &&str| format!("{:<width$}", abbreviate_name(name, width - 1));
-        self.lanes.iter().map(name).collect::<String>().trim_end().to_string()
+        let name = |label: &String| format!("{label:<width$}");
+        self.labels.iter().map(name).collect::<String>().trim_end().to_string()
     }
 
     fn lane_index(&self, name: Option<&str>) -> Option<usize> {

@@ -2,7 +2,7 @@
 
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
-use crate::output::formatting::{format_count, format_duration, format_number};
+use crate::output::formatting::{format_count, format_duration, format_fault_count, format_number};
 use crate::output::json::{VERSION, distribution_to_json};
 use crate::output::verdict::{
     format_event_count, format_operation_counts, format_paragraph, format_row,
@@ -117,7 +117,7 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
                 Vec::new()
             },
         ),
-        ("faults", injected.map(|(kind, injected)| format_count(*injected, kind)).collect()),
+        ("faults", injected.map(|(kind, injected)| format_fault_count(*injected, kind)).collect()),
         ("injected", taken.map(chance).collect()),
         ("reached", reached.map(point).collect()),
         ("never", coverage.uncovered().iter().map(MissingCoverage::to_string).collect()),

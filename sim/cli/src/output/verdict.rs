@@ -5,8 +5,8 @@
 use crate::host::console::OutputStyle;
 use crate::output::checked_measure::{checked_item, checked_latency};
 use crate::output::formatting::{
-    format_count, format_distribution, format_duration, format_number, format_rate, format_ratio,
-    wrap_list,
+    format_count, format_distribution, format_duration, format_fault_count, format_node_count,
+    format_number, format_rate, format_ratio, wrap_list,
 };
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
@@ -260,7 +260,8 @@ fn operation_items(run: &FinishedRun) -> Vec<String> {
         format_counts_and_latency([stats.ok, stats.unknown, stats.failed], &label, latency);
     let messages_per_operation = format_ratio(stats.sent, stats.operations());
     let last = items.pop().unwrap_or_default();
-    items.push(format!("{last}; {messages_per_operation} messages each"));
+    let noun = if messages_per_operation == "1" { "message" } else { "messages" };
+    items.push(format!("{last}; {messages_per_operation} {noun} each"));
     items
 }
 
@@ -388,15 +389,24 @@ pub(crate) fn format_heading(scenario_name: &str, plan: &Plan) -> String {
 pub(crate) fn format_participants(cluster: &Cluster) -> String {
     let nodes = match &cluster.nodes {
         Nodes::Count(nodes) => format_count(u64::from(*nodes), "node"),
-        Nodes::Kinds(kinds) => {
-            let of_kind = |(kind, nodes): (&String, &u32)| format_count(u64::from(*nodes), kind);
-            kinds.iter().map(of_kind).collect::<Vec<_>>().join(", ")
-        }
+        Nodes::Kinds(kinds) => format_node_kinds(kinds),
     };
     match cluster.clients {
         0 => nodes,
         clients => format!("{nodes}, {}", format_count(u64::from(clients), "client")),
     }
+}
+
+/// Formats `3 redis nodes`, or `4 nodes (3 broker, 1 controller)` for several kinds.
+fn format_node_kinds(kinds: &BTreeMap<String, u32>) -> String {
+    let counts = kinds.iter().map(|(kind, count)| (kind, u64::from(*count)));
+    let counts: Vec<_> = counts.filter(|(_, count)| *count > 0).collect();
+    if let [(kind, count)] = counts[..] {
+        return format_node_count(count, kind);
+    }
+    let total = format_count(counts.iter().map(|(_, count)| count).sum(), "node");
+    let of_kind = |(kind, count): &(&String, u64)| format!("{} {kind}", format_number(*count));
+    format!("{total} ({})", counts.iter().map(of_kind).collect::<Vec<_>>().join(", "))
 }
 
 fn format_fault_and_recovery_phases(plan: &Plan) -> String {
@@ -460,7 +470,7 @@ fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
             None => kinds.push((&injection.kind, 1)),
         }
     }
-    kinds.into_iter().map(|(kind, number)| format_count(number, kind)).collect()
+    kinds.into_iter().map(|(kind, number)| format_fault_count(number, kind)).collect()
 }
 
 /// The columns that every phase table has, after the phase name.

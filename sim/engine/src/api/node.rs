@@ -6,6 +6,7 @@
 use crate::api::effect::{Outbox, PlainEffect};
 use crate::api::node_env::{NodeEnv, halt};
 use crate::base::ids::{LocalTime, NodeId, WallTime};
+use crate::base::readable;
 use crate::base::stream::Stream;
 use crate::base::units::{Span, SpanRange};
 use crate::base::view::View;
@@ -37,7 +38,8 @@ pub trait Node: Sized + 'static {
     /// Called when a timer fires, after which the timer is no longer pending. The default
     /// implementation reports the unhandled timer as a protocol warning.
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Self::Timer) {
-        cx.push_untyped_effect(PlainEffect::Unhandled(format!("{timer:?}").into_boxed_str()));
+        let text = readable::with_names(cx.env.membership.names(), || format!("{timer:?}"));
+        cx.push_untyped_effect(PlainEffect::Unhandled(text.into_boxed_str()));
     }
 
     /// Called when a sync started by [`DiskAccess::begin_sync`] completes.
@@ -129,6 +131,13 @@ impl<'a, N: Node> Context<'a, N> {
     #[must_use]
     pub fn id(&self) -> NodeId {
         self.env.id
+    }
+
+    /// Returns the name by which scenarios and reports call a node or client, such as `broker2`.
+    /// Notes and panic messages get names without it; use it for `println!`.
+    #[must_use]
+    pub fn name(&self, id: NodeId) -> String {
+        self.env.membership.names().name(id)
     }
 
     /// Returns the other nodes of the initial cluster, in id order. Later membership changes are
@@ -275,7 +284,11 @@ impl<'a, N: Node> Context<'a, N> {
     /// Adds a note to the trace. The text is formatted only if the run is being observed.
     pub fn note(&mut self, text: impl Display) {
         // Emit the effect even if no observer reads it, so that tracing does not change the run.
-        let text = if self.env.text_enabled { text.to_string() } else { String::new() };
+        let text = if self.env.text_enabled {
+            readable::format_for_observer(self.env.membership.names(), &text)
+        } else {
+            String::new()
+        };
         self.push_untyped_effect(PlainEffect::Note(text.into_boxed_str()));
     }
 

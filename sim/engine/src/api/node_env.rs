@@ -7,6 +7,7 @@ use crate::api::decider::Decider;
 use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::fault_points::{EnabledPoint, FaultPoints};
 use crate::base::ids::{NodeId, Time};
+use crate::base::readable::Names;
 use crate::base::stream::{Stream, StreamKind};
 use crate::base::units::{Span, SpanRange};
 use crate::config::scenario::roster::Roster;
@@ -18,9 +19,15 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// The nodes of the cluster, grouped by kind.
-#[derive(Debug, Default)]
 pub(crate) struct Membership {
     kinds: Vec<(String, Vec<NodeId>)>,
+    names: Rc<dyn Names>,
+}
+
+impl std::fmt::Debug for Membership {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Membership").field("kinds", &self.kinds).finish()
+    }
 }
 
 impl Membership {
@@ -28,7 +35,12 @@ impl Membership {
     pub(crate) fn new(roster: &Roster) -> Membership {
         let members =
             |(index, kind): (usize, &str)| (kind.to_string(), roster.members(index).collect());
-        Membership { kinds: roster.kinds().enumerate().map(members).collect() }
+        let kinds = roster.kinds().enumerate().map(members).collect();
+        Membership { kinds, names: Rc::new(roster.clone()) }
+    }
+
+    pub(crate) fn names(&self) -> &Rc<dyn Names> {
+        &self.names
     }
 
     #[must_use]

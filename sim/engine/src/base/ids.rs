@@ -3,12 +3,16 @@
 //! True simulated time, a node's monotonic time and its wall-clock time are distinct types. Only a
 //! clock converts between them.
 
+use crate::base::readable::{Value, intercept};
 use crate::base::units::Span;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 use std::ops::{Add, Sub};
 
 /// The id of a node (`n1`, `n2`, …, numbered across all node kinds) or a client (`c1`, `c2`, …).
+///
+/// `{}` and `{:?}` give that text in protocol code. Events, views and violation messages show the
+/// node's name instead, such as `broker2`; see [`Context::name`](crate::node::Context::name).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct NodeId(u32);
 
@@ -53,6 +57,9 @@ impl NodeId {
 
 impl fmt::Display for NodeId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(result) = intercept(Value::Node(*self), f) {
+            return result;
+        }
         let prefix = if self.is_client() { 'c' } else { 'n' };
         let number = self.index() + 1;
         match f.width() {
@@ -94,9 +101,9 @@ impl fmt::Display for EventId {
 }
 
 macro_rules! instant {
-    ($(#[$doc:meta])* $name:ident) => {
+    ($(#[$doc:meta])* $name:ident, debug: $debug:path $(, display: $display:path)?) => {
         $(#[$doc])*
-        #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+        #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[derive(Serialize, Deserialize)]
         pub struct $name(u64);
 
@@ -144,9 +151,19 @@ macro_rules! instant {
             }
         }
 
+        impl fmt::Debug for $name {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                intercept($debug(*self), f)
+                    .unwrap_or_else(|| f.debug_tuple(stringify!($name)).field(&self.0).finish())
+            }
+        }
+
         impl fmt::Display for $name {
             /// Formats the time in milliseconds with three decimals, such as `820.050`.
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                $(if let Some(result) = intercept($display(*self), f) {
+                    return result;
+                })?
                 let micros = self.0 / 1_000;
                 f.pad(&format!("{}.{:03}", micros / 1_000, micros % 1_000))
             }
@@ -156,16 +173,16 @@ macro_rules! instant {
 
 instant! {
     /// True simulated time, in nanoseconds since the start of the run. Nodes cannot observe it.
-    Time
+    Time, debug: Value::TimeDebug
 }
 
 instant! {
     /// A reading of a node's monotonic clock, which drifts, never goes backwards and survives
     /// crashes.
-    LocalTime
+    LocalTime, debug: Value::LocalTimeDebug
 }
 
 instant! {
     /// A reading of a node's wall clock, which has an offset, drifts and may jump.
-    WallTime
+    WallTime, debug: Value::WallTimeDebug, display: Value::WallTime
 }

@@ -7,6 +7,7 @@ pub mod measure;
 #[doc(hidden)]
 pub mod misuse;
 pub(crate) mod prefetch;
+pub(crate) mod readable;
 pub(crate) mod reused;
 pub(crate) mod slab;
 pub mod stream;

@@ -2,9 +2,10 @@
 //! built on demand.
 
 use crate::base::misuse::blame_protocol;
+use crate::base::readable;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::fmt::{self, Write};
+use std::fmt;
 
 /// The state that a node exposes to observers: a role and a list of named fields.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,7 +66,7 @@ impl View {
             self.fields.reserve(FIELD_CAPACITY);
             self.text.reserve(TEXT_CAPACITY);
         }
-        let result = write!(self.text, "{value}");
+        let result = readable::write_field(&mut self.text, &value);
         blame_protocol(|| result.expect("writing to a string succeeds"));
         let end = u32::try_from(self.text.len()).expect("a view's text is shorter than 4 GiB");
         self.fields.push((name, end));

@@ -22,6 +22,7 @@ use crate::api::protocol::ProtocolConstants;
 use crate::base::digest::{Digest, FixedHasher};
 use crate::base::handler_tracker::{Callback, HandlerTracker};
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::Wipe;
@@ -59,6 +60,8 @@ pub(super) struct Core {
     /// text.
     pub(super) events_enabled: bool,
     pub(super) text_enabled: bool,
+    /// For the events of the current step whose text has readable values, the text without them.
+    pub(super) plain_texts: Vec<(EventId, Box<str>)>,
     /// The node or client whose protocol code is currently running, if any.
     pub(super) running: Option<NodeId>,
     pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
@@ -106,6 +109,7 @@ impl Core {
             events: Vec::new(),
             events_enabled: true,
             text_enabled: false,
+            plain_texts: Vec::new(),
             running: None,
             tracker: None,
             overflow: None,
@@ -161,6 +165,7 @@ impl Core {
     /// Notifies the tracker, if any, that a protocol callback other than a handler is about to run.
     #[inline]
     pub(super) fn enter_callback(&self, callback: Callback) {
+        readable::begin_callback();
         if let Some(tracker) = &self.tracker {
             tracker.enters(callback);
         }

@@ -15,7 +15,9 @@ use crate::api::monitor::{Moment, PropertyFailure};
 use crate::api::node::{Node, Peers};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
+use crate::base::readable::{self, Names};
 use crate::base::units::Span;
+use std::rc::Rc;
 
 impl Core {
     /// Performs a [`PlainEffect::Change`].
@@ -166,7 +168,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
             return None;
         }
-        let text = self.core.format_if_enabled(|| describe_effect::<P>(&effect)).flatten();
+        let describe = || describe_effect::<P>(&effect, self.core.names());
+        let text = self.core.format_if_enabled(describe).flatten();
         let event = self.core.emit(Some(NodeId::node(node as u32)), kind, cause, (), text);
         self.perform_with_step_faults(node, effect, event);
         Some(event)
@@ -241,12 +244,17 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
 /// Returns a short description of a deferred effect, or `None` if the effect is of no interest to
 /// users.
-fn describe_effect<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Box<str>> {
+fn describe_effect<P: Protocol>(
+    effect: &Effect<MessageOf<P>, TimerOf<P>>,
+    names: &Rc<dyn Names>,
+) -> Option<Box<str>> {
+    let kind = |message| readable::substitute(&**names, P::Node::kind(message).into_owned());
+    let key = |timer: &TimerOf<P>| readable::with_names(names, || format!("{timer:?}"));
     let text = match effect {
-        Effect::Send { to, message } => format!("sends {} to {to}", P::Node::kind(message)),
-        Effect::Broadcast { message } => format!("sends {} to all", P::Node::kind(message)),
-        Effect::SetTimer { timer, .. } => format!("sets timer {timer:?}"),
-        Effect::CancelTimer { timer } => format!("cancels timer {timer:?}"),
+        Effect::Send { to, message } => format!("sends {} to {}", kind(message), names.name(*to)),
+        Effect::Broadcast { message } => format!("sends {} to all", kind(message)),
+        Effect::SetTimer { timer, .. } => format!("sets timer {}", key(timer)),
+        Effect::CancelTimer { timer } => format!("cancels timer {}", key(timer)),
         Effect::Plain(plain) => plain.describe()?,
     };
     Some(text.into_boxed_str())

@@ -13,11 +13,10 @@ use crate::api::node_env::HaltSignal;
 use crate::api::protocol::{Boot, Protocol};
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::{EventId, NodeId};
-use crate::base::misuse::blame_protocol;
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::env::disk::CompletedSync;
 use crate::env::network::Loss;
-use std::fmt::{Debug, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
 /// The outcome of a message arriving at its destination node.
@@ -168,14 +167,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         message: &MessageOf<P>,
     ) {
         self.core.stats.lost += 1;
-        let text = self.message_text(message);
+        let text = self.core.next_event_text(message);
         self.core.emit(Some(participant), EventKind::Lost { from, to, loss }, cause, message, text);
-    }
-
-    /// Formats a message, or returns `None` if event text is disabled.
-    #[inline]
-    pub(super) fn message_text(&self, message: &MessageOf<P>) -> Option<Box<str>> {
-        self.core.format_if_enabled(|| format_debug(message))
     }
 
     #[inline(never)]
@@ -212,7 +205,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn emit_delivery(&mut self, message: &InFlight<MessageOf<P>>) -> EventId {
         let InFlight { from, to, sent_by, sent_at, message } = message;
         self.core.stats.delivered += 1;
-        let text = self.message_text(message);
+        let text = self.core.next_event_text(message);
         let kind = EventKind::Deliver { from: *from, sent: *sent_at };
         self.core.emit(Some(*to), kind, *sent_by, (from.raw(), message), text)
     }
@@ -304,6 +297,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if let Some(tracker) = &self.core.tracker {
             tracker.begins(state.env.id, event);
         }
+        readable::begin_callback();
         let result = self.host.handle(input, &mut state.env, &mut self.staged);
         self.finish_handler(node, event);
         if let Err(error) = result {
@@ -339,13 +333,4 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Err(panic) => resume_unwind(panic),
         }
     }
-}
-
-/// Formats a value with its `Debug` implementation.
-#[cold]
-fn format_debug(value: &dyn Debug) -> Box<str> {
-    let mut text = String::with_capacity(96); // Avoids repeated reallocation.
-    let written = write!(text, "{value:?}");
-    blame_protocol(|| written.expect("writing to a string succeeds"));
-    text.as_str().into() // Copy, because shrinking in place would fragment the heap.
 }

@@ -9,6 +9,7 @@ use crate::api::protocol::Protocol;
 use crate::base::digest::Digest;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::readable;
 use crate::base::view::View;
 use crate::config::plan::Plan;
 use crate::config::scenario::roster::Roster;
@@ -139,7 +140,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if is_visible {
             view.clear();
             self.core.enter_callback(Callback::View);
-            self.host.show(node, view);
+            if self.core.text_enabled {
+                readable::with_readable_fields(self.core.names(), || self.host.show(node, view));
+            } else {
+                self.host.show(node, view);
+            }
             self.core.exit_callback();
         }
         is_visible

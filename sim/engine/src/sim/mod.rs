@@ -22,6 +22,7 @@ mod sessions;
 mod stats;
 mod steps;
 mod storm;
+mod text;
 mod timers;
 mod transmit;
 
@@ -348,7 +349,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::Arrival { client } => self.handle_arrival(client),
             Scheduled::Phase { client } => self.core.begin_phase(client),
             Scheduled::ProgressCheck => self.core.poll_progress(),
-            Scheduled::ServiceCheck => self.check_service(),
+            Scheduled::ServiceCheck => self.check_readably(Self::check_service),
             Scheduled::RoleCheck { rule } => self.core.check_role_deadline(rule),
             Scheduled::Restart { node, boot } => self.core.restart_halted(node as usize, boot),
             Scheduled::Storm(alarm) => {

@@ -12,6 +12,7 @@ use crate::api::node_env::TooManyEffects;
 use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::Time;
+use crate::base::readable;
 use crate::faults::storm::Storm;
 use crate::run::{Ending, Outcome};
 use std::any::Any;
@@ -34,22 +35,28 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if finished {
             self.check_calm();
             if self.core.violation.is_none() {
-                self.check_end_properties();
+                self.check_readably(Self::check_end_properties);
             }
         }
         if let Some(tracker) = &self.core.tracker {
             tracker.checks_history();
         }
-        let undecided = match self.core.violation {
-            None => self.check_history(),
+        let mut undecided = match self.core.violation {
+            None => self.check_readably(Self::check_history),
             Some(_) => None,
         };
+        if let Some(UndecidedCheck { message, .. }) = &mut undecided {
+            *message = readable::substitute_in_cause(&self.core.roster, std::mem::take(message));
+        }
         self.core.report_extension_failure();
         // The only protocol code that runs after this point is the destructors, when the run is
         // dropped.
         self.core.enter_callback(Callback::Drop);
-        let (unsampled, bound_series) =
-            if finished { bounds::check_bounds(&mut self.core) } else { (Vec::new(), None) };
+        let (unsampled, bound_series) = if finished {
+            self.check_readably(|sim| bounds::check_bounds(&mut sim.core))
+        } else {
+            (Vec::new(), None)
+        };
         FinalChecks { undecided, unsampled, bound_series }
     }
 
@@ -57,8 +64,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// do nothing.
     pub(super) fn check_calm(&mut self) {
         if !std::mem::replace(&mut self.core.progress.is_checked, true) {
-            self.check_progress();
-            self.check_eventually_properties();
+            self.check_readably(Self::check_progress);
+            self.check_readably(Self::check_eventually_properties);
         }
     }
 
@@ -107,7 +114,8 @@ impl Core {
         }
         let message = panic.downcast_ref::<String>().map(String::as_str);
         let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
-        let message = message.unwrap_or("no message");
+        let message = message.unwrap_or("no message").to_string();
+        let message = readable::substitute_in_cause(&self.roster, message);
         let prefix = match self.running {
             Some(id) if id.is_client() => {
                 format!("the protocol's side of {} panicked", self.roster.name(id))

@@ -341,7 +341,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if self.core.progress.is_recording() {
             self.record_timer_firing(node, &timer);
         }
-        let text = self.core.format_if_enabled(|| format!("{timer:?}").into_boxed_str());
+        let text = self.core.next_event_text(&timer);
         let participant = Some(NodeId::node(node as u32));
         let event = self.core.emit(participant, EventKind::Timer, armed_by, &timer, text);
         self.handle_input(node, Input::Timer(timer), event);

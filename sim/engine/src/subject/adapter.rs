@@ -13,6 +13,7 @@ use crate::api::protocol::{Measure, Protocol, ProtocolConstants};
 use crate::base::digest::Digest;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::misuse::blame_protocol;
+use crate::base::readable::{self, Names};
 use crate::base::view::View;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::Fault;
@@ -28,6 +29,7 @@ use serde::Serialize;
 use serde_json::Value;
 use squall_check::{Completion, Model, Operation, model_name};
 use std::marker::PhantomData;
+use std::rc::Rc;
 
 /// Adapter that implements [`Subject`] for the protocol `P`.
 #[derive(Debug)]
@@ -137,8 +139,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {
             // Drop the rest of the simulator first to reduce peak memory use.
+            let names = sim.names().clone();
             let operations = sim.into_history().operations;
-            history = operations.iter().map(to_operation_record::<P>).collect();
+            history = operations.iter().map(|it| to_operation_record::<P>(it, &names)).collect();
         }
         Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
     }
@@ -242,6 +245,7 @@ fn supported_consistency_models(declared: &ProtocolConstants) -> Vec<Consistency
 /// Converts an operation from the history to its trace record.
 fn to_operation_record<P: Protocol>(
     operation: &Operation<<P::Model as Model>::Operation, <P::Model as Model>::Answer>,
+    names: &Rc<dyn Names>,
 ) -> OperationRecord {
     let (completed, ended) = match &operation.completion {
         Completion::Ok { at, .. } => (Some(*at), "ok"),
@@ -251,11 +255,11 @@ fn to_operation_record<P: Protocol>(
     let result = operation.answer();
     OperationRecord {
         process: operation.process.to_string(),
-        operation: operation.operation.to_string(),
+        operation: readable::with_names(names, || operation.operation.to_string()),
         invoked: EventId(operation.invoked),
         completed: completed.map(EventId),
         ended: ended.to_string(),
-        answer: result.map(ToString::to_string),
+        answer: readable::with_names(names, || result.map(ToString::to_string)),
         call: RawJson::serialize_from(&operation.operation),
         told: result.map(RawJson::serialize_from),
         transaction: P::Model::transaction(&operation.operation, result),
@@ -290,6 +294,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> RunState for Sim<P, D, H> {
 
     fn digest(&self) -> Digest {
         Sim::digest(self)
+    }
+
+    fn plain_text(&self, event: EventId) -> Option<&str> {
+        Sim::plain_text(self, event)
     }
 
     fn sides(&self, id: NodeId) -> String {

@@ -4,7 +4,7 @@
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
-use squall_engine::ids::NodeId;
+use squall_engine::ids::{EventId, NodeId};
 use squall_engine::scenario::Roster;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
@@ -16,11 +16,15 @@ pub struct Capture {
     frames: Vec<Frame>,
     #[serde(skip)]
     latest: BTreeMap<NodeId, NodeState>,
+    #[serde(skip)]
+    omits_text: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 struct Frame {
     event: Event,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    plain_text: Option<String>,
     digest: u64,
     views: Vec<(NodeId, Option<View>)>,
     sides: Vec<(NodeId, String)>,
@@ -36,15 +40,25 @@ impl Capture {
     /// Creates an empty capture.
     #[must_use]
     pub fn new() -> Capture {
-        Capture { frames: Vec::new(), latest: BTreeMap::new() }
+        Capture { frames: Vec::new(), latest: BTreeMap::new(), omits_text: false }
+    }
+
+    /// Creates an empty capture for a reader whose [`Reader::wants_text`] returns `wants_text`.
+    pub(crate) fn for_reader(wants_text: bool) -> Capture {
+        Capture { omits_text: !wants_text, ..Capture::new() }
     }
 
     /// Replays the captured events to `reader`. `roster` supplies the node names.
     pub fn replay(&self, roster: Roster, reader: &mut dyn Reader) {
-        let mut state =
-            CapturedRunState { roster, nodes: BTreeMap::new(), digest: Digest::default() };
-        for Frame { event, digest, views, sides } in &self.frames {
+        let mut state = CapturedRunState {
+            roster,
+            nodes: BTreeMap::new(),
+            digest: Digest::default(),
+            plain_text: None,
+        };
+        for Frame { event, plain_text, digest, views, sides } in &self.frames {
             state.digest = Digest(*digest);
+            state.plain_text.clone_from(plain_text);
             for (id, view) in views {
                 state.nodes.entry(*id).or_default().view.clone_from(view);
             }
@@ -63,6 +77,10 @@ impl Default for Capture {
 }
 
 impl Reader for Capture {
+    fn wants_text(&self) -> bool {
+        !self.omits_text
+    }
+
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         let (mut views, mut sides) = (Vec::new(), Vec::new());
         // Only fault events affect nodes other than the event's own node. Inspecting every node on
@@ -93,7 +111,14 @@ impl Reader for Capture {
             }
             *latest = now;
         }
-        self.frames.push(Frame { event: event.clone(), digest: state.digest().0, views, sides });
+        let plain_text = state.plain_text(event.id).map(str::to_string);
+        self.frames.push(Frame {
+            event: event.clone(),
+            plain_text,
+            digest: state.digest().0,
+            views,
+            sides,
+        });
     }
 }
 
@@ -101,6 +126,7 @@ struct CapturedRunState {
     roster: Roster,
     nodes: BTreeMap<NodeId, NodeState>,
     digest: Digest,
+    plain_text: Option<String>,
 }
 
 impl RunState for CapturedRunState {
@@ -126,5 +152,9 @@ impl RunState for CapturedRunState {
 
     fn digest(&self) -> Digest {
         self.digest
+    }
+
+    fn plain_text(&self, _: EventId) -> Option<&str> {
+        self.plain_text.as_deref()
     }
 }

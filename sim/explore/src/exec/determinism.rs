@@ -5,6 +5,7 @@ use crate::results::story::format_event_location;
 use crate::text::to_single_line;
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
+use squall_check::markup::format_count;
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
@@ -155,7 +156,7 @@ fn summarize_run(run: &FinishedRun) -> String {
         }
         Ending::Undecided(why) | Ending::OutOfSteps(why) => to_single_line(why),
     };
-    format!("{verdict}; {} events, digest {}", outcome.events, outcome.digest)
+    format!("{verdict}; {}, digest {}", format_count(outcome.events, "event"), outcome.digest)
 }
 
 fn hash_bytes(bytes: &[u8]) -> u64 {

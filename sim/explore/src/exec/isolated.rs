@@ -45,6 +45,8 @@ pub struct RunRequest {
     pub patience: Duration,
     /// Whether to capture the events for a reader.
     capture: bool,
+    /// Whether that reader wants event text.
+    wants_text: bool,
     history: bool,
     decisions: bool,
 }
@@ -97,7 +99,7 @@ fn run_requested_plan(
     request: RunRequest,
     watchdog: &mut Watchdog,
 ) -> Result<WorkerOutput, PlanError> {
-    let mut capture = request.capture.then(Capture::new);
+    let mut capture = request.capture.then(|| Capture::for_reader(request.wants_text));
     let mut options = RunOptions::default();
     options.reader = capture.as_mut().map(|capture| capture as &mut dyn Reader);
     options.history = request.history;
@@ -146,6 +148,7 @@ impl Subject for Isolated {
             plan: plan.clone(),
             patience: self.handler_timeout,
             capture: options.reader.is_some(),
+            wants_text: options.reader.as_ref().is_some_and(|reader| reader.wants_text()),
             history: options.history,
             decisions: options.decisions,
         };

@@ -192,7 +192,7 @@ impl Explainer<'_, '_> {
         let without = |injection: &squall_engine::sim::Injection| {
             let mut plan = self.plan.clone();
             plan.faults.remove(injection.number as usize);
-            let what = format!("{} ({} {})", injection.fault, injection.kind, injection.whom);
+            let what = injection.describe();
             (new_ingredient(IngredientKind::Fault, what, Some(injection.event)), plan)
         };
         injected.map(without).collect()
@@ -259,7 +259,7 @@ impl Explainer<'_, '_> {
             plan.overrides.remove(index);
             let effect = match entry.fate {
                 NamedDelivery::Drop => "is lost".to_string(),
-                NamedDelivery::After(span) => format!("takes {span}"),
+                NamedDelivery::After(span) => format!("takes {}", span.to_rounded_string()),
             };
             let what = format!("{} {effect}", entry.words());
             (new_ingredient(IngredientKind::Override, what, None), plan)

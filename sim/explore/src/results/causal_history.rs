@@ -98,6 +98,7 @@ pub struct CausalHistoryReader {
     latest: BTreeMap<NodeId, usize>,
     views: BTreeMap<NodeId, View>,
     names: BTreeMap<NodeId, String>,
+    pub(crate) first_words: crate::results::fingerprint::FirstWords,
 }
 
 /// An event, together with the resulting changes to its node's view.
@@ -120,6 +121,7 @@ const INPUT_WIDTH: usize = 90;
 
 impl Reader for CausalHistoryReader {
     fn event(&mut self, event: &Event, state: &dyn RunState) {
+        self.first_words.record(event, state);
         let index = self.records.len();
         let (mut previous, mut changes, mut role, mut term) = (None, Vec::new(), None, 0);
         let peer = match event.kind {

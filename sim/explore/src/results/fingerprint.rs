@@ -11,13 +11,14 @@ use crate::shrink::Run;
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
-use squall_engine::ids::NodeId;
+use squall_engine::ids::{EventId, NodeId};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::{PROGRESS, ROLES, SERVICE};
 use squall_engine::sim::Violation;
 use squall_engine::subject::PlanError;
-use std::collections::BTreeSet;
+use squall_engine::trace::RunState;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
 
@@ -83,7 +84,7 @@ impl Fingerprint {
         if !is_missed_deadline(violation)
             && let Some((event, role)) = run.event_and_role(violation.event)
         {
-            for part in [step_kind(event), message_kind(event), role] {
+            for part in [step_kind(event), message_kind(run, event), role] {
                 hasher.write(part.as_bytes());
             }
         }
@@ -143,12 +144,31 @@ fn step_kind(event: &Event) -> &'static str {
 }
 
 /// Returns the variant or type name of a message or timer, taken from its `Debug` output.
-fn message_kind(event: &Event) -> &str {
+fn message_kind<'a>(run: &'a CausalHistoryReader, event: &'a Event) -> &'a str {
     match event.kind {
         EventKind::Deliver { .. } | EventKind::Lost { .. } | EventKind::Timer => {
-            leading_letters(event.text.as_deref().unwrap_or_default())
+            run.first_words.get(event)
         }
         _ => "",
+    }
+}
+
+/// The first words of events as protocol code formats them. They differ from the text of an event
+/// if that starts with a node name or a duration, and are stored only then.
+#[derive(Debug, Default)]
+pub(crate) struct FirstWords(BTreeMap<EventId, String>);
+
+impl FirstWords {
+    pub(crate) fn record(&mut self, event: &Event, state: &dyn RunState) {
+        let Some(word) = state.plain_text(event.id).map(leading_letters) else { return };
+        if word != self.get(event) {
+            self.0.insert(event.id, word.to_string());
+        }
+    }
+
+    fn get<'a>(&'a self, event: &'a Event) -> &'a str {
+        let shown = || leading_letters(event.text.as_deref().unwrap_or_default());
+        self.0.get(&event.id).map_or_else(shown, String::as_str)
     }
 }
 

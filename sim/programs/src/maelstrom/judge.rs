@@ -297,6 +297,7 @@ fn missed(past: &RunHistory<'_, Maelstrom>, history: &HistoryFor<GrowingSet>) ->
         let Some((element, adder)) = missing.next() else { continue };
         let others = match missing.count() {
             0 => String::new(),
+            1 => ", and 1 other".to_string(),
             count => format!(", and {count} others"),
         };
         let added = &history.operations[*adder];
@@ -353,6 +354,7 @@ fn counted(past: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
         if !possible.contains(told) {
             let maybe = match open.len() {
                 0 => String::new(),
+                1 => ", and 1 more addition may have happened".to_string(),
                 count => format!(", and {count} more additions may have happened"),
             };
             let sentence = format!(

@@ -138,7 +138,8 @@ pub(super) fn answer(
         Operation::Txn(TransactOp(steps)) => {
             let told = list(field(body, "txn")?, "`txn`")?;
             if told.len() != steps.len() {
-                return Err(format!("`txn` has {} steps, not {}", told.len(), steps.len()));
+                let noun = if told.len() == 1 { "step" } else { "steps" };
+                return Err(format!("`txn` has {} {noun}, not {}", told.len(), steps.len()));
             }
             if let Some(step) =
                 told.iter().find(|step| step.as_array().is_none_or(|it| it.len() != 3))

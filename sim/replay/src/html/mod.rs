@@ -17,7 +17,7 @@ use crate::story::build_story;
 use crate::tui::frame::{ColorDepth, Theme, frame_to_text, render_frame};
 use crate::tui::view::View;
 use serde_json::{Value, json};
-use squall_check::markup::{escape_markup, is_unsafe_char};
+use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -249,7 +249,7 @@ fn render_property_table(recording: &Recording) -> String {
     let mut table = String::from("<div class=\"wide\"><table>\n");
     for property in &recording.outcome.standings {
         let status = match property.progress {
-            Progress::Held(checks) => format!("✓ held in {checks} checks"),
+            Progress::Held(checks) => format!("✓ held in {}", format_count(checks, "check")),
             Progress::Reached(event) => format!("✓ reached at {event}"),
             Progress::NotReached => "not reached".to_string(),
             Progress::NotDue => "not due".to_string(),
@@ -265,15 +265,12 @@ fn render_fault_table(recording: &Recording) -> String {
     let mut table = String::from("<div class=\"wide\"><table>\n");
     for injection in &recording.outcome.strikes {
         let until = injection.until.map(|until| format!(" to {until}")).unwrap_or_default();
-        let why = injection.skipped.as_deref().unwrap_or(&injection.whom);
         let _ = writeln!(
             table,
-            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}{until} ms</td><td>{}</td></tr>",
+            "<tr><td>{}</td><td>{}</td><td>{}{until} ms</td></tr>",
             injection.event,
-            escape_markup(&injection.fault),
-            escape_markup(&injection.kind),
-            injection.at,
-            escape_markup(why)
+            escape_markup(&injection.describe()),
+            injection.at
         );
     }
     table + "</table></div>\n"

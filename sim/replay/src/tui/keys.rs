@@ -6,6 +6,7 @@ use crate::recording::Recording;
 use crate::tui::navigation;
 use crate::tui::view::{CausalFilter, Panel, Prompt, ScreenExport, View};
 use crate::what_if::WhatIfChange;
+use squall_check::markup::format_count;
 
 /// A key press, independent of the terminal library.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -495,7 +496,7 @@ fn change_display_setting(recording: &Recording, view: &mut View, action: Action
             view.speed = if faster { view.speed.saturating_mul(2) } else { view.speed / 2 };
             view.speed = view.speed.clamp(1, 1 << 20);
             view.playing = view.playing.min(1) * view.speed;
-            view.remark = Some(format!("{} events per tick", view.speed));
+            view.remark = Some(format!("{} per tick", format_count(view.speed, "event")));
         }
         _ => {}
     }

@@ -2,6 +2,7 @@
 
 use super::diagnostics::Diagnostics;
 use super::environment;
+use squall_check::markup::format_count;
 use squall_engine::run::Ending;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::sim::ProtocolWarning;
@@ -91,7 +92,7 @@ impl Failure {
             0 => String::new(),
             undecided => format!(", {undecided} of them undecided"),
         };
-        failure.lines.push(format!("{seeds} seeds ran{undecided}"));
+        failure.lines.push(format!("{} ran{undecided}", format_count(seeds as u64, "seed")));
         failure.lines.extend(warning);
         failure.lines.push(
             "try more seeds, more clients or other faults: `squall help guide checks`".to_string(),

@@ -12,6 +12,7 @@ mod vacuity;
 
 use failure::{Failure, SearchStats};
 use regressions::RegressionFile;
+use squall_check::markup::format_count;
 use squall_engine::protocol::Protocol;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Document;
@@ -239,9 +240,9 @@ impl Check {
             let never: Vec<String> = coverage.uncovered().iter().map(ToString::to_string).collect();
             if !never.is_empty() {
                 println!(
-                    "{}: never in {} seeds: {}",
+                    "{}: never in {}: {}",
                     prepared.scenario_name(),
-                    seeds.len(),
+                    format_count(seeds.len() as u64, "seed"),
                     never.join(", ")
                 );
             }
@@ -253,7 +254,8 @@ impl Check {
             &mut runs::new_executor(prepared.planner.subject()),
         )?;
         let first_events = diagnostics::format_first_events(prepared.planner.subject(), &first);
-        let failure = Failure::vacuous(&first.plan.name, &format!("{} seeds", seeds.len()), &gaps);
+        let failure =
+            Failure::vacuous(&first.plan.name, &format_count(seeds.len() as u64, "seed"), &gaps);
         Err(prepared.attach_diagnostics(&first, failure.with_first_events(seeds[0], first_events)))
     }
 

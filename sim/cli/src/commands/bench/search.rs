@@ -6,7 +6,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs;
 use crate::ops::limits::available_cores;
 use crate::options::StrategyName;
-use crate::output::formatting::format_number;
+use crate::output::formatting::{format_count, format_number};
 use crate::output::json::VERSION;
 use serde_json::{Value, json};
 use squall_explore::campaign::{
@@ -96,13 +96,13 @@ pub(super) fn bench_search(
     let host = BenchHost { clock: console.clock, interrupted: console.interrupted };
     let width = variants.iter().map(|variant| variant.called.chars().count()).max().unwrap_or(0);
     if !options.json {
-        let (seeds, cap) = (format_number(options.seeds), format_number(options.cap));
+        let cap = format_number(options.cap);
         let header = format!(
-            "{:<width$}  {:<9}  {:>24}  first hit, median of {} campaigns of {cap}",
+            "{:<width$}  {:<9}  {:>24}  first hit, median of {} of {cap}",
             "scenario",
             "strategy",
-            format!("hits in {seeds} runs"),
-            options.campaigns
+            format!("hits in {}", format_count(options.seeds, "run")),
+            format_count(options.campaigns, "campaign")
         );
         console.print_line(&header)?;
         console.flush()?;

@@ -5,6 +5,7 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
+use crate::output::formatting::format_count;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::text::to_single_line;
 use std::fs::OpenOptions;
@@ -53,8 +54,11 @@ pub(super) fn report_to_github(
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
     let escape_markdown = |text: &str| escape_markdown(&paths.redact(text));
     let program = paths.portable_program(&console.program);
-    let mut text =
-        format!("### squall: {} runs, {} groups\n\n", summary.runs, new_groups().count());
+    let mut text = format!(
+        "### squall: {}, {}\n\n",
+        format_count(summary.runs, "run"),
+        format_count(new_groups().count() as u64, "group")
+    );
     if new_groups().next().is_some() {
         text.push_str(
             "| property | scenario | runs | seed | what | again |\n|---|---|---|---|---|---|\n",
@@ -74,8 +78,9 @@ pub(super) fn report_to_github(
         ));
     }
     for variant in missing() {
-        let (name, runs) = (escape_markdown(&variant.scenario), variant.tally.runs);
-        text.push_str(&format!("\n{name}: the expected violation did not occur in {runs} runs.\n"));
+        let (name, runs) =
+            (escape_markdown(&variant.scenario), format_count(variant.tally.runs, "run"));
+        text.push_str(&format!("\n{name}: the expected violation did not occur in {runs}.\n"));
     }
     for (variant, gap) in gaps().filter(|(_, gap)| gap.is_vacuous) {
         text.push_str(&format!(
@@ -116,7 +121,11 @@ fn missing_violation_annotation(variant: &VariantSummary, root: Option<&Path>) -
         ),
         false => String::new(),
     };
-    let message = format!("{}: no violation in {} runs", variant.scenario, variant.tally.runs);
+    let message = format!(
+        "{}: no violation in {}",
+        variant.scenario,
+        format_count(variant.tally.runs, "run")
+    );
     format_annotation(&location, "the expected violation did not occur", &message)
 }
 

@@ -168,7 +168,7 @@ fn describe_shortest_run(group: &Finding) -> String {
     };
     let others = match group.runs.saturating_sub(*same_cause_runs) {
         0 => String::new(),
-        others => format!("; {} other runs may have the same cause", format_number(others)),
+        others => format!("; {} may have the same cause", format_count(others, "other run")),
     };
     let cause_note = match same_cause_runs < shrunk_runs {
         true => format!("; {same_cause_runs} of {shrunk_runs} shrunk runs have this cause{others}"),

@@ -4,6 +4,7 @@ use super::host::SweepHost;
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::output::formatting::format_count;
 use squall_explore::Executor;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::Obstacle;
@@ -61,7 +62,8 @@ impl Finalizer<'_> {
         let shrinker = ShrinkOptions { jobs: self.jobs, subject: &subject, outside: &host };
         let (SplitGroups { groups, wanted: total, done }, obstacles) =
             shrink_and_split_with_obstacles(findings, &shrinker, &mut |done, total_runs| {
-                console.show_progress(&format!("shrinking, {done} of {total_runs} runs"));
+                let runs = format_count(total_runs, "run");
+                console.show_progress(&format!("shrinking, {done} of {runs}"));
             });
         console.show_progress("");
         for group in &groups {

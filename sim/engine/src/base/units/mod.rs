@@ -14,6 +14,7 @@ pub use limits::NonZeroSpan;
 pub(crate) use limits::not_zero;
 
 use crate::base::misuse::blame_caller;
+use crate::base::readable::{Value, format_span, intercept};
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use std::borrow::Cow;
@@ -25,7 +26,7 @@ use std::str::FromStr;
 pub use crate::compat::units::*;
 
 /// A duration in nanoseconds, written as `"150ms"`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span(u64);
 
 impl Span {
@@ -68,6 +69,28 @@ impl Span {
     #[must_use]
     pub const fn saturating_sub(self, other: Span) -> Span {
         Span(self.0.saturating_sub(other.0))
+    }
+
+    /// Formats the span for people, with about three significant digits. `Display` is exact.
+    ///
+    /// ```
+    /// use squall_engine::units::Span;
+    ///
+    /// assert_eq!(Span::nanos(645_922_815).to_rounded_string(), "646ms");
+    /// ```
+    #[must_use]
+    pub fn to_rounded_string(self) -> String {
+        format_span(self)
+    }
+
+    /// Formats the span as a whole number of the largest possible unit.
+    pub(crate) fn exact_text(self) -> String {
+        if self.0 == 0 {
+            return "0s".to_string();
+        }
+        let (unit, size) =
+            UNITS.into_iter().find(|(_, size)| self.0.is_multiple_of(*size)).unwrap_or(("ns", 1));
+        format!("{}{unit}", self.0 / size)
     }
 }
 
@@ -127,12 +150,14 @@ const UNITS: [(&str, u64); 6] = [
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.0 == 0 {
-            return f.pad("0s");
-        }
-        let (unit, size) =
-            UNITS.into_iter().find(|(_, size)| self.0.is_multiple_of(*size)).unwrap_or(("ns", 1));
-        f.pad(&format!("{}{unit}", self.0 / size))
+        intercept(Value::Span(*self), f).unwrap_or_else(|| f.pad(&self.exact_text()))
+    }
+}
+
+impl fmt::Debug for Span {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        intercept(Value::SpanDebug(*self), f)
+            .unwrap_or_else(|| f.debug_tuple("Span").field(&self.0).finish())
     }
 }
 

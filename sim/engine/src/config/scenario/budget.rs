@@ -7,7 +7,7 @@ use super::tables::Nodes;
 use crate::base::ids::NodeId;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use squall_check::markup::format_count;
+use squall_check::markup::format_node_count;
 
 #[doc(hidden)]
 pub use crate::compat::scenario_budget::*;
@@ -89,7 +89,7 @@ impl std::fmt::Display for BudgetExcess {
             BudgetCategory::Cut => "cut off",
             BudgetCategory::Down | BudgetCategory::Wiped => claim.key(),
         };
-        let nodes = format_count(u64::from(*count), kind.as_deref().unwrap_or("node"));
+        let nodes = format_node_count(u64::from(*count), kind.as_deref().unwrap_or("node"));
         write!(f, "{nodes} would be {state}, but the budget allows {max}")
     }
 }

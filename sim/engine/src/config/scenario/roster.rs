@@ -6,6 +6,7 @@
 use super::tables::{Cluster, Nodes, Zones};
 use super::validate::PARTICIPANTS_MAX;
 use crate::base::ids::NodeId;
+use crate::base::readable::Names;
 use crate::base::stream::{Stream, name_id};
 use std::ops::Range;
 
@@ -250,9 +251,10 @@ impl Roster {
             Some(members) if self.named => {
                 format!("{}{}", members.kind, id.raw() - members.nodes.start + self.first)
             }
-            Some(_) if self.first != 1 => format!("n{}", id.raw() + self.first),
-            _ if id == self.operator() => "operator".to_string(),
-            _ => id.to_string(),
+            Some(_) => format!("n{}", id.raw() + self.first),
+            None if id == self.operator() => "operator".to_string(),
+            // The formatter of `NodeId` calls this method, so it cannot be used here.
+            None => format!("{}{}", if id.is_client() { 'c' } else { 'n' }, id.index() + 1),
         }
     }
 
@@ -305,6 +307,16 @@ impl Roster {
         let spares = self.nodes().filter(|id| self.is_spare(*id)).map(|id| self.name(id));
         parts.extend(spares.map(|name| format!("the spare {name}")));
         parts.join(", ")
+    }
+}
+
+impl Names for Roster {
+    fn name(&self, id: NodeId) -> String {
+        Roster::name(self, id)
+    }
+
+    fn is_name(&self, text: &str) -> bool {
+        self.find(text).is_some()
     }
 }
 

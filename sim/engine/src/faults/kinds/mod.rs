@@ -51,6 +51,7 @@ use crate::config::scenario::budget::BudgetCategory;
 use crate::config::scenario::fault::{Target, Trigger};
 use crate::config::scenario::validate::TableValidator;
 use crate::faults::chaos::{ChaosContext, Intensity, sample_swarm_table};
+use crate::faults::storm::NameSuffix;
 use crate::faults::storm::{Alarm, Operator, ResolvedTargets, System, TargetResolver};
 use fault::{chaos_kinds, fault_kinds};
 use schemars::JsonSchema;
@@ -255,6 +256,7 @@ pub(crate) struct FaultContext<'a> {
     /// The fault's index in the plan, which identifies its effects in the system.
     pub(crate) fault_index: u32,
     pub(crate) name: &'a str,
+    pub(crate) kind: &'static str,
     /// The hash of the fault's name, as recorded in the digest.
     pub(crate) id: u64,
     /// The fault's start or end event, recorded as the cause of its current effects.
@@ -276,8 +278,9 @@ impl FaultContext<'_> {
 
     /// Emits an event recording that the fault has entered a new phase.
     pub(crate) fn record_phase_change(&mut self, description: fmt::Arguments<'_>) {
-        let (kind, name) = (EventKind::Turn { fault: self.fault_index }, self.name);
-        self.system.emit(kind, self.cause, self.id, format_args!("{name} turns: {description}"));
+        let name = NameSuffix { name: self.name, kind: self.kind };
+        let text = format_args!("{} turns: {description}{name}", self.kind);
+        self.system.emit(EventKind::Turn { fault: self.fault_index }, self.cause, self.id, text);
     }
 }
 

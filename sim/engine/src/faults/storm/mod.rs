@@ -5,6 +5,7 @@
 //! or duration affects nothing else. Faults end when the fault-free final phase (the calm) begins.
 
 mod budget;
+mod label;
 #[cfg(test)]
 mod mock;
 mod no_effect;
@@ -14,6 +15,7 @@ mod system;
 mod targeting;
 mod trigger;
 
+pub(crate) use label::NameSuffix;
 #[cfg(test)]
 pub(crate) use mock::run_faults_on_mock;
 pub(crate) use operator::{Operator, PendingChange};
@@ -458,6 +460,7 @@ impl Storm {
             slowdowns: &mut self.speeds,
             fault_index: index,
             name: &state.fault.name,
+            kind: state.fault.kind().name(),
             id: state.id,
             cause,
             until: state.until,
@@ -480,7 +483,8 @@ impl Storm {
             StartPoint::Between => EventId::BEGINNING,
         };
         let kind = fault.kind().name();
-        let text = format_args!("{} {kind} {target_text}", fault.name);
+        let name = NameSuffix { name: &fault.name, kind };
+        let text = format_args!("{kind} {target_text}{name}");
         let event = system.emit(EventKind::Begin { fault: index }, cause, *id, text);
         self.record_injection(system, index, event, target_text, None);
         event
@@ -489,7 +493,9 @@ impl Storm {
     fn skip_fault(&mut self, system: &mut dyn System, index: u32, reason: &str) {
         let state = &mut self.faults[index as usize];
         state.phase = FaultPhase::Settled;
-        let text = format_args!("{} skipped: {reason}", state.fault.name);
+        let kind = state.fault.kind().name();
+        let name = NameSuffix { name: &state.fault.name, kind };
+        let text = format_args!("{kind} skipped: {reason}{name}");
         let event = system.remark(EventKind::Skip { fault: index }, text);
         self.skips.push(event);
         self.record_injection(system, index, event, String::new(), Some(reason.to_string()));
@@ -539,10 +545,11 @@ impl Storm {
         self.injections[state.injection_index].until = Some(system.now());
         let name = &state.fault.name;
         system.fault_ended(name);
-        let kind = EventKind::End { fault: index };
+        let Injection { kind, whom, .. } = &self.injections[state.injection_index];
+        let name = NameSuffix { name, kind };
         let reason = if state.cut_short { ", cut short by the calm" } else { "" };
-        let event =
-            system.emit(kind, state.begin_event, state.id, format_args!("{name} ends{reason}"));
+        let text = format_args!("{kind} ends{reason}: {whom}{name}");
+        let event = system.emit(EventKind::End { fault: index }, state.begin_event, state.id, text);
         active.end(&mut self.fault_context(system, index, event));
         self.schedule_dependent_faults(system, index);
     }

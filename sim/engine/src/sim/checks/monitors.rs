@@ -10,6 +10,7 @@ use crate::api::monitor::{
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::misuse::blame_protocol;
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::PropertyInfo;
 use crate::config::scenario::roster::Roster;
@@ -448,7 +449,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let tracked = &mut self.core.watch.properties[first..];
         for (property, tracked) in self.monitors.properties[first..].iter_mut().zip(tracked) {
             if let PropertyMonitor::Always(monitor) = &mut property.monitor {
+                readable::begin_callback();
                 if changed && let Err(property_failure) = monitor(&world, moment) {
+                    let property_failure = Core::readable_failure(world.roster, property_failure);
                     tracked.failed = true;
                     failure.get_or_insert_with(|| Box::new((tracked.name, property_failure)));
                 }
@@ -511,6 +514,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         for (property, tracked) in watched {
             let PropertyMonitor::AtEnd(check) = &property.monitor else { continue };
             tracked.end_checks = Some(1);
+            readable::begin_callback();
             if let Err(property_failure) = check(&world, &self.operations.history) {
                 tracked.failed = true;
                 let name = tracked.name;
@@ -531,6 +535,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(index) = self.core.fail_first_unmet_eventually_property() else { return };
         let Property { info, explain, .. } = &self.monitors.properties[index];
         let world = seen!(self, self.core.last_event);
+        readable::begin_callback();
         // Monitors only observe idle nodes. If a node was never idle, that explains the failure
         // better than the property's own message does.
         let explanation = match self.core.blocked_nodes(self.core.storm_end()) {

@@ -133,10 +133,12 @@ fn describe_valid_ids(roster: &Roster, clients: bool) -> String {
         true => (roster.client_count(), NodeId::client(0)),
         false => (roster.node_count(), NodeId::node(0)),
     };
+    let (first, name) = (roster.name(first), |id| roster.name(id));
     match count {
         0 => "there are no clients".to_string(),
         1 => format!("only {first} exists"),
-        _ if clients => format!("only {first} to {} exist", NodeId::client(count - 1)),
-        _ => format!("only {first} to {} exist", NodeId::node(count - 1)),
+        _ if clients => format!("only {first} to {} exist", name(NodeId::client(count - 1))),
+        _ if roster.kinds().count() > 1 => format!("only {} exist", roster.summary()),
+        _ => format!("only {first} to {} exist", name(NodeId::node(count - 1))),
     }
 }

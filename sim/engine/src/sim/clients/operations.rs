@@ -9,6 +9,7 @@ use crate::api::node::Node;
 use crate::api::protocol::{Cluster, Protocol, Reply, ReplyStatus, RequestOf};
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::{EventId, NodeId};
+use crate::base::readable;
 use crate::config::plan::{Plan, PlannedOperation};
 use crate::sim::Sim;
 use squall_check::{Completion, Generate, History, Model, Operation, OperationSource, Process};
@@ -68,6 +69,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     fn invoke_next_operation(&mut self, client: u32, lane: u32) -> bool {
         let id = NodeId::client(client);
         self.core.running = Some(id);
+        readable::begin_callback();
         let next = self.next_operation(client);
         self.core.running = None;
         let Some((operation, kind)) = next else { return false };
@@ -87,7 +89,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         operation: OperationOf<P>,
     ) -> EventId {
         let id = NodeId::client(client);
-        let text = self.core.format_if_enabled(|| operation.to_string().into_boxed_str());
+        let text = self.core.next_event_text(&format_args!("{operation}"));
         let event =
             self.core.emit(Some(id), EventKind::Invoke, EventId::BEGINNING, &operation, text);
         self.operations.history.operations.push(Operation {

@@ -7,6 +7,7 @@ use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
 use crate::api::protocol::Protocol;
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::FINAL_READS;
 use crate::sim::checks::progress::stable_hash;
@@ -37,7 +38,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             timeout: limit,
         };
         if let Some(timed_out) = self.run_batch(batch, observe) {
-            let example = reads[timed_out.tasks[0]].to_string();
+            let example =
+                readable::with_names(self.names(), || reads[timed_out.tasks[0]].to_string());
             self.core.report_failed_final_reads(&timed_out, reads.len(), &example, limit);
         } else if self.can_continue() {
             self.core.extension.final_reads = Some(Progress::Held(reads.len() as u64));

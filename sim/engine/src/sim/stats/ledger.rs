@@ -185,7 +185,13 @@ impl StatsAggregator {
         interval: [Time; 2],
     ) -> Option<Quantity> {
         let [from, until] = interval;
+        let is_share_of_outcomes = self.is_share_of_outcomes(formula);
         let count = |name: &str| {
+            // Outcomes are counted when an operation ends, so those of an interval can belong to
+            // operations that were invoked before it. The whole must include these operations.
+            if is_share_of_outcomes && name == "operations" {
+                return totals.called.max(totals.ok + totals.failed + totals.unknown);
+            }
             let found = totals.count_by_name(name, self.declared);
             found.unwrap_or_else(|| {
                 blame_protocol(|| {
@@ -194,6 +200,15 @@ impl StatsAggregator {
             })
         };
         formula.value(count, until.since(from), self.nodes)
+    }
+
+    /// Returns true if `formula` divides a built-in count of outcomes by that of operations.
+    fn is_share_of_outcomes(&self, formula: Formula) -> bool {
+        let (Formula::Ratio { part, whole } | Formula::Each { part, whole }) = formula else {
+            return false;
+        };
+        let is_declared = self.declared.iter().any(|measure| [part, whole].contains(&measure.name));
+        whole == "operations" && ["answered", "good", "unknown"].contains(&part) && !is_declared
     }
 
     /// Returns the final statistics of a run that ended at `end`, including derived metrics, phases

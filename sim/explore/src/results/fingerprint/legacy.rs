@@ -20,6 +20,7 @@ use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
 use std::collections::BTreeSet;
 use std::hash::Hasher;
@@ -55,22 +56,22 @@ impl LegacyCandidates {
     pub(crate) fn add_run(&mut self, plan: &Plan, outcome: &Outcome, run: &CausalHistoryReader) {
         let Ending::Violated(violation) = &outcome.ending else { return };
         match run.event_and_role(violation.event) {
-            Some((event, role)) => self.add_step(plan, event, role),
+            Some((event, role)) => self.add_step(plan, run, event, role),
             None => _ = self.last_steps.insert(None),
         }
         let ran_to_the_end = outcome.simulated.as_nanos() >= plan.scenario.duration.as_nanos();
         let is_at_the_end = ran_to_the_end && violation.event.0 == outcome.events;
         if is_at_the_end || is_missed_deadline(violation) {
             for (event, role) in run.events_and_roles() {
-                self.add_step(plan, event, role);
-                self.add_step(plan, event, "");
+                self.add_step(plan, run, event, role);
+                self.add_step(plan, run, event, "");
             }
         }
     }
 
-    fn add_step(&mut self, plan: &Plan, event: &Event, role: &str) {
+    fn add_step(&mut self, plan: &Plan, run: &CausalHistoryReader, event: &Event, role: &str) {
         let label = |word| Some((step_kind(event), format!("{word} {role}")));
-        self.last_steps.extend(label_words(plan, event).into_iter().map(label));
+        self.last_steps.extend(label_words(plan, run, event).into_iter().map(label));
     }
 
     /// Returns every fingerprint that version 0.1.0 might have given the failure, based on its
@@ -112,7 +113,7 @@ fn fault_label_sets(
     let label = |word: &str| (StepKind::Fault, format!("{word} "));
     let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
     for (fault, event) in faults_before_violation(plan, violation, run) {
-        let labels = label_words(plan, event).into_iter().map(label);
+        let labels = label_words(plan, run, event).into_iter().map(label);
         own.extend(labels.clone());
         if fault.partition.is_none() {
             others.extend(labels);
@@ -132,7 +133,7 @@ fn fault_label_sets(
 }
 
 /// Returns the words that version 0.1.0 might have used to label an event.
-fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
+fn label_words<'a>(plan: &'a Plan, run: &'a CausalHistoryReader, event: &'a Event) -> Vec<&'a str> {
     let fault = |index: u32| plan.faults.get(index as usize);
     // Version 0.1.0 used the second word of `NAME KIND …` as the label. If the name contains a
     // space, that word comes from the name instead of the kind.
@@ -141,9 +142,9 @@ fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
     };
     match event.kind {
         EventKind::Deliver { .. } | EventKind::Lost { .. } | EventKind::Timer => {
-            vec![message_kind(event)]
+            vec![message_kind(run, event)]
         }
-        EventKind::Invoke => vec![leading_letters(event.text.as_deref().unwrap_or_default())],
+        EventKind::Invoke => vec![run.first_words.get(event)],
         EventKind::Begin { fault: index } => {
             vec![after_name(index, fault(index).map_or("", |fault| fault.kind().name()))]
         }
@@ -171,7 +172,7 @@ fn label_words<'a>(plan: &'a Plan, event: &'a Event) -> Vec<&'a str> {
 pub(crate) fn hash_steps(violation: &Violation, steps: &[Step]) -> Fingerprint {
     let label = |step: &Step| {
         let word = match step.kind {
-            StepKind::Fault | StepKind::FaultEnd => step.text.split(' ').nth(1).unwrap_or_default(),
+            StepKind::Fault | StepKind::FaultEnd => fault_word(&step.text),
             StepKind::Boot => "",
             _ => leading_letters(&step.text),
         };
@@ -181,6 +182,18 @@ pub(crate) fn hash_steps(violation: &Violation, steps: &[Step]) -> Fingerprint {
     let last = steps.iter().find(|step| step.event == violation.event).map(label);
     let panic = panic_message(violation).map(|_| strip_numbers(&violation.sentence));
     hash_labels(&violation.signature(), &faults, &last, panic.as_deref())
+}
+
+/// Returns the second word of a fault's description in version 0.1.0, which started with the name.
+fn fault_word(text: &str) -> &str {
+    let mut words = text.split(' ');
+    let (first, second) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    match second {
+        "ends:" => "ends",
+        "ends" | "ends," | PARTITION_CHANGE => second,
+        _ if Fault::KINDS.contains(&first) => first,
+        _ => second,
+    }
 }
 
 fn hash_labels(

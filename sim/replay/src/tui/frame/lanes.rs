@@ -2,6 +2,7 @@
 
 use super::RenderContext;
 use super::canvas::{Canvas, TextStyle};
+use crate::lane_labels::abbreviate_names;
 use crate::recording::Recording;
 use crate::recording::status::NodeStatus;
 use crate::tui::lane_groups::LaneGroups;
@@ -19,6 +20,8 @@ pub(crate) struct ColumnLayout {
     /// The screen column at which the lanes start.
     pub(crate) lanes: u16,
     pitch: u16,
+    /// The label of each lane, which is narrower than the pitch.
+    labels: Vec<String>,
     /// Index of the first visible lane.
     pub(crate) first: usize,
     visible_count: usize,
@@ -40,17 +43,25 @@ impl ColumnLayout {
             (_, false) => 22,
         };
         let (all, available) = (groups.len(), area.right().saturating_sub(lanes));
+        let names: Vec<&str> = groups.names.iter().map(String::as_str).collect();
+        let shortest_labels = abbreviate_names(&names, 2);
+        let narrowest = pitch_for(&shortest_labels);
+        let needed = |pitch: u16| (all as u16).saturating_mul(pitch);
         // Prefer showing all lanes over showing more text. If there are too many lanes, show a
         // subset.
-        let text_width = text_width.min(available.saturating_sub(all as u16 * 3).max(26));
+        let text_width = text_width.min(available.saturating_sub(needed(narrowest)).max(26));
         let available = available.saturating_sub(text_width);
         let widest = match view.group {
             LaneGrouping::Each if area.width >= 79 => 5,
             LaneGrouping::Each => 4,
             LaneGrouping::Kind | LaneGrouping::Zone => 10,
         };
-        let fits = |pitch: &u16| all as u16 * pitch <= available;
-        let pitch = (3..=widest).rev().find(fits).unwrap_or(3);
+        let fits = |pitch: &u16| needed(*pitch) <= available;
+        let pitch = (narrowest..=widest).rev().find(fits).unwrap_or(narrowest);
+        let mut labels = abbreviate_names(&names, usize::from(pitch) - 1);
+        if pitch_for(&labels) > pitch {
+            labels = shortest_labels;
+        }
         let visible_count = usize::from(available / pitch).clamp(1, all.max(1)).min(all);
         // Scroll so that the lanes of the current event stay visible.
         let event = recording.event(view.cursor);
@@ -73,6 +84,7 @@ impl ColumnLayout {
             time_width,
             lanes,
             pitch,
+            labels,
             first,
             visible_count,
             text,
@@ -95,6 +107,12 @@ impl ColumnLayout {
         let offset = x.checked_sub(self.lanes + 1);
         offset.is_some_and(|offset| offset % self.pitch == 0 && x < self.text)
     }
+}
+
+/// Returns the smallest distance between lanes that leaves a space between their labels.
+fn pitch_for(labels: &[String]) -> u16 {
+    let widest = labels.iter().map(|label| label.chars().count()).max().unwrap_or(0);
+    widest.clamp(2, 200) as u16 + 1
 }
 
 /// Returns the sender's and receiver's lanes for a message. Other events have no sender.
@@ -120,15 +138,15 @@ pub(crate) fn draw_lane_header(canvas: &mut Canvas<'_>, columns: &ColumnLayout, 
     canvas.draw_text(area.x + front.len() as u16, area.y, &mark, TextStyle::Bold);
     for lane in columns.visible_lanes() {
         let Some(x) = columns.lane_column(lane) else { continue };
-        let name = abbreviate_name(&columns.groups.names[lane], usize::from(columns.pitch) - 1);
-        canvas.draw_text(x - u16::from(name.len() > 1), area.y, &name, TextStyle::Bold);
+        let name = &columns.labels[lane];
+        canvas.draw_text(x - u16::from(name.len() > 1), area.y, name, TextStyle::Bold);
     }
     let label = if right > 0 { format!("+{right}  event") } else { "event".to_string() };
     canvas.draw_text(columns.text, area.y, &label, TextStyle::Dim);
 }
 
 /// Abbreviates a name to `width` characters, keeping its number: `balancer1` becomes `ba1`, or just
-/// `1`.
+/// `1`. For the labels of a diagram, use [`abbreviate_names`], which keeps them distinct.
 #[must_use]
 pub fn abbreviate_name(name: &str, width: usize) -> String {
     if name.len() <= width {

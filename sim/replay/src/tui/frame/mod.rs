@@ -346,6 +346,7 @@ fn format_diagram_heading(scene: &RenderContext<'_>) -> String {
             view.findings.as_ref().map_or(0, |findings| findings.unnecessary_step_count());
         text += &match (&view.findings, unnecessary) {
             (Some(_), 0) => "  story".to_string(),
+            (Some(_), 1) => "  story, without 1 step that is not needed".to_string(),
             (Some(_), unnecessary) => {
                 format!("  story, without {unnecessary} steps that are not needed")
             }

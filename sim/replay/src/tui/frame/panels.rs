@@ -123,10 +123,11 @@ fn render_faults_panel(scene: &RenderContext<'_>, width: usize, height: usize) -
             (_, true, false) => ("active", TextStyle::Fault),
         };
         let until = injection.until.map(|until| format!("..{until}")).unwrap_or_default();
-        let why = injection.skipped.as_deref().unwrap_or(&injection.whom);
         let text = format!(
-            "{:>6} {mark:<8} {} {} {why}  {}{until} ms",
-            injection.event, injection.fault, injection.kind, injection.at
+            "{:>6} {mark:<8} {}  {}{until} ms",
+            injection.event,
+            injection.describe(),
+            injection.at
         );
         vec![(truncate_end(&text, width), tone)]
     };

@@ -6,6 +6,7 @@
 
 use crate::check::failure::Failure;
 use crate::check::vacuity;
+use squall_check::markup::format_count;
 use squall_explore::Coverage;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -61,5 +62,5 @@ pub(super) fn record_case(
     if gaps.is_empty() {
         return Ok(());
     }
-    Err(Failure::vacuous(scenario, &format!("{} cases", coverage.runs), &gaps))
+    Err(Failure::vacuous(scenario, &format_count(coverage.runs, "case"), &gaps))
 }

@@ -14,6 +14,7 @@ use crate::sim::core::Core;
 use crate::sim::nodes::NodeState;
 use crate::sim::queue::Entry;
 use crate::sim::{Scheduled, Sim};
+use squall_check::markup::format_count;
 
 /// Number of times that a timer must fire without effect before the diagnosis assumes that it will
 /// never cause progress.
@@ -190,8 +191,8 @@ impl Core {
                     ),
                 ),
                 None => {
-                    let sent = self.total_sent_by_nodes() - record.sent;
-                    let order = "messages meanwhile, with no repeating pattern";
+                    let sent = format_count(self.total_sent_by_nodes() - record.sent, "message");
+                    let order = "meanwhile, with no repeating pattern";
                     PropertyFailure::new("stalled", format!("{summary}: nodes sent {sent} {order}"))
                 }
             },
@@ -263,7 +264,8 @@ impl Core {
                 let count = record.firings.get(&(index as u32, key)).copied().unwrap_or(0);
                 if count < MIN_IDLE_FIRINGS {
                     return ClusterActivity::Inconclusive(format!(
-                        "{name}'s timer {timer} fired only {count} times"
+                        "{name}'s timer {timer} fired only {}",
+                        format_count(u64::from(count), "time")
                     ));
                 }
                 fired.push(format!("{name}'s timer {timer} fired {count} times"));

@@ -11,6 +11,7 @@ use crate::api::monitor::PropertyKind;
 use crate::api::protocol::Protocol;
 use crate::base::digest::FixedHasher;
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::PROGRESS;
 use crate::sim::core::Core;
@@ -185,7 +186,12 @@ impl Core {
             *activity.firings.entry((node as u32, key)).or_default() += 1;
         }
         let name = text.split(|ch: char| !ch.is_alphanumeric()).find(|w| !w.is_empty());
-        format!("fires timer {}", name.unwrap_or_default())
+        let mut name = name.unwrap_or_default().to_string();
+        // Cycles are detected in this text, so a duration must not be rounded.
+        if name.starts_with(char::is_alphabetic) {
+            name = readable::substitute(&self.roster, name);
+        }
+        format!("fires timer {name}")
     }
 }
 
@@ -200,6 +206,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Records a timer firing for the progress diagnosis.
     #[cold]
     pub(in crate::sim) fn record_timer_firing(&mut self, node: usize, timer: &TimerOf<P>) {
+        readable::begin_callback();
         let action = self.core.record_timer_firing(node, stable_hash(timer), &format!("{timer:?}"));
         self.record_action(NodeId::node(node as u32), &action, false);
     }

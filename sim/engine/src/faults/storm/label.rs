@@ -1,0 +1,38 @@
+//! Describes a fault for people: its kind first, and its name last, in quotes.
+
+use super::Injection;
+use crate::config::scenario::budget::CHAOS_PREFIX;
+use std::fmt;
+
+/// Formats a fault's name as a suffix, such as ` ("dies")`. A generated name is left out, because
+/// it only repeats the kind.
+pub(crate) struct NameSuffix<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) kind: &'a str,
+}
+
+impl fmt::Display for NameSuffix<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let NameSuffix { name, kind } = *self;
+        let number = name.strip_prefix(kind).and_then(|rest| rest.strip_prefix('-'));
+        let is_default = number.is_some_and(|number| number.parse::<u32>().is_ok());
+        if is_default || name.is_empty() || name == kind || name.starts_with(CHAOS_PREFIX) {
+            return Ok(());
+        }
+        write!(f, " (\"{name}\")")
+    }
+}
+
+impl Injection {
+    /// Describes the fault, for example `crash broker1 ("dies")`, or
+    /// `crash skipped: the storm is over`.
+    #[must_use]
+    pub fn describe(&self) -> String {
+        let Injection { fault, kind, whom, .. } = self;
+        let name = NameSuffix { name: fault, kind };
+        match &self.skipped {
+            Some(reason) => format!("{kind} skipped: {reason}{name}"),
+            None => format!("{kind} {whom}{name}"),
+        }
+    }
+}
