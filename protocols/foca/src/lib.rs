@@ -103,6 +103,7 @@ impl Protocol for Foca {
     const NAME: &'static str = "foca";
     const ABOUT: &'static str = "SWIM by the crate `foca` 2.0: cluster membership";
     const PAGE: &'static str = include_str!("../page.md");
+    const LOG_FILTER: &'static str = "off";
     const MARKS: &'static [&'static str] = &["joined", "member-down", "rejoined"];
     const MEASURES: &'static [Measure] = &[Measure {
         name: "renewals",

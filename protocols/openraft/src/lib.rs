@@ -104,6 +104,7 @@ impl Protocol for OpenRaft {
     const NAME: &'static str = "openraft";
     const ABOUT: &'static str = "Raft with the `openraft` 0.10 crate, as async tasks";
     const PAGE: &'static str = include_str!("../page.md");
+    const LOG_FILTER: &'static str = "off";
     const ROLES: &'static [&'static str] = &["leader", "follower", "candidate", "learner"];
     const MARKS: &'static [&'static str] =
         &["leader-elected", "duplicate-suppressed", "snapshot-taken", "snapshot-installed"];

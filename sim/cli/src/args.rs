@@ -23,6 +23,8 @@ use crate::host::exit::CliError;
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
+use squall_engine::logs::LogFilter;
+use squall_explore::log_filter;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -101,6 +103,25 @@ pub(crate) enum Command {
 }
 
 impl Command {
+    /// Returns the log filter from `--log` or the environment, if the command records runs.
+    pub(crate) fn log_filter(
+        &self,
+        environment: &dyn Fn(&str) -> Option<String>,
+    ) -> Result<Option<LogFilter>, CliError> {
+        let flag = match self {
+            Command::Run(RunArgs { log, .. })
+            | Command::Replay(ReplayArgs { log, .. })
+            | Command::Report(ReportArgs { log, .. }) => log.parse_filter()?,
+            Command::Sweep(_) | Command::Shrink(_) | Command::Explain(_) => None,
+            _ => return Ok(None),
+        };
+        if flag.is_some() {
+            return Ok(flag);
+        }
+        log_filter::from_environment(environment)
+            .map_err(|error| CliError::Usage(error.to_string()))
+    }
+
     /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.
     pub(crate) fn isolation_timeout(&self) -> Result<Option<Duration>, CliError> {
         let default_timeout = || Ok(squall_explore::watchdog::DEFAULT_TIMEOUT);

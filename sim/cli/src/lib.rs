@@ -24,6 +24,7 @@ pub use crate::compat::root::*;
 use args::{Command, ParsedArgs};
 use host::console::OutputStyle;
 use host::exit::CliError;
+use squall_explore::log_filter;
 use squall_explore::panics::{catch_internal, catch_panic};
 use std::ffi::OsString;
 
@@ -39,7 +40,11 @@ pub fn run_command(
     let result = match args::parse(args) {
         ParsedArgs::Command(color, command) => {
             console.paint = OutputStyle::new(color, console);
-            catch_internal(|| dispatch(catalogue, &command, console)).unwrap_or_else(|error| {
+            let run = || {
+                let filter = command.log_filter(console.environment)?;
+                log_filter::with_filter(filter, || dispatch(catalogue, &command, console))
+            };
+            catch_internal(run).unwrap_or_else(|error| {
                 console.show_progress("");
                 console.eprint_line(&format!("squall: {error}"));
                 Ok(Exit::Internal)

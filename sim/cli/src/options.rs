@@ -5,6 +5,7 @@ use crate::ops::inputs;
 use crate::output::formatting::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
+use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
@@ -60,6 +61,27 @@ impl IsolationArgs {
     /// Returns `--isolate` with a leading space if the option is set, or an empty string.
     pub(crate) fn format_flag(&self) -> &'static str {
         if self.isolate { " --isolate" } else { "" }
+    }
+}
+
+/// The `--log` option, which selects log records.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct LogArgs {
+    /// Show these log records, such as info,my_crate::wal=trace; by default SQUALL_LOG or RUST_LOG
+    /// decides. Needs squall's feature `tracing` or `log`.
+    #[arg(long, value_name = "FILTER")]
+    log: Option<String>,
+}
+
+impl LogArgs {
+    pub(crate) fn parse_filter(&self) -> Result<Option<LogFilter>, CliError> {
+        let filter = self.log.as_deref().map(str::parse).transpose();
+        filter.map_err(|error| CliError::Usage(format!("--log: {error}")))
+    }
+
+    /// Formats the option with a leading space if it is set, or returns an empty string.
+    pub(crate) fn format_flag(&self) -> String {
+        self.log.iter().map(|filter| format!(" --log {}", shell_quote(filter))).collect()
     }
 }
 

@@ -18,7 +18,7 @@
 //! * **Environment**: [`network`], [`latency`], [`disk`] and [`clock`] model the hardware.
 //! * **Protocol API**: a protocol implements [`protocol`] and [`node`], and declares [`monitor`]s
 //!   and [`fault_points`]. The kernel sees it through [`host`], [`effect`] and [`event`], and takes
-//!   every random choice from a [`decider`].
+//!   every random choice from a [`decider`]. [`current`] and [`logs`] serve diagnostics.
 //! * **Faults**: [`chaos`] generates faults before a run, and [`storm`] injects them during it.
 //! * **Simulation**: [`sim`] is the event loop, together with the checks that it applies.
 //! * **Entry points**: [`run`] runs a simulation to its end, [`trace`] records it, and [`subject`]
@@ -38,6 +38,7 @@ pub mod trace;
 
 #[doc(hidden)]
 pub use api::processes;
+pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
 #[doc(hidden)]
 pub use base::misuse;

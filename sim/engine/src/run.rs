@@ -146,6 +146,8 @@ where
     D: Decider,
     H: Host<P>,
 {
+    // The extension of a run also calls `ask` between steps.
+    let _scope = sim.enter_scope();
     if observer.reads() {
         while sim.can_continue() && sim.advance(end) {
             notify_observer(sim, observer);
@@ -175,6 +177,7 @@ where
     // Clear the buffer so that these events are not reported again at the end of the run.
     events.clear();
     sim.restore_events(events);
+    sim.clear_logs();
 }
 
 /// An observer that ignores all events.

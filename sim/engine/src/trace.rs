@@ -14,6 +14,8 @@ use serde_json::Value;
 use squall_check::format::Datum;
 use squall_check::txn::TxnOp;
 
+pub use crate::api::logs::LogRecord;
+
 #[doc(hidden)]
 pub use crate::compat::trace::*;
 
@@ -174,6 +176,11 @@ pub trait RunState {
         let _ = event;
         None
     }
+    /// Returns the log records of the event that is being passed to [`Reader::event`], in order.
+    fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        let _ = event;
+        Vec::new()
+    }
 }
 
 /// A type-erased observer of a run's events.
@@ -187,6 +194,11 @@ pub trait Reader {
     /// The former name of [`Reader::wants_text`]. By default, `wants_text` calls this method.
     #[doc(hidden)]
     fn words(&self) -> bool {
+        true
+    }
+
+    /// Returns true if the reader uses [`RunState::logs`]. Otherwise no record is formatted.
+    fn wants_logs(&self) -> bool {
         true
     }
 

@@ -15,6 +15,7 @@ pub mod what_if;
 
 pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
+pub use exec::log_filter;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{capture, determinism, isolated, panics, watchdog, worker};
 pub use results::bound_chart;

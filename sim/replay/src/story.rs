@@ -5,6 +5,7 @@ use crate::recording::Recording;
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
+use squall_engine::logs::LogRecord;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
 use squall_explore::story::{Selection, StoryBuilder};
@@ -55,6 +56,10 @@ impl RunState for RecordedState<'_> {
         let fields = recording.field_names(node).filter_map(field);
         *view = View::from_fields(recording.role(node, *at), fields);
         *view != View::default()
+    }
+
+    fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        self.recording.logs(event)
     }
 
     fn sides(&self, id: NodeId) -> String {

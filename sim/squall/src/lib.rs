@@ -42,15 +42,19 @@
 //!
 //! * `cli`: enables `squall::main`, the command line with your own protocols and scenarios.
 //! * `proptest`: enables `proptest` strategies for plans, faults and workloads.
+//! * `tracing`, `log`: add the records of these libraries to traces; see [`logs`].
 
 // Lets the examples in this crate use the name `squall`, as they would outside.
 extern crate self as squall;
 
 mod by_debug;
 mod check;
+#[cfg(feature = "cli")]
+mod command_line;
 mod compat;
 pub mod example;
 pub mod guide;
+pub mod logs;
 pub mod models;
 pub mod prelude;
 mod programs;
@@ -64,6 +68,7 @@ pub use schemars;
 pub use serde;
 pub use squall_check as check_histories;
 pub use squall_engine as engine;
+pub use squall_engine::current::{Current, current};
 /// Drives a single node manually. A test can deliver messages, fire timers, crash the node, and
 /// inspect the messages it sends and the data it stores.
 ///
@@ -92,4 +97,6 @@ pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runt
 pub use {check::strategies, proptest};
 
 #[cfg(feature = "cli")]
-pub use squall_cli::{Catalogue, Console, Exit, main, run_command};
+pub use command_line::{main, run_command};
+#[cfg(feature = "cli")]
+pub use squall_cli::{Catalogue, Console, Exit};

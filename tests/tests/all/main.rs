@@ -12,6 +12,7 @@ mod determinism;
 mod golden;
 mod lane_labels;
 mod readable;
+mod logs;
 mod regressions;
 mod released_api;
 mod tidy;

@@ -282,7 +282,7 @@ impl Node for Host {
         self.machine = snapshot.machine.clone();
         self.applied = snapshot.last.index;
         let settings = library_config(&self.config, to_peer_id(self.id), self.applied.count());
-        let logger = slog::Logger::root(slog::Discard, slog::o!());
+        let logger = slog::Logger::root(super::drain::SquallDrain, slog::o!());
         let raw = RawNode::new(&settings, store, &logger);
         self.raw = Some(raw.expect("a configuration that was checked is one"));
         self.with_raw_node(|_| ());

@@ -9,6 +9,7 @@
 //! stream links.
 
 mod adapter;
+mod drain;
 mod host;
 mod packet;
 
@@ -38,6 +39,7 @@ impl Protocol for TikvRaft {
     const NAME: &'static str = "tikv-raft";
     const ABOUT: &'static str = "Raft as implemented by TiKV's `raft` crate, version 0.7";
     const PAGE: &'static str = include_str!("page.md");
+    const LOG_FILTER: &'static str = "off";
     const ROLES: &'static [&'static str] = Raft::ROLES;
     const MARKS: &'static [&'static str] = Raft::MARKS;
     const LINKS: Links = Links::Stream;

@@ -7,7 +7,7 @@ use crate::ops::inputs;
 use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, resolve_event_id};
 use crate::ops::repro_file::planner_from_origin;
 use crate::ops::what_if::ReplayRunner;
-use crate::options::SourceArgs;
+use crate::options::{LogArgs, SourceArgs};
 use crate::output::formatting::shell_quote_path;
 use squall_engine::plan::Plan;
 use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
@@ -17,6 +17,8 @@ use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, V
 pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
+    #[command(flatten)]
+    pub(crate) log: LogArgs,
     /// Start at this event instead of at the violation.
     #[arg(long, value_name = "N")]
     at: Option<u64>,

@@ -12,6 +12,7 @@ use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
 use squall_explore::Executor;
 use squall_explore::files::{self, format_read_error};
+use squall_explore::log_filter;
 use squall_explore::repro::{Origin, Repro};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_replay::{Recording, RecordingBuilder};
@@ -42,7 +43,9 @@ pub(crate) fn load_run<'a>(
         return Err(CliError::Usage(message));
     }
     if name.ends_with(".trace") {
-        return Ok(LoadedRun { recording: read_trace(name)?, args, code: None });
+        let mut recording = read_trace(name)?;
+        recording.set_log_filter(log_filter::active());
+        return Ok(LoadedRun { recording, args, code: None });
     }
     if name.ends_with(repro_file::EXTENSION) {
         let (subject, repro) = repro_file::read(catalogue, name)?;

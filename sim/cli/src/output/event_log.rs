@@ -1,9 +1,10 @@
-//! The human-readable event log of `--events`, which prints one line per event as the run proceeds.
+//! The event log of `--events`, which prints each event and its log records as the run proceeds.
 
 use crate::host::console::{OutputStyle, sanitize};
+use serde_json::{Value, json};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
-use squall_engine::trace::{Reader, RunState};
+use squall_engine::trace::{LogRecord, Reader, RunState};
 use squall_explore::story::format_event_location;
 use squall_explore::text::truncate_middle;
 use std::io::{self, Write};
@@ -12,6 +13,8 @@ use std::io::{self, Write};
 pub(crate) struct EventLog<'a> {
     pub(crate) out: &'a mut dyn Write,
     pub(crate) paint: OutputStyle,
+    /// Whether to print each event as a JSON object.
+    pub(crate) json: bool,
     /// Whether to flush every line, so that none is lost if the run hangs.
     pub(crate) flush: bool,
     /// The first write error. Nothing more is written once it is set.
@@ -22,6 +25,19 @@ impl Reader for EventLog<'_> {
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         if self.error.is_some() {
             return;
+        }
+        self.error = self.write_event(event, state).err();
+        if self.flush && self.error.is_none() {
+            self.error = self.out.flush().err();
+        }
+    }
+}
+
+impl EventLog<'_> {
+    fn write_event(&mut self, event: &Event, state: &dyn RunState) -> io::Result<()> {
+        if self.json {
+            let line = event_to_json(event, state).to_string();
+            return writeln!(self.out, "{}", sanitize(&line, OutputStyle::default()));
         }
         let cause = match event.cause {
             EventId::BEGINNING => String::new(),
@@ -38,9 +54,34 @@ impl Reader for EventLog<'_> {
             truncate_middle(&event.words(), self.paint.max_width().saturating_sub(used_width));
         let cause = if cause.is_empty() { cause } else { self.paint.dim(&cause) };
         let line = format!("{prefix}{text}{cause}");
-        self.error = writeln!(self.out, "{}", sanitize(line.trim_end(), self.paint)).err();
-        if self.flush && self.error.is_none() {
-            self.error = self.out.flush().err();
+        writeln!(self.out, "{}", sanitize(line.trim_end(), self.paint))?;
+        for record in state.logs(event.id) {
+            let name = state.name(record.node);
+            let line = format!("{:>8} {:>12}  {name:<12}  {record}", "", record.time);
+            writeln!(self.out, "{}", sanitize(&line, self.paint))?;
         }
+        Ok(())
     }
+}
+
+fn event_to_json(event: &Event, state: &dyn RunState) -> Value {
+    let record_to_json = |record: &LogRecord| {
+        json!({
+            "node": state.name(record.node),
+            "at_ns": record.time.as_nanos(),
+            "level": record.level,
+            "target": record.target,
+            "message": record.message,
+        })
+    };
+    json!({
+        "version": 1,
+        "kind": "event",
+        "id": event.id,
+        "at_ns": event.at.as_nanos(),
+        "place": event.place.map(|participant| state.name(participant)),
+        "cause": event.cause,
+        "text": event.describe(),
+        "logs": state.logs(event.id).iter().map(record_to_json).collect::<Vec<Value>>(),
+    })
 }

@@ -4,6 +4,8 @@
 //! A handler's effects are applied when it returns, and the clock advances by the simulated time
 //! that the handler took.
 
+use crate::api::assertion::FailedAssertion;
+use crate::api::current::{self, RunContext, RunScope};
 use crate::api::decider::{Decider, SeededDecider};
 use crate::api::effect::{Effect, PlainEffect, StagedEffects};
 use crate::api::fault_points::FaultPoints;
@@ -27,6 +29,7 @@ pub struct Harness<P: Protocol> {
     config: P::Config,
     host: NativeHost<P>,
     env: NodeEnv,
+    context: Rc<RunContext>,
     membership: Rc<Membership>,
     staged: StagedEffects<MessageOf<P>, TimerOf<P>>,
     crash_stream: Stream,
@@ -65,6 +68,7 @@ impl<P: Protocol> Harness<P> {
             config,
             host: NativeHost::default(),
             env: NodeEnv::new(id, stream_id, (&membership, &points), world, &mut decider),
+            context: RunContext::new(&roster),
             membership,
             staged: StagedEffects::new(),
             crash_stream: decider.stream(StreamKind::Fault, stream_id),
@@ -128,6 +132,7 @@ impl<P: Protocol> Harness<P> {
     }
 
     fn reboot(&mut self) {
+        let _scope = self.enter_node();
         self.host.crash(self.env.id);
         self.timers.clear();
         self.boot();
@@ -176,7 +181,15 @@ impl<P: Protocol> Harness<P> {
         &self.env.disk
     }
 
+    /// Makes [`current::current`] return this node until the scope is dropped.
+    fn enter_node(&self) -> RunScope {
+        let scope = RunScope::enter(&self.context);
+        current::enter(self.env.id, self.env.started, EventId::BEGINNING);
+        scope
+    }
+
     fn boot(&mut self) {
+        let _scope = self.enter_node();
         let (id, restarts) = (self.env.id, self.boots);
         let (disk_lost, membership) = (self.env.disk.is_replacement(), self.membership.clone());
         let boot = Boot { id, restarts, founder: true, disk_lost, membership };
@@ -189,6 +202,7 @@ impl<P: Protocol> Harness<P> {
     fn run_handler(&mut self, input: Input<MessageOf<P>, TimerOf<P>>) {
         assert!(self.up, "{} has halted; call `crash` to reboot it", self.env.id);
         self.env.effects_left = Limits::default().effects;
+        let _scope = self.enter_node();
         let Harness { host, env, staged, .. } = self;
         match catch_unwind(AssertUnwindSafe(|| host.handle(input, env, staged))) {
             Ok(handled) => handled.expect("a native host cannot fail to run a handler"),
@@ -237,7 +251,10 @@ impl<P: Protocol> Harness<P> {
                 disk.begin_async_sync(ticket, outcome, (EventId::BEGINNING, self.env.started));
             }
             PlainEffect::Mark(name) => self.marks.push(name),
-            PlainEffect::Broken(name) => panic!("the node's `always` assertion `{name}` failed"),
+            PlainEffect::Broken(name) => {
+                let details = FailedAssertion::take_suffix(&mut self.env.failed_assertion);
+                panic!("the node's `always` assertion `{name}` failed{details}")
+            }
             PlainEffect::Halt(_)
             | PlainEffect::Count { .. }
             | PlainEffect::Sample { .. }

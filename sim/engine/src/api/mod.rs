@@ -1,12 +1,15 @@
 //! The interface between a protocol and the kernel: the traits that a protocol implements, and the
 //! contexts, effects and events through which it acts.
 
+pub(crate) mod assertion;
+pub mod current;
 pub mod decider;
 pub mod effect;
 pub mod event;
 pub mod fault_points;
 pub mod harness;
 pub mod host;
+pub mod logs;
 pub mod monitor;
 pub mod node;
 pub(crate) mod node_env;

@@ -3,6 +3,7 @@
 //! A node acts only through its [`Context`]. Each action is recorded as an effect with a time
 //! offset, and only the kernel applies effects.
 
+use crate::api::assertion::FailedAssertion;
 use crate::api::effect::{Outbox, PlainEffect};
 use crate::api::node_env::{NodeEnv, halt};
 use crate::base::ids::{LocalTime, NodeId, WallTime};
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
 use std::fmt::{Debug, Display};
 use std::hash::Hash;
+use std::panic::Location;
 
 pub use crate::env::disk::{DiskError, Ticket};
 
@@ -229,7 +231,7 @@ impl<'a, N: Node> Context<'a, N> {
     pub fn work(&mut self, time: impl Into<Span>) {
         // Count this as an effect, so that the effect limit also stops an endless loop of work.
         self.env.count_effect();
-        self.env.offset += self.env.work_duration(time.into());
+        self.env.spend(self.env.work_duration(time.into()));
     }
 
     /// Returns how long the given CPU work would take now, including any slowdown from faults.
@@ -274,11 +276,39 @@ impl<'a, N: Node> Context<'a, N> {
         self.push_untyped_effect(PlainEffect::Sample { measure, value });
     }
 
-    /// Asserts that `condition` is true. Otherwise the run violates the property `name`.
+    /// Asserts that `condition` is true. Otherwise the run violates the property `name`, and the
+    /// violation names the file and line of this call.
+    #[track_caller]
     pub fn always(&mut self, name: &'static str, condition: bool) {
+        self.always_with(name, condition, "");
+    }
+
+    /// Like [`always`](Context::always), and adds `values` to the violation. They are formatted
+    /// only if `condition` is false.
+    ///
+    /// ```
+    /// # use squall_engine::node::{Context, Node};
+    /// fn apply<N: Node>(cx: &mut Context<'_, N>, index: u64, commit: u64) {
+    ///     cx.always_with("committed", index <= commit, format_args!("{index} > {commit}"));
+    /// }
+    /// ```
+    #[track_caller]
+    pub fn always_with(&mut self, name: &'static str, condition: bool, values: impl Display) {
         if !condition {
-            self.push_untyped_effect(PlainEffect::Broken(name));
+            self.fail_assertion(name, Location::caller(), &values);
         }
+    }
+
+    #[cold]
+    fn fail_assertion(
+        &mut self,
+        name: &'static str,
+        location: &'static Location<'static>,
+        values: &dyn Display,
+    ) {
+        self.push_untyped_effect(PlainEffect::Broken(name));
+        let failure = || Box::new(FailedAssertion::new(location, values));
+        self.env.failed_assertion.get_or_insert_with(failure);
     }
 
     /// Adds a note to the trace. The text is formatted only if the run is being observed.

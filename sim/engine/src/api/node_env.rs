@@ -3,6 +3,8 @@
 //!
 //! Invariant: the offset is zero between handlers.
 
+use crate::api::assertion::FailedAssertion;
+use crate::api::current;
 use crate::api::decider::Decider;
 use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::fault_points::{EnabledPoint, FaultPoints};
@@ -123,6 +125,8 @@ pub struct NodeEnv {
     /// Peers with which the current process has had a session.
     pub(crate) session_peers: BTreeSet<NodeId>,
     pub(crate) fault_clock: FaultClock,
+    /// The first assertion that failed and whose effect has not been performed yet.
+    pub(crate) failed_assertion: Option<Box<FailedAssertion>>,
 }
 
 impl NodeEnv {
@@ -149,6 +153,7 @@ impl NodeEnv {
             slowness: Vec::new(),
             session_peers: BTreeSet::new(),
             fault_clock: FaultClock::default(),
+            failed_assertion: None,
             text_enabled: false,
         }
     }
@@ -157,6 +162,13 @@ impl NodeEnv {
     #[inline]
     pub(crate) fn handler_time(&self) -> Time {
         self.started + self.offset
+    }
+
+    /// Lets `time` pass in the running handler.
+    #[inline]
+    pub(crate) fn spend(&mut self, time: Span) {
+        self.offset += time;
+        current::advance_to(self.handler_time());
     }
 
     /// Returns how long CPU work that starts now takes, including any injected slowdown.

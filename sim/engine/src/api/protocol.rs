@@ -81,6 +81,9 @@ pub trait Protocol: Sized + 'static {
     /// decreases it if it is a number. List a key only if all properties should hold for all of
     /// those values. An example is the number of entries between snapshots.
     const SHRINKABLE: &'static [&'static str] = &[];
+    /// The [filter](crate::logs::LogFilter) for log records that applies unless `--log`,
+    /// `SQUALL_LOG` or `RUST_LOG` gives one.
+    const LOG_FILTER: &'static str = "info";
     /// Whether to reject scenarios and repros in which an integer of the configuration is outside
     /// its `#[schemars(range(min = .., max = ..))]`.
     const ENFORCE_RANGES: bool = false;

@@ -13,6 +13,7 @@ use super::queue::Queue;
 use super::send_log::SendTracker;
 use super::stats::{Stamp, Stats, StatsAggregator};
 use super::{Overflow, Scheduled, Violation};
+use crate::api::current::RunContext;
 use crate::api::decider::Decider;
 use crate::api::event::{Event, EventKind};
 use crate::api::fault_points::FaultPoints;
@@ -38,6 +39,7 @@ pub(super) struct Core {
     pub(super) plan: Plan,
     pub(super) declared: ProtocolConstants,
     pub(super) roster: Roster,
+    pub(super) context: Rc<RunContext>,
     pub(super) membership: Rc<Membership>,
     pub(super) points: Rc<FaultPoints>,
     pub(super) nodes: Nodes,
@@ -124,6 +126,7 @@ impl Core {
             stats,
             warnings: Warnings::default(),
             last_server: BTreeMap::new(),
+            context: RunContext::new(&roster),
             declared,
             membership,
             points,

@@ -7,6 +7,7 @@
 use super::core::Core;
 use super::nodes::DeferredEffect;
 use super::{Scheduled, Sim};
+use crate::api::assertion::FailedAssertion;
 use crate::api::decider::Decider;
 use crate::api::effect::{Effect, PlainEffect, PlainOutbox, StagedEffects, TimedEffect};
 use crate::api::event::EventKind;
@@ -51,8 +52,10 @@ impl Core {
                 self.record_sample(Some(id), measure, value, event)
             }
             PlainEffect::Broken(name) => {
+                let details = FailedAssertion::take_suffix(&mut state.env.failed_assertion);
+                let reporter = self.roster.name(id);
                 let message =
-                    format!("{} reported that the property does not hold", self.roster.name(id));
+                    format!("{reporter} reported that the property does not hold{details}");
                 self.record_violation(name, PropertyFailure::new("claim", message), event);
             }
             PlainEffect::Note(ref text) => self.annotate(event, text),

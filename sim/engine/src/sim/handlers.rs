@@ -4,6 +4,7 @@ use super::core::Core;
 use super::nodes::QueuedInput;
 use super::storm::handler_input;
 use super::{InFlight, Sim};
+use crate::api::current::{self, RunScope};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::{Host, Input, MessageOf, TimerOf};
@@ -246,7 +247,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             None => &self.config,
             Some(at) => &self.configs[at as usize].1,
         };
+        current::enter(boot.id, self.core.now, event);
         let booted = self.host.boot(config, boot);
+        current::leave();
         self.core.running = None;
         match booted {
             Ok(()) => self.handle_input(node, Input::Start, event),
@@ -293,6 +296,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         state.env.effects_left = self.core.plan.limits.effects;
         state.busy = true;
         state.current_event = event;
+        current::enter(state.env.id, self.core.now, event);
         self.core.running = Some(state.env.id);
         if let Some(tracker) = &self.core.tracker {
             tracker.begins(state.env.id, event);
@@ -308,6 +312,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Performs the effects that a handler staged before it returned or halted its process.
     #[inline(always)]
     fn finish_handler(&mut self, node: usize, event: EventId) {
+        current::leave();
         self.core.running = None;
         self.core.exit_callback();
         let total = std::mem::replace(&mut self.core.nodes[node].env.offset, Span::ZERO);
@@ -322,6 +327,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ///
     /// Catching the unwind here instead of around every handler keeps deliveries fast.
     pub(super) fn catch_halt<R>(&mut self, work: impl FnOnce(&mut Self) -> R) -> Option<R> {
+        let _scope = RunScope::enter(&self.core.context);
         match catch_unwind(AssertUnwindSafe(|| work(self))) {
             Ok(done) => Some(done),
             Err(panic) if panic.is::<HaltSignal>() => {

@@ -11,6 +11,7 @@ mod effects;
 mod extension;
 mod handlers;
 mod inspect;
+mod logs;
 mod nodes;
 mod outcome;
 mod pending;

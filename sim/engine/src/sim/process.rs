@@ -3,6 +3,7 @@
 use super::core::Core;
 use super::nodes::QueuedInput;
 use super::{Scheduled, Sim};
+use crate::api::current;
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::Host;
@@ -47,7 +48,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn kill_process(&mut self, id: NodeId, cause: EventId) -> EventId {
         let (event, inbox) = self.core.kill_process(id, cause);
         self.core.enter_callback(Callback::Drop);
+        current::enter(id, self.core.now, event);
         self.host.crash(id);
+        current::leave();
         self.core.exit_callback();
         self.deferred_effects[id.index()].clear();
         self.timers[id.index()].clear();
@@ -74,6 +77,7 @@ impl Core {
         state.paused_at = None;
         state.held_by.clear();
         state.deferred.clear();
+        state.env.failed_assertion = None;
         self.stats.lost += u64::from(std::mem::take(&mut state.queued_messages));
         let inbox = std::mem::take(&mut state.inbox);
         state.update_fast_path();

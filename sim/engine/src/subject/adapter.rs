@@ -8,6 +8,7 @@ use super::{Decisions, PlanError, Report, RunOptions, RunOutput, Subject};
 use crate::api::decider::Decider;
 use crate::api::event::Event;
 use crate::api::host::Host;
+use crate::api::logs::{LogFilter, LogRecord, connect_libraries};
 use crate::api::monitor::Properties;
 use crate::api::protocol::{Measure, Protocol, ProtocolConstants};
 use crate::base::digest::Digest;
@@ -124,7 +125,13 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        let log_filter = select_log_filter(&options, P::LOG_FILTER)?;
+        // Declared first, so that it outlives the nodes and their spans.
+        let _libraries = log_filter.as_ref().and_then(connect_libraries);
         let mut sim = create_sim::<P>(plan)?;
+        if let Some(filter) = log_filter {
+            sim.enable_logs(filter);
+        }
         if let Some(tracker) = options.tracker {
             sim.set_handler_tracker(tracker);
         }
@@ -159,6 +166,21 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     fn config_keys(&self) -> schema::TableDoc {
         schema::config_key_docs::<P::Config>()
     }
+}
+
+/// Returns the filter for a run's log records, or `None` if no record would be read.
+fn select_log_filter(
+    options: &RunOptions<'_>,
+    default: &str,
+) -> Result<Option<LogFilter>, PlanError> {
+    if !options.reader.as_ref().is_some_and(|reader| reader.wants_logs()) {
+        return Ok(None);
+    }
+    let filter = match &options.log_filter {
+        Some(filter) => filter.clone(),
+        None => default.parse().map_err(|error| PlanError(format!("LOG_FILTER: {error}")))?,
+    };
+    Ok(filter.max_level().is_some().then_some(filter))
 }
 
 /// Validates a plan's configuration and operations, and creates a simulator for it.
@@ -298,6 +320,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> RunState for Sim<P, D, H> {
 
     fn plain_text(&self, event: EventId) -> Option<&str> {
         Sim::plain_text(self, event)
+    }
+
+    fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        self.log_records(event)
     }
 
     fn sides(&self, id: NodeId) -> String {

@@ -112,7 +112,7 @@ pub trait Subject: Send + Sync {
     /// belong to this protocol.
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
         // Fallback for implementations that only provide the hidden methods.
-        let RunOptions { reader, tracker, history, decisions } = options;
+        let RunOptions { reader, tracker, history, decisions, .. } = options;
         if decisions {
             let (report, decisions) = self.record(plan, reader)?;
             return Ok(RunOutput::new(report, Some(decisions)));

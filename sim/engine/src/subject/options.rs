@@ -1,5 +1,6 @@
 //! The options and the output of [`Subject::run_with`](super::Subject::run_with).
 
+use crate::api::logs::LogFilter;
 use crate::base::handler_tracker::HandlerTracker;
 use crate::config::plan::PlannedOperation;
 use crate::config::scenario::fault::Fault;
@@ -46,12 +47,21 @@ pub struct RunOptions<'a> {
     pub history: bool,
     /// Whether to record the run's [`Decisions`].
     pub decisions: bool,
+    /// Selects the log records that the reader receives. `None` selects the protocol's
+    /// [`LOG_FILTER`](crate::protocol::Protocol::LOG_FILTER).
+    pub log_filter: Option<LogFilter>,
 }
 
 impl Default for RunOptions<'_> {
     /// Returns options that record only the history.
     fn default() -> Self {
-        RunOptions { reader: None, tracker: None, history: true, decisions: false }
+        RunOptions {
+            reader: None,
+            tracker: None,
+            history: true,
+            decisions: false,
+            log_filter: None,
+        }
     }
 }
 
@@ -65,6 +75,7 @@ impl RunOptions<'_> {
             tracker: self.tracker,
             history: self.history,
             decisions: self.decisions,
+            log_filter: self.log_filter,
         }
     }
 
@@ -72,6 +83,12 @@ impl RunOptions<'_> {
     #[must_use]
     pub fn with_tracker(self, tracker: Option<Rc<dyn HandlerTracker>>) -> Self {
         RunOptions { tracker, ..self }
+    }
+
+    /// Sets the filter for the log records that the reader receives.
+    #[must_use]
+    pub fn with_log_filter(self, log_filter: Option<LogFilter>) -> Self {
+        RunOptions { log_filter, ..self }
     }
 
     /// Omits the history from the report of a passing run.

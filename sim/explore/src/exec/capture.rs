@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 use squall_engine::digest::Digest;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
+use squall_engine::logs::{LogRecord, LogStore};
 use squall_engine::scenario::Roster;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Capture {
     frames: Vec<Frame>,
+    logs: LogStore,
     #[serde(skip)]
     latest: BTreeMap<NodeId, NodeState>,
     #[serde(skip)]
@@ -40,7 +42,8 @@ impl Capture {
     /// Creates an empty capture.
     #[must_use]
     pub fn new() -> Capture {
-        Capture { frames: Vec::new(), latest: BTreeMap::new(), omits_text: false }
+        let logs = LogStore::default();
+        Capture { frames: Vec::new(), logs, latest: BTreeMap::new(), omits_text: false }
     }
 
     /// Creates an empty capture for a reader whose [`Reader::wants_text`] returns `wants_text`.
@@ -52,6 +55,7 @@ impl Capture {
     pub fn replay(&self, roster: Roster, reader: &mut dyn Reader) {
         let mut state = CapturedRunState {
             roster,
+            logs: &self.logs,
             nodes: BTreeMap::new(),
             digest: Digest::default(),
             plain_text: None,
@@ -111,6 +115,7 @@ impl Reader for Capture {
             }
             *latest = now;
         }
+        self.logs.append(state.logs(event.id));
         let plain_text = state.plain_text(event.id).map(str::to_string);
         self.frames.push(Frame {
             event: event.clone(),
@@ -122,14 +127,19 @@ impl Reader for Capture {
     }
 }
 
-struct CapturedRunState {
+struct CapturedRunState<'a> {
+    logs: &'a LogStore,
     roster: Roster,
     nodes: BTreeMap<NodeId, NodeState>,
     digest: Digest,
     plain_text: Option<String>,
 }
 
-impl RunState for CapturedRunState {
+impl RunState for CapturedRunState<'_> {
+    fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        self.logs.get(event)
+    }
+
     fn name(&self, id: NodeId) -> String {
         self.roster.name(id)
     }

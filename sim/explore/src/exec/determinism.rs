@@ -35,6 +35,10 @@ impl Observer {
 }
 
 impl Reader for Observer {
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
     fn event(&mut self, event: &Event, run_state: &dyn RunState) {
         let node = event.place.filter(|participant| !participant.is_client());
         let view = node.and_then(|node| run_state.view(node));

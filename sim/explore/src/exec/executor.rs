@@ -2,6 +2,7 @@
 //! share the same watchdog, panic handling and verdicts.
 
 use crate::exec::finished_run::FinishedRun;
+use crate::exec::log_filter;
 use crate::exec::panics::{self, CaughtPanic};
 use crate::exec::watchdog::Watchdog;
 use crate::results::verdict::RunVerdict;
@@ -169,6 +170,9 @@ impl<'a> Executor<'a> {
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
         options.tracker = Some(watchdog.begin_run(&name, nodes));
+        if options.reader.is_some() && options.log_filter.is_none() {
+            options.log_filter = log_filter::active();
+        }
         let mut guard = options.reader.take().map(|reader| PanicGuard { reader, panicked: None });
         let options = options.with_reader(guard.as_mut().map(|guard| guard as &mut dyn Reader));
 
@@ -250,6 +254,10 @@ impl<'a> Readers<'a> {
 }
 
 impl Reader for Readers<'_> {
+    fn wants_logs(&self) -> bool {
+        self.0.iter().any(|reader| reader.wants_logs())
+    }
+
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         for reader in &mut self.0 {
             reader.event(event, state);
@@ -264,6 +272,10 @@ struct PanicGuard<'a> {
 }
 
 impl Reader for PanicGuard<'_> {
+    fn wants_logs(&self) -> bool {
+        self.reader.wants_logs()
+    }
+
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         if self.panicked.is_none() {
             let read = catch_unwind(AssertUnwindSafe(|| self.reader.event(event, state)));

@@ -11,6 +11,7 @@ use crate::exec::worker::{WorkerFailure, call_worker};
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use squall_engine::logs::LogFilter;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::schema::TableDoc;
@@ -47,6 +48,7 @@ pub struct RunRequest {
     capture: bool,
     /// Whether that reader wants event text.
     wants_text: bool,
+    log_filter: Option<LogFilter>,
     history: bool,
     decisions: bool,
 }
@@ -102,6 +104,7 @@ fn run_requested_plan(
     let mut capture = request.capture.then(|| Capture::for_reader(request.wants_text));
     let mut options = RunOptions::default();
     options.reader = capture.as_mut().map(|capture| capture as &mut dyn Reader);
+    options.log_filter = request.log_filter;
     options.history = request.history;
     options.decisions = request.decisions;
     let (run, decisions) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
@@ -144,11 +147,13 @@ impl Subject for Isolated {
         if let Some(tracker) = &options.tracker {
             tracker.leaves();
         }
+        let wants_logs = options.reader.as_ref().is_some_and(|reader| reader.wants_logs());
         let request = RunRequest {
             plan: plan.clone(),
             patience: self.handler_timeout,
             capture: options.reader.is_some(),
             wants_text: options.reader.as_ref().is_some_and(|reader| reader.wants_text()),
+            log_filter: if wants_logs { options.log_filter } else { Some(LogFilter::OFF) },
             history: options.history,
             decisions: options.decisions,
         };

@@ -6,6 +6,7 @@ pub mod determinism;
 pub(crate) mod executor;
 pub(crate) mod finished_run;
 pub mod isolated;
+pub mod log_filter;
 pub mod panics;
 pub(crate) mod threads;
 pub mod watchdog;

@@ -120,6 +120,10 @@ const CHANGES_MAX: usize = 4;
 const INPUT_WIDTH: usize = 90;
 
 impl Reader for CausalHistoryReader {
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
     fn event(&mut self, event: &Event, state: &dyn RunState) {
         self.first_words.record(event, state);
         let index = self.records.len();

@@ -55,7 +55,9 @@ impl Shrinker<'_, '_> {
         if positions.len() != self.report.history.len() {
             return Vec::new();
         }
-        let values = extract_long_numbers(&violation.sentence);
+        // A failed assertion's message has a line number, on which the result must not depend.
+        let is_assertion = violation.reason == "claim" && violation.witnesses.is_empty();
+        let values = extract_long_numbers(if is_assertion { "" } else { &violation.sentence });
         let witnesses = self.report.history.iter().zip(positions).filter(|(operation, _)| {
             let operation_values = extract_long_numbers(&operation.operation);
             witness_events.contains(&operation.invoked)

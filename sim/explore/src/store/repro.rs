@@ -134,6 +134,10 @@ impl DigestRecorder {
 }
 
 impl Reader for DigestRecorder {
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
     fn event(&mut self, _: &Event, state: &dyn RunState) {
         self.digests.push(state.digest().0 as u16);
     }

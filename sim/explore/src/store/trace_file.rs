@@ -6,10 +6,11 @@
 use crate::store::files::{format_write_error, temp_path};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use serde::Serialize;
 use squall_engine::event::Event;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Report;
-use squall_engine::trace::{Header, Line, Reader, Recorder, RunState};
+use squall_engine::trace::{Header, Line, LogRecord, Reader, Recorder, RunState};
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Write};
 use std::path::PathBuf;
@@ -25,6 +26,19 @@ impl std::fmt::Display for TraceError {
 }
 
 impl std::error::Error for TraceError {}
+
+/// A [`Line::Event`] whose event has the additional key `logs`, which older versions ignore.
+#[derive(Serialize)]
+struct LineWithLogs<'a> {
+    event: EventWithLogs<'a>,
+}
+
+#[derive(Serialize)]
+struct EventWithLogs<'a> {
+    #[serde(flatten)]
+    event: &'a Event,
+    logs: &'a [LogRecord],
+}
 
 /// A trace file being written.
 #[derive(Debug)]
@@ -79,7 +93,7 @@ impl TraceFile {
         fs::rename(&self.partial_path, &self.path)
     }
 
-    fn write(&mut self, line: &Line) {
+    fn write(&mut self, line: &impl Serialize) {
         let Some(encoder) = self.encoder.as_mut().filter(|_| self.write_error.is_none()) else {
             return;
         };
@@ -92,8 +106,14 @@ impl TraceFile {
 impl Reader for TraceFile {
     fn event(&mut self, event: &Event, scene: &dyn RunState) {
         self.recorder.event(event, scene);
+        let logs = &scene.logs(event.id);
         for line in std::mem::take(&mut self.recorder.lines) {
-            self.write(&line);
+            match &line {
+                Line::Event(event) if !logs.is_empty() => {
+                    self.write(&LineWithLogs { event: EventWithLogs { event, logs } });
+                }
+                _ => self.write(&line),
+            }
         }
     }
 }

@@ -10,6 +10,7 @@ mod drawing;
 mod findings;
 pub(crate) mod sweep_index;
 mod table;
+mod logs;
 
 use crate::findings::{Findings, Necessity};
 use crate::recording::Recording;
@@ -75,6 +76,9 @@ pub fn render_html(
         }
         push_section(&mut page, "What it needs", &findings::render_removal_trials(findings));
     }
+    if let Some(table) = logs::render_log_table(recording) {
+        push_section(&mut page, "Logs", &table);
+    }
     push_section(&mut page, "History", &drawing::render_history(recording, view.cursor));
     push_section(&mut page, "Over time", &charts::render_charts(recording));
     if !recording.outcome.standings.is_empty() {
@@ -97,6 +101,7 @@ pub fn render_html(
     push_section(&mut page, "Plan", &plan);
     let data = build_inspector_data(recording, &events, view.cursor).to_string();
     let data = data.replace(is_unsafe_char, " ").replace("</", "<\\/");
+    let data = data.replace("<!--", "<\\u0021--");
     page += &format!("</main>\n<script type=\"application/json\" id=\"data\">{data}</script>\n");
     page += &format!("<script>\n{SCRIPT}</script>\n</html>\n");
     page
@@ -210,6 +215,7 @@ fn render_story_table(
                 (participant_cell, escape_markup(&recording.describe_event(&event)))
             }
         };
+        let description = description + &logs::render_event_logs(recording, event.id);
         let _ = writeln!(
             table,
             "<tr{class}><td><a \
@@ -298,14 +304,19 @@ fn build_inspector_data(recording: &Recording, events: &[EventId], cursor: Event
                 last[node] = state;
             }
         }
-        json!({
+        let mut entry = json!({
             "id": event.id.0,
             "at": event.at.to_string(),
             "place": recording.describe_location(&event),
             "words": recording.describe_event(&event),
             "cause": event.cause.0,
             "news": changes,
-        })
+        });
+        let logs = logs::event_log_lines(recording, event.id);
+        if !logs.is_empty() {
+            entry["logs"] = logs.into();
+        }
+        entry
     });
     json!({
         "nodes": recording.header.nodes,

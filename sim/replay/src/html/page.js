@@ -33,6 +33,7 @@ function show(index) {
   side.replaceChildren();
   line(side, "h3", `#${event.id}  ${event.at} ms  ${event.place}`);
   line(side, "p", event.words);
+  for (const record of event.logs || []) line(side, "p", record, "quiet");
   line(side, "p", event.cause ? `cause #${event.cause}` : "no cause: a root", "quiet");
   const before = index > 0 ? stateAt(index - 1) : {};
   const after = stateAt(index);

@@ -13,6 +13,7 @@ use crate::recording::string_pool::StringPool;
 use crate::recording::tracks::NodeHistory;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::logs::{LogFilter, LogRecord, LogStore};
 use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
@@ -51,6 +52,8 @@ pub struct Recording {
     nodes: Vec<NodeHistory>,
     texts: StringPool,
     sides: Vec<Sides>,
+    logs: LogStore,
+    log_filter: Option<LogFilter>,
     fault_events: Vec<EventId>,
     /// For each event, the index in `effects` of its first effect. An extra entry marks the end.
     effect_starts: Vec<u32>,
@@ -87,6 +90,21 @@ impl Recording {
     #[must_use]
     pub fn text(&self, id: EventId) -> Option<&str> {
         self.events.text(id).map(|text| self.texts.get(text))
+    }
+
+    /// Returns the log records of an event, in order.
+    #[must_use]
+    pub fn logs(&self, event: EventId) -> Vec<LogRecord> {
+        let mut records = self.logs.get(event);
+        if let Some(filter) = &self.log_filter {
+            records.retain(|record| filter.keeps(record));
+        }
+        records
+    }
+
+    /// Hides the log records that `filter` rejects. `None` shows all that were recorded.
+    pub fn set_log_filter(&mut self, filter: Option<LogFilter>) {
+        self.log_filter = filter;
     }
 
     /// Returns the event with the given id, without its text.
@@ -331,6 +349,7 @@ pub(crate) struct TraceAssembler {
     nodes: Vec<NodeHistory>,
     texts: StringPool,
     sides: Vec<Sides>,
+    logs: LogStore,
     operations: Vec<OperationRecord>,
     outcome: Option<Outcome>,
 }
@@ -354,6 +373,7 @@ impl TraceAssembler {
             nodes,
             texts: StringPool::default(),
             sides: Vec::new(),
+            logs: LogStore::default(),
             operations: Vec::new(),
             outcome: None,
         }
@@ -427,6 +447,8 @@ impl TraceAssembler {
             nodes: self.nodes,
             texts: self.texts,
             sides: self.sides,
+            logs: self.logs,
+            log_filter: None,
             effect_starts,
             effects,
             story: OnceLock::new(),
@@ -516,6 +538,7 @@ impl Reader for RecordingBuilder {
     fn event(&mut self, event: &Event, scene: &dyn RunState) {
         let expectation = "a live run produces a valid trace";
         self.assembler.push_event(event).expect(expectation);
+        self.assembler.logs.append(scene.logs(event.id));
         self.recorder.record_sides(event, scene);
         for line in self.recorder.lines.drain(..) {
             self.assembler.push_line(line).expect(expectation);

@@ -7,7 +7,7 @@ use crate::recording::validate::Validator;
 use crate::recording::{Recording, TraceAssembler};
 use flate2::read::MultiGzDecoder;
 use serde_json::Value;
-use squall_engine::trace::{Line, TRACE_VERSION};
+use squall_engine::trace::{Line, LogRecord, TRACE_VERSION};
 use squall_explore::files::BYTE_ORDER_MARK;
 use std::fmt;
 use std::io::{self, BufRead, BufReader, Read};
@@ -89,6 +89,11 @@ fn parse_lines(mut source: impl BufRead) -> Result<Recording, ReadError> {
         }
         let result = parse_line(&text).and_then(|parsed| {
             validator.check_line(&parsed)?;
+            if matches!(parsed, Line::Event(_)) {
+                let logs = parse_logs(&text)?;
+                logs.iter().try_for_each(|record| validator.check_log(record))?;
+                builder.logs.append(logs);
+            }
             builder.push_line(parsed)
         });
         result.map_err(|problem| ReadError::Line { line, problem })?;
@@ -104,6 +109,17 @@ fn parse_line(text: &str) -> Result<Line, String> {
         // Each line is parsed separately, so the line number in serde's message is always 1.
         error.to_string().replace(" at line 1 column ", " at column ")
     })
+}
+
+/// Parses the log records in an event's line, which [`Line`] ignores.
+fn parse_logs(text: &str) -> Result<Vec<LogRecord>, String> {
+    // Most lines have no records, and are not parsed a second time.
+    if !text.contains("\"logs\"") {
+        return Ok(Vec::new());
+    }
+    let mut line: Value = serde_json::from_str(text).map_err(|error| error.to_string())?;
+    let Some(logs) = line.pointer_mut("/event/logs") else { return Ok(Vec::new()) };
+    serde_json::from_value(logs.take()).map_err(|error| format!("event.logs: {error}"))
 }
 
 /// Reads one line, and fails if it reaches `LINE_MAX` bytes.

@@ -10,7 +10,7 @@ use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::validate::PARTICIPANTS_MAX;
 use squall_engine::sim::{Progress, Stats};
-use squall_engine::trace::{Header, Line, OperationRecord};
+use squall_engine::trace::{Header, Line, LogRecord, OperationRecord};
 use std::fmt::Display;
 
 /// The longest duration that a scenario can specify, in nanoseconds.
@@ -84,6 +84,12 @@ impl Validator {
             Line::Operation(operation) => self.check_operation(operation),
             Line::Outcome(outcome) => self.check_outcome(outcome),
         }
+    }
+
+    /// Validates a log record of the last event.
+    pub(crate) fn check_log(&self, record: &LogRecord) -> Result<(), String> {
+        self.check_is_last_event("event.logs.event", record.event)?;
+        self.check_participant("event.logs.node", record.node)
     }
 
     fn check_event(&mut self, event: &Event) -> Result<(), String> {

@@ -25,6 +25,7 @@ enum Term {
     Kind(String),
     Message(String),
     Field(String),
+    Log(String),
     Text(String),
 }
 
@@ -44,8 +45,8 @@ impl Query {
     /// Parses a query of whitespace-separated terms.
     ///
     /// # Errors
-    /// Returns an error if a key is not `node:`, `kind:`, `msg:` or `field:`, or if an event kind
-    /// is unknown.
+    /// Returns an error if a key is not `node:`, `kind:`, `msg:`, `field:` or `log:`, or if an
+    /// event kind is unknown.
     pub fn parse(text: &str) -> Result<Query, QueryError> {
         let mut terms = Vec::new();
         let mut negated = false;
@@ -84,6 +85,9 @@ fn parse_term(token: &str) -> Result<Term, QueryError> {
     };
     let value = value.to_string();
     match key {
+        // A Rust path, such as the target of a log record.
+        _ if value.starts_with(':') => Ok(Term::Text(lower)),
+        "log" => Ok(Term::Log(value)),
         "node" => Ok(Term::Node(value)),
         "kind" if KINDS.contains(&value.as_str()) => Ok(Term::Kind(value)),
         "kind" => {
@@ -92,16 +96,25 @@ fn parse_term(token: &str) -> Result<Term, QueryError> {
         }
         "msg" => Ok(Term::Message(value)),
         "field" => Ok(Term::Field(value)),
-        _ => Err(QueryError(format!("unknown key `{key}:`; the keys are node: kind: msg: field:"))),
+        _ => Err(QueryError(format!(
+            "unknown key `{key}:`; the keys are node: kind: msg: field: log:"
+        ))),
     }
 }
 
 impl Term {
     fn matches(&self, recording: &Recording, event: &Event) -> bool {
         let has_name = |id: NodeId, name: &str| recording.name(id).eq_ignore_ascii_case(name);
+        let has_log = |text: &str| {
+            let records = recording.logs(event.id);
+            records.iter().any(|record| contains_ignore_case(&record.to_string(), text))
+        };
         match self {
             Term::Kind(kind) => event_kind_name(event.kind) == kind,
-            Term::Text(text) => contains_ignore_case(&recording.describe_event(event), text),
+            Term::Text(text) => {
+                contains_ignore_case(&recording.describe_event(event), text) || has_log(text)
+            }
+            Term::Log(text) => has_log(text),
             Term::Message(text) => match event.kind {
                 EventKind::Deliver { .. } | EventKind::Lost { .. } => {
                     contains_ignore_case(&recording.describe_event(event), text)

@@ -2,7 +2,7 @@
 //! can select the seeds, but has no other effect on a run.
 
 use super::failure::Failure;
-use squall_explore::seeds;
+use squall_explore::{log_filter, seeds};
 use std::path::{Path, PathBuf};
 
 /// Environment variable that makes every check run only the given seed.
@@ -37,6 +37,12 @@ pub(super) fn job_count() -> Result<usize, Failure> {
             "{JOBS_VAR}: expected a positive number such as 4, found `{text}`"
         ))),
     }
+}
+
+/// Returns an error if `SQUALL_LOG` or `RUST_LOG` holds an invalid filter.
+pub(super) fn check_log_filter() -> Result<(), Failure> {
+    let filter = log_filter::from_environment(&read_var);
+    filter.map(drop).map_err(|error| Failure::from_message(error.to_string()))
 }
 
 /// Returns the directory of the crate under test, or the current directory if the test does not run

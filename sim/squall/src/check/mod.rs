@@ -34,6 +34,7 @@ use std::path::{Path, PathBuf};
 ///     .holds();
 /// ```
 pub fn check<P: Protocol>() -> Check {
+    crate::logs::init();
     Check {
         subject: const { &ProtocolSubject::<P>::new() },
         source: None,
@@ -313,6 +314,7 @@ impl Check {
 
     /// Loads the scenario, applies the overrides and validates the result.
     fn build_planner(&self) -> Result<Planner<'static>, Failure> {
+        environment::check_log_filter()?;
         let mut document = self.load_document(&self.scenario_source()?)?;
         for assignment in &self.settings {
             document.set(assignment).map_err(Failure::invalid_scenario)?;

@@ -13,7 +13,7 @@ use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, record_run}
 use crate::ops::repro_file::{planner_from_origin, run_file_stem};
 use crate::ops::shrinking::shrink_if_needed;
 use crate::ops::what_if;
-use crate::options::{SearchArgs, SourceArgs};
+use crate::options::{LogArgs, SearchArgs, SourceArgs};
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::shrink_summary::format_shrink_summary;
 use squall_explore::explain::Scope;
@@ -28,6 +28,8 @@ use std::path::Path;
 pub(crate) struct ReportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
+    #[command(flatten)]
+    pub(crate) log: LogArgs,
     /// Skip the analyses that need many extra runs: shrinking, finding the necessary faults and
     /// operations, and finding when the violation became inevitable.
     #[arg(long)]

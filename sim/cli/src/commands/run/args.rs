@@ -1,7 +1,7 @@
 //! Command-line arguments of `squall run`.
 
 use crate::host::exit::CliError;
-use crate::options::LimitArgs;
+use crate::options::{LimitArgs, LogArgs};
 use std::time::Duration;
 
 /// Arguments of `squall run`.
@@ -35,8 +35,10 @@ pub(crate) struct RunArgs {
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Print every event as it happens.
-    #[arg(long, conflicts_with = "json")]
+    #[arg(long)]
     pub(super) events: bool,
+    #[command(flatten)]
+    pub(crate) log: LogArgs,
     /// Print JSON: one line per run, plus a summary if there are several runs.
     #[arg(long)]
     pub(super) json: bool,
@@ -54,6 +56,9 @@ scenario, protocol, seed, outcome (passed, violated, undecided, out_of_steps), e
 violation, reason, events, simulated_ns, wall_ns, digest, operations, messages, faults, chances,
 properties, varied, measures, phases, unfired, unsampled, again and, for a single run, over_time.
 After several runs, the last line has \"kind\": \"summary\". Seeds and digests are strings.
+
+With --events, the run is preceded by lines with \"kind\": \"event\", which have id, at_ns, place,
+cause, text and logs. Each log record has node, at_ns, level, target and message.
 
 If a repro passes but no longer matches the recorded run, `original` holds the run it was created
 from, or null if that run cannot be regenerated. `exit` is then the exit code of the original run.";

@@ -278,8 +278,8 @@ fn run_plan(
     let mut capture = case.subject.starts_programs().then(Capture::new);
     let mut observer = options.check_determinism.then(Observer::default);
     let (paint, flush) = (console.paint, case.subject.starts_programs());
-    let mut log =
-        options.events.then_some(EventLog { out: &mut *console.out, paint, flush, error: None });
+    let (out, json) = (&mut *console.out, options.json);
+    let mut log = options.events.then_some(EventLog { out, paint, json, flush, error: None });
     let mut readers = Readers::default()
         .and(log.as_mut().map(|log| log as _))
         .and(trace.as_mut().map(|trace| trace as _))
@@ -502,14 +502,19 @@ fn format_command(
 ) -> String {
     let sets: String =
         options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let flags = format_limit_flags(subcommand, options);
+    let flags = format_limit_flags(subcommand, options) + &format_log_flag(subcommand, options);
     format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote_path(name))
 }
 
 /// Formats the command that passes a repro to `subcommand`.
 fn format_repro_command(program: &str, subcommand: &str, path: &str, options: &RunArgs) -> String {
-    let flags = format_limit_flags(subcommand, options);
+    let flags = format_limit_flags(subcommand, options) + &format_log_flag(subcommand, options);
     format!("{program} {subcommand} {}{flags}", shell_quote_path(path))
+}
+
+/// Formats `--log` for a suggested command that accepts it.
+fn format_log_flag(subcommand: &str, options: &RunArgs) -> String {
+    if matches!(subcommand, "run" | "replay") { options.log.format_flag() } else { String::new() }
 }
 
 /// Formats `--isolate` and `--handler-timeout` for a suggested command. `replay` accepts only

@@ -211,7 +211,7 @@ impl<'a> DiskAccess<'a> {
         self.env.count_effect();
         let duration = self.schedule_sync();
         let outcome = self.env.disk.sample_sync_outcome();
-        self.env.offset += duration;
+        self.env.spend(duration);
         self.env.disk.set_handler_time(self.env.handler_time());
         outcome
     }

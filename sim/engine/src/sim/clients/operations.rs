@@ -2,6 +2,7 @@
 //! list, sent as a message, and completed by a response.
 
 use super::{NextOperation, OperationOutcome, WakeResult};
+use crate::api::current;
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::Host;
@@ -152,7 +153,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             last_timestamp: Cell::new(params.last_timestamp),
         };
         self.core.enter_callback(Callback::Ask);
+        current::enter(id, self.core.now, self.core.last_event);
         let (chosen, message) = P::ask_with(&self.config, request, &cluster);
+        current::leave();
         self.core.exit_callback();
         let last_timestamp = cluster.last_timestamp.get();
         self.core.running = None;
@@ -174,7 +177,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             .no_response_recognised()
             .then(|| P::Node::kind(&message.message).into_owned());
         self.core.enter_callback(Callback::Ask);
+        current::enter(to, self.core.now, event);
         let reply = P::answer(message.message);
+        current::leave();
         self.core.exit_callback();
         self.core.running = None;
         match (reply, unrecognised_kind) {

@@ -89,10 +89,9 @@ fn marks_and_claims_are_delayed_by_preceding_work() {
         "#]],
     );
     let result = run("n1 start: work 3ms; claim c1 true; claim c2 false; mark bad");
-    assert_eq!(
-        result.transcript.lines().last(),
-        Some("violated c2/claim at #4: n1 reported that the property does not hold")
-    );
+    let verdict = result.transcript.lines().last().unwrap_or_default();
+    let want = "violated c2/claim at #4: n1 reported that the property does not hold at ";
+    assert!(verdict.starts_with(want), "{verdict}");
     assert_eq!(result.outcome.simulated.as_nanos(), 3_000_000);
 }
 

@@ -8,6 +8,7 @@ use super::select::{Selection, Selector};
 use crate::results::causal_history::{ViewChange, diff_views};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::logs::LogRecord;
 use squall_engine::run::Outcome;
 use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
@@ -52,7 +53,7 @@ pub(super) struct BufferedEvent {
     pub(super) notes: Vec<String>,
     pub(super) role_change: Option<NodeRole>,
     pub(super) changes: Vec<ViewChange>,
-    pub(super) logs: Vec<String>,
+    pub(super) logs: Vec<LogRecord>,
 }
 
 impl BufferedEvent {
@@ -199,7 +200,7 @@ impl Reader for StoryBuilder {
             notes: Vec::new(),
             role_change: None,
             changes: Vec::new(),
-            logs: Vec::new(),
+            logs: state.logs(event.id),
         };
         let note = (event.kind == EventKind::Effect && !is_routine_effect(&buffered.text))
             .then(|| buffered.text.clone());

@@ -10,6 +10,7 @@ use super::record::BufferedEvent;
 use super::roles::NodeRole;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
+use squall_engine::logs::{Level, LogRecord};
 use squall_engine::network::Loss;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -363,7 +364,11 @@ impl<'a, 'b> Selector<'a, 'b> {
         });
         self.propose_split(Rank::Context, Rank::Filler, 4, &changes);
         let logged = self.before_focus(|event| !event.logs.is_empty());
-        self.propose(Rank::Filler, logged.into_iter().take(RARE));
+        let is_warning = |log: &LogRecord| matches!(log.level, Level::Error | Level::Warn);
+        let (warnings, others): (Vec<EventId>, Vec<EventId>) =
+            logged.into_iter().partition(|id| index.get(*id).logs.iter().any(is_warning));
+        self.propose_split(Rank::Telling, Rank::Context, 2, &warnings);
+        self.propose_split(Rank::Context, Rank::Filler, 2, &others);
         let is_input = |event: &BufferedEvent| {
             !matches!(
                 event.kind,

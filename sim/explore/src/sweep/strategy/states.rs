@@ -29,6 +29,10 @@ impl StateCollector {
 }
 
 impl Reader for StateCollector {
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
     fn words(&self) -> bool {
         false
     }

@@ -215,7 +215,8 @@ fn describe_event<'a>(scene: &RenderContext<'a>, event: &Event) -> (String, Opti
     if let Some(step) = findings.and_then(|findings| findings.find_step(event.id)) {
         return (step.sentence.clone(), None);
     }
-    (scene.recording.describe_event(event), role_after_change(scene.recording, event))
+    let logs = super::logs::summarize_logs(scene.recording, event.id);
+    (scene.recording.describe_event(event) + &logs, role_after_change(scene.recording, event))
 }
 
 /// Returns the node's new role if `event` changed it.

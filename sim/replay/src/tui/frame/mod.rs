@@ -6,6 +6,7 @@ mod canvas;
 mod diagram;
 mod history;
 mod lanes;
+mod logs;
 mod panels;
 mod state;
 mod svg;

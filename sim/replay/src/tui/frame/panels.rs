@@ -2,7 +2,7 @@
 
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
-use super::{bound, history, state};
+use super::{bound, history, logs, state};
 use crate::findings::Necessity;
 use crate::recording::Recording;
 use crate::story::faults_before_focus;
@@ -207,6 +207,7 @@ fn render_event_panel(scene: &RenderContext<'_>, width: usize, height: usize) ->
         );
         rows.extend(wrap_words(&summary, width).into_iter().map(|line| vec![plain_span(line)]));
     }
+    rows.extend(logs::render_logs(recording, event.id, width, height.saturating_sub(rows.len())));
     // Use the remaining rows to describe each effect.
     let effects = recording.effects(event.id).filter_map(|id| recording.event(id));
     rows.extend(effects.take(height).map(|effect| {

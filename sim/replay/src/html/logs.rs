@@ -1,0 +1,57 @@
+//! Renders the log records of a run in the HTML report.
+
+use crate::recording::Recording;
+use squall_check::markup::{escape_markup, format_count};
+use squall_engine::ids::EventId;
+use squall_engine::logs::LogRecord;
+use std::fmt::Write;
+
+/// Maximum number of records in the table of the whole run.
+const MAX_TABLE_RECORDS: usize = 2_000;
+/// Maximum number of records that are shown with one event.
+const MAX_EVENT_RECORDS: usize = 20;
+
+/// Renders the latest records of the run, or returns `None` if it has none.
+pub(super) fn render_log_table(recording: &Recording) -> Option<String> {
+    let mut latest_first =
+        recording.events().rev().flat_map(|event| recording.logs(event.id).into_iter().rev());
+    let shown: Vec<LogRecord> = latest_first.by_ref().take(MAX_TABLE_RECORDS).collect();
+    if shown.is_empty() {
+        return None;
+    }
+    let mut table = match latest_first.count() {
+        0 => String::new(),
+        omitted => format!("<p class=\"quiet\">{}</p>\n", describe_omitted(omitted)),
+    };
+    table += "<div class=\"wide\" style=\"max-height: 34rem\"><table>\n";
+    for record in shown.iter().rev() {
+        let _ = writeln!(
+            table,
+            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
+            record.event,
+            record.time,
+            escape_markup(recording.name(record.node)),
+            escape_markup(&record.to_string())
+        );
+    }
+    Some(table + "</table></div>\n")
+}
+
+/// Returns the latest records of an event as lines of plain text.
+pub(super) fn event_log_lines(recording: &Recording, event: EventId) -> Vec<String> {
+    let records = recording.logs(event);
+    let omitted = records.len().saturating_sub(MAX_EVENT_RECORDS);
+    let notice = (omitted > 0).then(|| describe_omitted(omitted));
+    notice.into_iter().chain(records[omitted..].iter().map(ToString::to_string)).collect()
+}
+
+/// Renders the records of an event as lines to append to its description.
+pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String {
+    let render =
+        |line: &String| format!("<br><span class=\"quiet\">{}</span>", escape_markup(line));
+    event_log_lines(recording, event).iter().map(render).collect()
+}
+
+fn describe_omitted(count: usize) -> String {
+    format!("{} left out", format_count(count as u64, "earlier log record"))
+}
