@@ -56,14 +56,14 @@ pub(crate) struct Position {
 /// The part of a run that code without a context can reach.
 #[derive(Debug)]
 pub(crate) struct RunContext {
-    roster: Roster,
+    pub(crate) roster: Rc<Roster>,
     /// The log records of the current step, or `None` if no reader wants them.
     pub(crate) logs: RefCell<Option<LogBuffer>>,
 }
 
 impl RunContext {
     pub(crate) fn new(roster: &Roster) -> Rc<RunContext> {
-        Rc::new(RunContext { roster: roster.clone(), logs: RefCell::new(None) })
+        Rc::new(RunContext { roster: Rc::new(roster.clone()), logs: RefCell::new(None) })
     }
 }
 

@@ -17,9 +17,11 @@ pub use text::{format_guarded, muted};
 
 use crate::api::current::{active_run, position};
 use crate::base::ids::EventId;
+use crate::base::readable::{self, Names};
 use std::any::Any;
 use std::collections::VecDeque;
-use std::fmt::Display;
+use std::fmt::{self, Display};
+use std::rc::Rc;
 use std::sync::OnceLock;
 
 /// The number of records that one event keeps. The latest are kept, because they are the closest
@@ -44,7 +46,10 @@ pub fn record(level: Level, target: &str, message: &dyn Display) {
         return;
     }
     let (Some(position), Some(run)) = (position(), active_run()) else { return };
-    let record = LogRecord::new(position, level, format_guarded(&target), format_guarded(message));
+    let names: Rc<dyn Names> = run.roster.clone();
+    let guarded = fmt::from_fn(|f| f.write_str(&format_guarded(message)));
+    let message = readable::format_for_observer(&names, &guarded);
+    let record = LogRecord::new(position, level, format_guarded(&target), message);
     if let Some(logs) = run.logs.borrow_mut().as_mut() {
         logs.push(record);
     }
