@@ -31,6 +31,7 @@ impl AsyncRuntime for TaskRuntime {
     type Oneshot = TaskRuntime;
     type Mutex<T: 'static> = AsyncMutex<T>;
 
+    #[track_caller]
     fn spawn<T: Future<Output: 'static> + 'static>(future: T) -> Self::JoinHandle<T::Output> {
         runtime::spawn(future)
     }

@@ -42,6 +42,8 @@ pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
 #[doc(hidden)]
 pub use base::misuse;
+#[doc(hidden)]
+pub use base::teardown;
 pub use base::{digest, handler_tracker, ids, measure, stream, units, view};
 pub use config::{derived, plan, scenario};
 pub use env::{clock, disk, latency, network};

@@ -62,8 +62,9 @@ impl Programs {
 
 impl<T> WatchReceiver<T> {
     #[doc(hidden)]
-    pub async fn updated(&mut self) -> Result<(), Closed> {
-        self.wait_for_update().await
+    #[track_caller]
+    pub fn updated(&mut self) -> impl Future<Output = Result<(), Closed>> {
+        self.wait_for_update()
     }
 }
 
@@ -88,8 +89,9 @@ impl<T> OneshotSender<T> {
 
 impl<T> OneshotReceiver<T> {
     #[doc(hidden)]
-    pub async fn wait(self) -> Option<T> {
-        self.recv().await
+    #[track_caller]
+    pub fn wait(self) -> impl Future<Output = Option<T>> {
+        self.recv()
     }
 }
 

@@ -88,6 +88,7 @@ pub use squall_engine::current::{Current, current};
 /// assert_eq!(format!("{to} {answer:?}"), "c1 Tell(c1#1 Value(5))");
 /// ```
 pub use squall_engine::harness::Harness;
+pub use squall_engine::node::Waits;
 pub use squall_engine::run::{Ending, Outcome};
 pub use squall_engine::subject::{ProtocolSubject, Subject};
 #[doc(hidden)]

@@ -4,6 +4,7 @@
 //! Invariant: effects are performed in the order in which they were requested, and their offsets
 //! never decrease.
 
+use crate::api::side_channel::SideChannel;
 use crate::base::ids::NodeId;
 use crate::base::units::Span;
 use crate::env::disk::{SyncOutcome, Ticket};
@@ -169,6 +170,19 @@ impl<M, T> Effect<M, T> {
 pub trait PlainOutbox {
     /// Appends `effect` with the given time offset.
     fn push_plain(&mut self, offset: Span, effect: PlainEffect);
+
+    /// Returns the handler's side channel, or `None` if this sink takes only effects.
+    #[doc(hidden)]
+    fn side_channel(&mut self) -> Option<&mut SideChannel> {
+        None
+    }
+
+    /// Returns the number of messages that the handler has sent to `peer` so far.
+    #[doc(hidden)]
+    fn staged_sends(&mut self, peer: NodeId) -> usize {
+        let _ = peer;
+        0
+    }
 }
 
 /// A sink that collects a handler's effects in order, each with its time offset.
@@ -196,11 +210,13 @@ pub struct StagedEffects<M, T> {
     effects: Vec<ManuallyDrop<TimedEffect<M, T>>>,
     /// The number of effects already removed from the front. Their slots own no resources.
     taken: usize,
+    /// Allocated only if the running handler uses it.
+    pub(crate) side_channel: Option<Box<SideChannel>>,
 }
 
 impl<M, T> StagedEffects<M, T> {
     pub(crate) const fn new() -> StagedEffects<M, T> {
-        StagedEffects { effects: Vec::new(), taken: 0 }
+        StagedEffects { effects: Vec::new(), taken: 0, side_channel: None }
     }
 
     /// Iterates over the remaining effects in order.
@@ -311,6 +327,25 @@ impl<M, T> PlainOutbox for StagedEffects<M, T> {
             PlainEffect::Synced(outcome) => self.push(timed(PlainEffect::Synced(outcome))),
             _ => self.push(timed(effect)),
         }
+    }
+
+    fn side_channel(&mut self) -> Option<&mut SideChannel> {
+        Some(self.side_channel.get_or_insert_default())
+    }
+
+    // Sends are counted on demand, so that a handler that never asks pays nothing.
+    fn staged_sends(&mut self, peer: NodeId) -> usize {
+        let counts = &mut self.side_channel.get_or_insert_default().sends;
+        for timed in &self.effects[counts.counted_effects..] {
+            match timed.effect {
+                Effect::Send { to, .. } => *counts.by_peer.entry(to).or_default() += 1,
+                Effect::Broadcast { .. } => counts.broadcasts += 1,
+                Effect::SetTimer { .. } | Effect::CancelTimer { .. } | Effect::Plain(_) => {}
+            }
+        }
+        counts.counted_effects = self.effects.len();
+        let broadcasts = if peer.is_client() { 0 } else { counts.broadcasts };
+        counts.by_peer.get(&peer).copied().unwrap_or(0) + broadcasts
     }
 }
 

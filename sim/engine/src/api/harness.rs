@@ -15,6 +15,7 @@ use crate::api::node_env::{HaltSignal, Membership, NodeEnv, TooManyEffects};
 use crate::api::protocol::{Boot, Protocol, Request, RequestOf};
 use crate::base::ids::{EventId, LocalTime, NodeId};
 use crate::base::stream::{Stream, StreamKind};
+use crate::base::teardown::Teardown;
 use crate::base::units::Span;
 use crate::config::scenario::fault::Unsynced;
 use crate::config::scenario::roster::Roster;
@@ -113,6 +114,13 @@ impl<P: Protocol> Harness<P> {
         self.run_handler(Input::Session { peer, session: session_change });
     }
 
+    /// Notifies the node that the stream to `peer` has room. In a harness, a send buffer is never
+    /// full, and this is the only call of `on_writable`.
+    pub fn notify_writable(&mut self, peer: NodeId) {
+        self.env.is_writable_input = true;
+        self.session_change(peer, Session::Up);
+    }
+
     /// Advances the clock without firing any timers.
     pub fn wait(&mut self, time: impl Into<Span>) {
         self.env.started = self.env.started + time.into();
@@ -133,7 +141,9 @@ impl<P: Protocol> Harness<P> {
 
     fn reboot(&mut self) {
         let _scope = self.enter_node();
-        self.host.crash(self.env.id);
+        let mut teardown = Teardown::default();
+        teardown.drop_node(self.now(), || self.host.crash(self.env.id));
+        teardown.finish();
         self.timers.clear();
         self.boot();
     }
@@ -217,6 +227,7 @@ impl<P: Protocol> Harness<P> {
             self.apply_effect(offset, effect);
         }
         self.staged.clear();
+        self.staged.side_channel = None;
         let elapsed = std::mem::replace(&mut self.env.offset, Span::ZERO);
         self.env.started = self.env.started + elapsed;
         if !self.up {

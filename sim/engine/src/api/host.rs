@@ -6,6 +6,7 @@ use crate::api::node::{Context, Node, Session};
 pub use crate::api::node_env::NodeEnv;
 use crate::api::protocol::{Boot, Protocol};
 use crate::base::ids::NodeId;
+use crate::base::teardown::Teardown;
 use crate::env::disk::{DiskError, Ticket};
 
 use crate::base::view::View;
@@ -38,7 +39,8 @@ pub enum Input<M, T> {
         /// The result of the sync.
         result: Result<(), DiskError>,
     },
-    /// A session with another participant began or ended.
+    /// A session with another participant began or ended. After [`Context::notify_when_writable`],
+    /// [`Session::Up`] also reports that the stream to the participant has room.
     Session {
         /// The participant at the other end of the session.
         peer: NodeId,
@@ -113,6 +115,14 @@ impl<P: Protocol> Default for NativeHost<P> {
     }
 }
 
+impl<P: Protocol> Drop for NativeHost<P> {
+    fn drop(&mut self) {
+        let mut teardown = Teardown::default();
+        self.nodes.drain(..).flatten().for_each(|node| teardown.drop_value(node));
+        teardown.finish();
+    }
+}
+
 impl<P: Protocol> Host<P> for NativeHost<P> {
     const REPRODUCIBLE: bool = true;
 
@@ -139,6 +149,9 @@ impl<P: Protocol> Host<P> for NativeHost<P> {
             Input::Message { from, message } => node.on_message(&mut cx, from, message),
             Input::Timer(timer) => node.on_timer(&mut cx, timer),
             Input::Disk { ticket, result } => node.on_disk(&mut cx, ticket, result),
+            Input::Session { peer, .. } if cx.take_writable_input() => {
+                node.on_writable(&mut cx, peer)
+            }
             Input::Session { peer, session } => node.on_session(&mut cx, peer, session),
         }
         Ok(())
@@ -146,7 +159,7 @@ impl<P: Protocol> Host<P> for NativeHost<P> {
 
     fn crash(&mut self, node: NodeId) {
         if let Some(memory) = self.nodes.get_mut(node.index()) {
-            *memory = None;
+            drop(memory.take());
         }
     }
 

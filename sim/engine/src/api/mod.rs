@@ -16,4 +16,5 @@ pub(crate) mod node_env;
 #[doc(hidden)]
 pub mod processes;
 pub mod protocol;
+pub(crate) mod side_channel;
 mod witness_log;

@@ -3,6 +3,9 @@
 //! A node acts only through its [`Context`]. Each action is recorded as an effect with a time
 //! offset, and only the kernel applies effects.
 
+mod diagnostics;
+mod flow_control;
+
 use crate::api::assertion::FailedAssertion;
 use crate::api::effect::{Outbox, PlainEffect};
 use crate::api::node_env::{NodeEnv, halt};
@@ -19,6 +22,7 @@ use std::hash::Hash;
 use std::panic::Location;
 
 pub use crate::env::disk::{DiskError, Ticket};
+pub use diagnostics::Waits;
 
 /// A cluster member, modelled as a state machine that receives events and emits effects.
 pub trait Node: Sized + 'static {
@@ -59,6 +63,18 @@ pub trait Node: Sized + 'static {
     /// are lost, and later messages belong to a new session.
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
         let _ = (cx, peer, session);
+    }
+
+    /// Called once after [`Context::notify_when_writable`], when the send buffer of the stream to
+    /// `peer` has room for at least one message.
+    fn on_writable(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+        let _ = (cx, peer);
+    }
+
+    /// Lists what the node is waiting for. Called at the end of a run. If the run violated a
+    /// liveness property, the list becomes part of the violation's message.
+    fn describe_waits(&self, waits: &mut Waits) {
+        let _ = waits;
     }
 
     /// Writes the node's exposed state into `view`. Called only when the view is needed.
@@ -387,6 +403,14 @@ struct WrappingOutbox<'a, M, T, PM, PT> {
 impl<M, T, PM, PT> crate::api::effect::PlainOutbox for WrappingOutbox<'_, M, T, PM, PT> {
     fn push_plain(&mut self, offset: Span, effect: PlainEffect) {
         self.out.push_plain(offset, effect);
+    }
+
+    fn side_channel(&mut self) -> Option<&mut crate::api::side_channel::SideChannel> {
+        self.out.side_channel()
+    }
+
+    fn staged_sends(&mut self, peer: NodeId) -> usize {
+        self.out.staged_sends(peer)
     }
 }
 

@@ -16,6 +16,7 @@ use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::{self, Clocks};
 use crate::env::clock::Clock;
 use crate::env::disk::Disk;
+use crate::env::send_buffers::SendBuffers;
 use crate::env::slowness::{Slowness, slowed_duration};
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -127,6 +128,11 @@ pub struct NodeEnv {
     pub(crate) fault_clock: FaultClock,
     /// The first assertion that failed and whose effect has not been performed yet.
     pub(crate) failed_assertion: Option<Box<FailedAssertion>>,
+    /// The send buffers of the run, or `None` if its links are not streams.
+    pub(crate) send_buffers: Option<Rc<SendBuffers>>,
+    /// Whether the next `Input::Session` stands for a call of `on_writable`. `Input` cannot get a
+    /// variant for that, because hosts match it exhaustively.
+    pub(crate) is_writable_input: bool,
 }
 
 impl NodeEnv {
@@ -154,6 +160,8 @@ impl NodeEnv {
             session_peers: BTreeSet::new(),
             fault_clock: FaultClock::default(),
             failed_assertion: None,
+            send_buffers: None,
+            is_writable_input: false,
             text_enabled: false,
         }
     }

@@ -11,5 +11,8 @@ pub(crate) mod readable;
 pub(crate) mod reused;
 pub(crate) mod slab;
 pub mod stream;
+#[doc(hidden)]
+pub mod teardown;
 pub mod units;
 pub mod view;
+pub(crate) mod warning_reasons;

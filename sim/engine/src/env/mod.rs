@@ -4,4 +4,5 @@ pub mod clock;
 pub mod disk;
 pub mod latency;
 pub mod network;
+pub(crate) mod send_buffers;
 pub(crate) mod slowness;

@@ -15,6 +15,7 @@ use crate::api::host::{Host, MessageOf, TimerOf};
 use crate::api::monitor::{Moment, PropertyFailure};
 use crate::api::node::{Node, Peers};
 use crate::api::protocol::Protocol;
+use crate::api::side_channel::{Remark, SideChannel};
 use crate::base::ids::{EventId, NodeId};
 use crate::base::readable::{self, Names};
 use crate::base::units::Span;
@@ -28,6 +29,22 @@ impl Core {
         state.steps += 1;
         state.env.disk.set_history_time(self.now);
         state.env.disk.perform_next_change();
+    }
+
+    /// Handles what the handler of `event` requested besides its effects.
+    #[cold]
+    fn handle_side_channel(&mut self, node: usize, side_channel: &SideChannel, event: EventId) {
+        for Remark { text, warning } in &side_channel.remarks {
+            self.annotate(event, text);
+            if let Some(reason) = warning {
+                let name = self.roster.name(NodeId::node(node as u32));
+                let message = format!("{name} {text}");
+                self.advise(reason, name, event, message);
+            }
+        }
+        for peer in &side_channel.writable_requests {
+            self.enqueue_writable(node, *peer, event);
+        }
     }
 
     /// Performs an effect that involves neither messages nor timers. The caller handles marks and
@@ -70,6 +87,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// simulated duration.
     #[inline(never)]
     pub(super) fn perform_staged(&mut self, node: usize, event: EventId, total: Span) {
+        if let Some(side_channel) = &self.staged.side_channel {
+            self.core.handle_side_channel(node, side_channel, event);
+            self.staged.side_channel = None;
+        }
         while let Some(TimedEffect { offset, effect }) = self.staged.first() {
             if *offset > Span::ZERO || !self.core.nodes[node].is_running() {
                 return self.defer_effects(node, total);

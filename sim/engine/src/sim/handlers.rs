@@ -226,6 +226,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.fire_timer(node, slot, sequence);
             }
             NextInput::Queued(QueuedInput::Synced(synced)) => self.handle_synced(node, synced),
+            NextInput::Queued(QueuedInput::Writable { peer, cause }) => {
+                self.handle_writable(node, peer, cause);
+            }
             NextInput::Queued(QueuedInput::Session { peer, session, cause }) => {
                 if Self::HAS_SESSIONS {
                     self.handle_session(node, peer, session, cause);
@@ -290,7 +293,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Runs a handler. The caller must already have recorded the input for any fault trigger that
     /// inspects it.
     #[inline(always)]
-    fn run_handler(&mut self, node: usize, input: Input<MessageOf<P>, TimerOf<P>>, event: EventId) {
+    pub(super) fn run_handler(
+        &mut self,
+        node: usize,
+        input: Input<MessageOf<P>, TimerOf<P>>,
+        event: EventId,
+    ) {
         let state = &mut self.core.nodes[node];
         state.env.started = self.core.now;
         state.env.effects_left = self.core.plan.limits.effects;

@@ -176,6 +176,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             host,
             core,
         };
+        if Self::HAS_SESSIONS {
+            sim.share_send_buffers();
+        }
         sim.schedule_initial_events();
         sim
     }

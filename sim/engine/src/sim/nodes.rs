@@ -37,6 +37,7 @@ pub(super) enum QueuedInput {
     Timer { slot: u32, sequence: u64 },
     Synced(CompletedSync),
     Session { peer: NodeId, session: Session, cause: EventId },
+    Writable { peer: NodeId, cause: EventId },
 }
 
 /// The kernel's state for one node.

@@ -49,6 +49,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             *message = readable::substitute_in_cause(&self.core.roster, std::mem::take(message));
         }
         self.core.report_extension_failure();
+        self.report_waits(finished);
         // The only protocol code that runs after this point is the destructors, when the run is
         // dropped.
         self.core.enter_callback(Callback::Drop);
@@ -112,18 +113,23 @@ impl Core {
             self.overflow = Some(Overflow::Effects(node));
             return;
         }
+        let subject = match self.running {
+            Some(id) if id.is_client() => {
+                format!("the protocol's side of {}", self.roster.name(id))
+            }
+            Some(id) => format!("a handler of {}", self.roster.name(id)),
+            None => "a monitor or model".to_string(),
+        };
+        self.record_panic_of(&subject, &*panic);
+    }
+
+    /// Records a panic as a violation. `subject` names the code that panicked.
+    pub(super) fn record_panic_of(&mut self, subject: &str, panic: &(dyn Any + Send)) {
         let message = panic.downcast_ref::<String>().map(String::as_str);
         let message = message.or_else(|| panic.downcast_ref::<&str>().copied());
         let message = message.unwrap_or("no message").to_string();
         let message = readable::substitute_in_cause(&self.roster, message);
-        let prefix = match self.running {
-            Some(id) if id.is_client() => {
-                format!("the protocol's side of {} panicked", self.roster.name(id))
-            }
-            Some(id) => format!("a handler of {} panicked", self.roster.name(id)),
-            None => "a monitor or model panicked".to_string(),
-        };
-        let failure = PropertyFailure::new("panicked", format!("{prefix}: {message}"));
+        let failure = PropertyFailure::new("panicked", format!("{subject} panicked: {message}"));
         self.record_violation("panic", failure, self.last_event);
     }
 

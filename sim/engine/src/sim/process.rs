@@ -12,6 +12,7 @@ use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::stream::Stream;
+use crate::base::teardown::Teardown;
 use crate::base::units::Span;
 use crate::config::scenario::fault::Unsynced;
 use std::collections::VecDeque;
@@ -48,10 +49,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn kill_process(&mut self, id: NodeId, cause: EventId) -> EventId {
         let (event, inbox) = self.core.kill_process(id, cause);
         self.core.enter_callback(Callback::Drop);
-        current::enter(id, self.core.now, event);
-        self.host.crash(id);
-        current::leave();
+        let mut teardown = Teardown::default();
+        self.drop_node(id, self.core.now, &mut teardown);
         self.core.exit_callback();
+        if let Some(panic) = teardown.panic() {
+            let subject = format!("a destructor of {}", self.core.roster.name(id));
+            self.core.record_panic_of(&subject, panic);
+        }
+        teardown.finish();
         self.deferred_effects[id.index()].clear();
         self.timers[id.index()].clear();
         for input in inbox {
@@ -63,6 +68,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.discard_sessions(id);
         }
         event
+    }
+
+    fn drop_node(&mut self, id: NodeId, now: Time, teardown: &mut Teardown) {
+        let local_time = self.core.nodes[id.index()].env.clock.now(now);
+        current::enter(id, now, self.core.last_event);
+        teardown.drop_node(local_time, || self.host.crash(id));
+        current::leave();
+    }
+
+    /// Drops all nodes of a run that ended at `end`.
+    pub(crate) fn drop_nodes(&mut self, end: Time, teardown: &mut Teardown) {
+        for node in 0..self.core.nodes.len() {
+            self.drop_node(NodeId::node(node as u32), end, teardown);
+        }
     }
 }
 

@@ -26,7 +26,7 @@ impl Core {
     }
 
     #[inline]
-    fn participant_exists(&self, id: NodeId) -> bool {
+    pub(super) fn participant_exists(&self, id: NodeId) -> bool {
         match id.is_client() {
             true => id <= self.roster.operator(),
             false => id.index() < self.nodes.len(),

@@ -15,6 +15,7 @@ use crate::base::digest::Digest;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::misuse::blame_protocol;
 use crate::base::readable::{self, Names};
+use crate::base::teardown::Teardown;
 use crate::base::view::View;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::Fault;
@@ -143,6 +144,10 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
             .decisions
             .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
         let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
+        // A destructor's panic must not hide the violation, which probably caused it.
+        let mut teardown = Teardown::after_run(outcome.violation().is_some());
+        sim.drop_nodes(outcome.simulated, &mut teardown);
+        teardown.finish();
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {
             // Drop the rest of the simulator first to reduce peak memory use.

@@ -187,7 +187,10 @@ fn render_verdict(recording: &Recording) -> String {
         }
         None => format!("<p>The run ended {}</p>\n", escape_markup(&recording.describe_ending())),
     };
-    summary + &details
+    let warnings = outcome.oversights.iter().map(|warning| {
+        format!("<p>warning: {} ({})</p>\n", escape_markup(&warning.sentence), warning.event)
+    });
+    summary + &warnings.collect::<String>() + &details
 }
 
 fn render_story_table(

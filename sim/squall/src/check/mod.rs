@@ -461,7 +461,7 @@ impl PreparedCheck {
             }
         }
         for warning in &run.report.outcome.oversights {
-            if !self.allowed.contains(&warning.reason) {
+            if !warning.is_advisory() && !self.allowed.contains(&warning.reason) {
                 return Err(
                     self.attach_diagnostics(run, Failure::from_protocol_warning(run, warning))
                 );

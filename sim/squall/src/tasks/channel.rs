@@ -15,11 +15,14 @@
 #[doc(hidden)]
 pub use crate::compat::channel::*;
 
+use super::endings::TaskError;
+use super::waits::{Awaited, Waiting};
 use squall_engine::misuse::blame_protocol;
 use std::cell::{Ref, RefCell};
 use std::collections::VecDeque;
 use std::fmt;
 use std::future::poll_fn;
+use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -43,6 +46,8 @@ struct ChannelState<T> {
     capacity: usize,
     senders: usize,
     has_receiver: bool,
+    /// Set if the value is the `Err` that a task returned.
+    task_error: Option<Rc<TaskError>>,
     wakers: Vec<Waker>,
 }
 
@@ -78,7 +83,8 @@ pub fn unbounded<T>() -> (Sender<T>, Receiver<T>) {
 pub fn bounded<T>(capacity: usize) -> (Sender<T>, Receiver<T>) {
     blame_protocol(|| assert!(capacity > 0, "a channel holds at least one value"));
     let (values, wakers) = (VecDeque::new(), Vec::new());
-    let state = ChannelState { values, capacity, senders: 1, has_receiver: true, wakers };
+    let state =
+        ChannelState { values, capacity, senders: 1, has_receiver: true, task_error: None, wakers };
     let state = Rc::new(RefCell::new(state));
     (Sender(state.clone()), Receiver(state))
 }
@@ -117,21 +123,28 @@ impl<T> Sender<T> {
     ///
     /// # Errors
     /// Returns an error if the receiver has been dropped.
-    pub async fn send(&self, value: T) -> Result<(), Closed> {
-        self.send_or_return(value).await.map_err(|_| Closed)
+    #[track_caller]
+    pub fn send(&self, value: T) -> impl Future<Output = Result<(), Closed>> {
+        let waiting = Waiting::new(Awaited::ChannelRoom);
+        async move { self.run_send(waiting, value).await.map_err(|_| Closed) }
     }
 
     /// Sends a value like [`Sender::send`], but returns the value on failure.
     ///
     /// # Errors
     /// Returns the value as the error if the receiver has been dropped.
-    pub async fn send_or_return(&self, value: T) -> Result<(), T> {
+    #[track_caller]
+    pub fn send_or_return(&self, value: T) -> impl Future<Output = Result<(), T>> {
+        self.run_send(Waiting::new(Awaited::ChannelRoom), value)
+    }
+
+    async fn run_send(&self, mut waiting: Waiting, value: T) -> Result<(), T> {
         let mut value = Some(value);
         poll_fn(|cx| {
             let mut state = self.0.borrow_mut();
             if state.has_receiver && state.values.len() >= state.capacity {
                 state.wakers.push(cx.waker().clone());
-                return Poll::Pending;
+                return waiting.track(Poll::Pending);
             }
             let value = blame_protocol(|| value.take().expect("nobody polls what has ended"));
             if !state.has_receiver {
@@ -177,8 +190,10 @@ impl<T> Drop for Sender<T> {
 impl<T> Receiver<T> {
     /// Receives the next value. Returns `None` if the channel is empty and all senders have been
     /// dropped.
-    pub async fn recv(&mut self) -> Option<T> {
-        poll_fn(|cx| self.poll_recv(cx)).await
+    #[track_caller]
+    pub fn recv(&mut self) -> impl Future<Output = Option<T>> {
+        let mut waiting = Waiting::new(Awaited::ChannelValue);
+        poll_fn(move |cx| waiting.track(self.poll_recv(cx)))
     }
 
     /// Receives a value without waiting. Returns `None` if the channel is empty.
@@ -203,6 +218,9 @@ impl<T> Receiver<T> {
         let mut state = self.0.borrow_mut();
         match state.values.pop_front() {
             Some(value) => {
+                if let Some(error) = &state.task_error {
+                    error.is_joined.set(true);
+                }
                 state.wake_all();
                 Poll::Ready(Some(value))
             }
@@ -236,9 +254,15 @@ impl<T> Drop for Receiver<T> {
 /// // In a task: `let value = receiver.recv().await;`
 /// ```
 #[must_use]
+#[track_caller]
 pub fn oneshot<T>() -> (OneshotSender<T>, OneshotReceiver<T>) {
+    oneshot_for(Awaited::Oneshot(Location::caller()))
+}
+
+/// Creates a oneshot channel whose receiver is reported as waiting for `awaited`.
+pub(super) fn oneshot_for<T>(awaited: Awaited) -> (OneshotSender<T>, OneshotReceiver<T>) {
     let (sender, receiver) = bounded(1);
-    (OneshotSender(sender), OneshotReceiver(receiver))
+    (OneshotSender(sender), OneshotReceiver(receiver, Waiting::new(awaited)))
 }
 
 /// The sending end of a oneshot channel.
@@ -249,6 +273,12 @@ impl<T> OneshotSender<T> {
     /// Sends the value, or discards it if the receiver has been dropped.
     pub fn send(self, value: T) {
         drop(self.0.try_send(value));
+    }
+
+    /// Sends the `Err` that a task returned. The channel holds `error` until it is dropped.
+    pub(super) fn send_error(self, value: T, error: Rc<TaskError>) {
+        self.0.0.borrow_mut().task_error = Some(error);
+        self.send(value);
     }
 
     /// Sends the value and reports whether the receiver still exists.
@@ -262,20 +292,29 @@ impl<T> OneshotSender<T> {
 
 /// The receiving end of a oneshot channel. It can be awaited directly as a future.
 #[derive(Debug)]
-pub struct OneshotReceiver<T>(Receiver<T>);
+pub struct OneshotReceiver<T>(Receiver<T>, Waiting);
 
 impl<T> Future for OneshotReceiver<T> {
     type Output = Result<T, Closed>;
 
+    // The caller is the `.await`.
+    #[track_caller]
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<T, Closed>> {
-        self.0.poll_recv(cx).map(|value| value.ok_or(Closed))
+        self.1.move_to_caller();
+        self.poll_recv(cx).map(|value| value.ok_or(Closed))
     }
 }
 
 impl<T> OneshotReceiver<T> {
     /// Waits for the value. Returns `None` if the sender was dropped without sending.
-    pub async fn recv(mut self) -> Option<T> {
-        self.0.recv().await
+    #[track_caller]
+    pub fn recv(mut self) -> impl Future<Output = Option<T>> {
+        self.1.move_to_caller();
+        async move { poll_fn(|cx| self.poll_recv(cx)).await }
+    }
+
+    fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Option<T>> {
+        self.1.track(self.0.poll_recv(cx))
     }
 }
 
@@ -396,7 +435,12 @@ impl<T> WatchReceiver<T> {
     ///
     /// # Errors
     /// Returns an error if there is no unseen value and all senders have been dropped.
-    pub async fn wait_for_update(&mut self) -> Result<(), Closed> {
+    #[track_caller]
+    pub fn wait_for_update(&mut self) -> impl Future<Output = Result<(), Closed>> {
+        self.run_wait(Waiting::new(Awaited::WatchUpdate))
+    }
+
+    async fn run_wait(&mut self, mut waiting: Waiting) -> Result<(), Closed> {
         poll_fn(|cx| {
             let mut state = self.state.borrow_mut();
             if state.version > self.seen_version {
@@ -407,7 +451,7 @@ impl<T> WatchReceiver<T> {
                 return Poll::Ready(Err(Closed));
             }
             state.wakers.push(cx.waker().clone());
-            Poll::Pending
+            waiting.track(Poll::Pending)
         })
         .await
     }
@@ -422,7 +466,9 @@ impl<T: Clone> WatchReceiver<T> {
 
     /// Waits for a value that this receiver has not seen yet. Returns `None` if there is no such
     /// value and all senders have been dropped.
-    pub async fn changed(&mut self) -> Option<T> {
-        self.wait_for_update().await.ok().map(|()| self.latest())
+    #[track_caller]
+    pub fn changed(&mut self) -> impl Future<Output = Option<T>> {
+        let waiting = Waiting::new(Awaited::WatchUpdate);
+        async move { self.run_wait(waiting).await.ok().map(|()| self.latest()) }
     }
 }

@@ -2,8 +2,12 @@
 //!
 //! Invariant: a task's effects are applied in order when the task next yields.
 
+use super::backpressure::BlockedSend;
+use super::endings::{self, Endings};
+use super::inbox::Inbox;
 use super::runtime::Sleep;
-use super::{BoxedTask, Message, TaskNode, channel};
+use super::waits::{Awaited, Waiting};
+use super::{Message, SpawnedTask, TaskNode, channel};
 use squall_engine::disk::{DiskAccess, DiskError, Ticket};
 use squall_engine::ids::{LocalTime, NodeId};
 use squall_engine::misuse::blame_protocol;
@@ -16,7 +20,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::{Rc, Weak};
 use std::task::{Poll, Waker};
 
@@ -32,14 +36,16 @@ pub(crate) struct SharedState<M: Message> {
     pub(super) now: LocalTime,
     pub(super) stream: Stream,
     pub(super) view: View,
-    pub(super) spawned: Vec<BoxedTask>,
+    pub(super) spawned: Vec<SpawnedTask>,
+    pub(super) endings: Endings,
     pub(super) commands: VecDeque<Command<M>>,
-    inbox: VecDeque<(NodeId, M)>,
+    pub(super) blocked_sends: BTreeMap<NodeId, VecDeque<BlockedSend<M>>>,
+    pub(super) inbox: Inbox<M>,
     inbox_wakers: Vec<Waker>,
     sessions: VecDeque<(NodeId, Session)>,
     session_wakers: Vec<Waker>,
     /// Requests that are waiting for a response, keyed by request id.
-    requests: BTreeMap<u64, (ResponseMatcher<M>, channel::OneshotSender<M>)>,
+    pub(super) requests: BTreeMap<u64, (ResponseMatcher<M>, channel::OneshotSender<M>)>,
     /// The most recently assigned id. Requests and sleeps share this counter.
     pub(super) last_id: u64,
     pub(super) sleepers: BTreeMap<u64, Option<Waker>>,
@@ -61,8 +67,10 @@ impl<M: Message> SharedState<M> {
             stream: Stream::named(seed, StreamKind::Node, "tasks"),
             view: View::default(),
             spawned: Vec::new(),
+            endings: Endings::default(),
             commands: VecDeque::new(),
-            inbox: VecDeque::new(),
+            blocked_sends: BTreeMap::new(),
+            inbox: Inbox::new(cx.now()),
             inbox_wakers: Vec::new(),
             sessions: VecDeque::new(),
             session_wakers: Vec::new(),
@@ -75,15 +83,22 @@ impl<M: Message> SharedState<M> {
     }
 
     /// Delivers a message to the oldest pending request that matches it, or otherwise to the inbox.
-    pub(super) fn deliver_message(&mut self, from: NodeId, message: M) {
+    /// Returns the predicate of that request.
+    pub(super) fn deliver_message(
+        &mut self,
+        from: NodeId,
+        message: M,
+    ) -> Option<ResponseMatcher<M>> {
         let found = self.requests.iter().find(|(_, (is_response, _))| is_response(from, &message));
         if let Some(request_id) = found.map(|(request_id, _)| *request_id)
-            && let Some((_, sender)) = self.requests.remove(&request_id)
+            && let Some((is_response, sender)) = self.requests.remove(&request_id)
         {
-            return sender.send(message);
+            sender.send(message);
+            return Some(is_response);
         }
-        self.inbox.push_back((from, message));
+        self.inbox.push(from, message, self.now);
         wake_all(&mut self.inbox_wakers);
+        None
     }
 
     /// Wakes the task whose sleep timer has fired.
@@ -178,10 +193,8 @@ impl<M: Message> Handle<M> {
 
     /// Calls a closure with the node's shared state, unless the node has been dropped. Intended for
     /// destructors.
-    pub(super) fn with_state_if_alive(&self, f: impl FnOnce(&mut SharedState<M>)) {
-        if let Some(state) = self.0.upgrade() {
-            f(&mut state.borrow_mut());
-        }
+    fn with_state_if_alive<R>(&self, f: impl FnOnce(&mut SharedState<M>) -> R) -> Option<R> {
+        self.0.upgrade().map(|state| f(&mut state.borrow_mut()))
     }
 
     /// Returns the id of this node.
@@ -251,14 +264,20 @@ impl<M: Message> Handle<M> {
     ///
     /// # Errors
     /// Returns an error if the disk fails.
-    pub async fn sync(&self) -> Result<(), DiskError> {
-        let (sender, receiver) = channel::oneshot();
+    #[track_caller]
+    pub fn sync(&self) -> impl Future<Output = Result<(), DiskError>> {
+        self.run_sync(Waiting::new(Awaited::Sync))
+    }
+
+    async fn run_sync(&self, mut waiting: Waiting) -> Result<(), DiskError> {
+        let (sender, mut receiver) = channel::oneshot();
         let handle = self.clone();
         self.with_context(move |cx| {
             let ticket = cx.disk().begin_sync();
             handle.with_state(|state| state.syncs.push((ticket, sender)));
         });
-        receiver.await.expect("a pending sync completes unless the node is dropped")
+        let result = poll_fn(|cx| waiting.track(Pin::new(&mut receiver).poll(cx))).await;
+        result.expect("a pending sync completes unless the node is dropped")
     }
 
     /// Replaces the node's view, which holds the fields that appear in traces.
@@ -271,48 +290,50 @@ impl<M: Message> Handle<M> {
     /// Makes a value available to the protocol's monitors through [`TaskNode::exposed`]. Tasks can
     /// keep updating the value through interior mutability.
     pub fn expose(&self, value: Rc<impl Any>) {
-        self.with_state(|state| state.exposed = Some(value));
+        drop(self.with_state(|state| state.exposed.replace(value)));
     }
 
     /// Spawns a new task on this node. The returned receiver can be awaited for the task's result,
-    /// or dropped.
+    /// or dropped. If the result is an `Err` that no task receives, the trace notes that.
+    #[track_caller]
     pub fn spawn<T: 'static>(
         &self,
         task: impl Future<Output = T> + 'static,
     ) -> channel::OneshotReceiver<T> {
-        let (sender, receiver) = channel::oneshot();
-        let job = async move { sender.send(task.await) };
-        self.with_state(|state| state.spawned.push(Box::pin(job)));
+        let (task, receiver) = endings::joinable(task);
+        self.with_state(|state| state.spawned.push(task));
         receiver
     }
 
     /// Receives the next message that is not the response to a pending request.
-    pub async fn recv(&self) -> (NodeId, M) {
-        poll_fn(|cx| {
-            self.with_state(|state| match state.inbox.pop_front() {
+    #[track_caller]
+    pub fn recv(&self) -> impl Future<Output = (NodeId, M)> {
+        let mut waiting = Waiting::new(Awaited::Message);
+        poll_fn(move |cx| {
+            waiting.track(self.with_state(|state| match state.inbox.pop(state.now) {
                 Some(arrived) => Poll::Ready(arrived),
                 None => {
                     state.inbox_wakers.push(cx.waker().clone());
                     Poll::Pending
                 }
-            })
+            }))
         })
-        .await
     }
 
     /// Waits until a session with another node or client goes up or down. Sessions exist only on
     /// stream links.
-    pub async fn session(&self) -> (NodeId, Session) {
-        poll_fn(|cx| {
-            self.with_state(|state| match state.sessions.pop_front() {
+    #[track_caller]
+    pub fn session(&self) -> impl Future<Output = (NodeId, Session)> {
+        let mut waiting = Waiting::new(Awaited::Session);
+        poll_fn(move |cx| {
+            waiting.track(self.with_state(|state| match state.sessions.pop_front() {
                 Some(event) => Poll::Ready(event),
                 None => {
                     state.session_wakers.push(cx.waker().clone());
                     Poll::Pending
                 }
-            })
+            }))
         })
-        .await
     }
 
     /// Sends a message and waits for the first incoming message for which `is_response` returns
@@ -320,8 +341,20 @@ impl<M: Message> Handle<M> {
     ///
     /// # Errors
     /// Returns an error if no response arrives within `deadline`.
-    pub async fn request(
+    #[track_caller]
+    pub fn request(
         &self,
+        to: NodeId,
+        message: M,
+        deadline: Span,
+        is_response: impl Fn(NodeId, &M) -> bool + 'static,
+    ) -> impl Future<Output = Result<M, Elapsed>> {
+        self.run_request(Waiting::new(Awaited::Response(to)), to, message, deadline, is_response)
+    }
+
+    async fn run_request(
+        &self,
+        waiting: Waiting,
         to: NodeId,
         message: M,
         deadline: Span,
@@ -335,25 +368,40 @@ impl<M: Message> Handle<M> {
         });
         let _guard = RequestGuard { handle: self, request_id };
         self.send(to, message);
-        let response = self.timeout(deadline, receiver.recv()).await?;
+        let response = self.run_timeout(waiting, deadline, receiver.recv()).await?;
         Ok(response.expect("a pending request stays registered while it is awaited"))
     }
 
     /// Sleeps for the given duration of simulated time.
-    pub async fn sleep(&self, time: Span) {
-        Sleep::start(self.0.clone(), time).await;
+    #[track_caller]
+    pub fn sleep(&self, time: Span) -> impl Future<Output = ()> {
+        self.run_sleep(Waiting::new(Awaited::Sleep), time)
+    }
+
+    async fn run_sleep(&self, waiting: Waiting, time: Span) {
+        Sleep::start(self.0.clone(), time, waiting).await;
     }
 
     /// Waits at most `time` for a future to complete.
     ///
     /// # Errors
     /// Returns an error if the future does not complete in time.
-    pub async fn timeout<T>(
+    #[track_caller]
+    pub fn timeout<T>(
         &self,
         time: Span,
         future: impl Future<Output = T>,
+    ) -> impl Future<Output = Result<T, Elapsed>> {
+        self.run_timeout(Waiting::new(Awaited::Timeout), time, future)
+    }
+
+    async fn run_timeout<T>(
+        &self,
+        waiting: Waiting,
+        time: Span,
+        future: impl Future<Output = T>,
     ) -> Result<T, Elapsed> {
-        let (mut future, mut sleep) = (pin!(future), pin!(self.sleep(time)));
+        let (mut future, mut sleep) = (pin!(future), pin!(self.run_sleep(waiting, time)));
         poll_fn(|cx| match future.as_mut().poll(cx) {
             Poll::Ready(done) => Poll::Ready(Ok(done)),
             Poll::Pending => sleep.as_mut().poll(cx).map(|()| Err(Elapsed)),
@@ -363,8 +411,18 @@ impl<M: Message> Handle<M> {
 
     /// Waits until either of two futures completes. If both are ready, the seed determines the
     /// winner.
-    pub async fn select<A, B>(
+    #[track_caller]
+    pub fn select<A, B>(
         &self,
+        left: impl Future<Output = A>,
+        right: impl Future<Output = B>,
+    ) -> impl Future<Output = Either<A, B>> {
+        self.run_select(Waiting::new(Awaited::Branches), left, right)
+    }
+
+    async fn run_select<A, B>(
+        &self,
+        mut waiting: Waiting,
         left: impl Future<Output = A>,
         right: impl Future<Output = B>,
     ) -> Either<A, B> {
@@ -377,17 +435,28 @@ impl<M: Message> Handle<M> {
             if let Poll::Ready(done) = right.as_mut().poll(cx) {
                 return Poll::Ready(Either::Right(done));
             }
-            match left_first {
-                true => Poll::Pending,
-                false => left.as_mut().poll(cx).map(Either::Left),
-            }
+            waiting.track(if left_first {
+                Poll::Pending
+            } else {
+                left.as_mut().poll(cx).map(Either::Left)
+            })
         })
         .await
     }
 
     /// Waits until both futures complete. The seed determines the order in which they are polled.
-    pub async fn join<A, B>(
+    #[track_caller]
+    pub fn join<A, B>(
         &self,
+        left: impl Future<Output = A>,
+        right: impl Future<Output = B>,
+    ) -> impl Future<Output = (A, B)> {
+        self.run_join(Waiting::new(Awaited::Branches), left, right)
+    }
+
+    async fn run_join<A, B>(
+        &self,
+        mut waiting: Waiting,
         left: impl Future<Output = A>,
         right: impl Future<Output = B>,
     ) -> (A, B) {
@@ -407,7 +476,7 @@ impl<M: Message> Handle<M> {
                 (Some(one), Some(other)) => Poll::Ready((one, other)),
                 halves => {
                     (first, second) = halves;
-                    Poll::Pending
+                    waiting.track(Poll::Pending)
                 }
             }
         })
@@ -434,6 +503,6 @@ struct RequestGuard<'a, M: Message> {
 
 impl<M: Message> Drop for RequestGuard<'_, M> {
     fn drop(&mut self) {
-        self.handle.with_state_if_alive(|state| drop(state.requests.remove(&self.request_id)));
+        drop(self.handle.with_state_if_alive(|state| state.requests.remove(&self.request_id)));
     }
 }

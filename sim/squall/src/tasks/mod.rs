@@ -4,26 +4,34 @@
 //! Invariant: tasks run one at a time, only during a handler of their node, and only after being
 //! woken. If several tasks are ready, the node's random stream chooses the next one.
 
+mod backpressure;
 pub mod channel;
+mod endings;
 mod handle;
+mod inbox;
+mod report;
 pub mod runtime;
+mod shutdown;
+mod waits;
 
 pub use handle::{Either, Elapsed, Handle};
 
 use handle::{Command, SharedState};
 use squall_engine::disk::{DiskError, Ticket};
 use squall_engine::ids::NodeId;
-use squall_engine::node::{Context, Node, Session};
+use squall_engine::node::{Context, Node, Session, Waits};
 use squall_engine::view::View;
 use std::any::Any;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::hash::Hash;
+use std::panic::Location;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Wake, Waker};
+use waits::{Site, Wait};
 
 /// The trait bounds for messages between task-based nodes. Every type that meets the bounds
 /// implements this trait automatically.
@@ -35,10 +43,23 @@ impl<M: Clone + Debug + Hash + 'static> Message for M {}
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Alarm(u64);
 
-/// A spawned task, stored as a boxed future.
-pub(crate) type BoxedTask = Pin<Box<dyn Future<Output = ()>>>;
+/// A task, and where it was spawned.
+struct SpawnedTask {
+    future: Pin<Box<dyn Future<Output = ()>>>,
+    site: Site,
+    is_main: bool,
+}
+
+/// A task that the executor has registered.
+struct Task {
+    spawned: SpawnedTask,
+    waker: Waker,
+    /// What the task was waiting for after its last poll.
+    waits: Vec<Wait>,
+}
+
 /// A closure that creates the main task of a node.
-type MainTaskFactory<M> = Box<dyn FnOnce(Handle<M>) -> BoxedTask>;
+type MainTaskFactory<M> = Box<dyn FnOnce(Handle<M>) -> SpawnedTask>;
 
 /// Creates a node that runs an async main task. A crash drops the main task and all tasks that it
 /// spawned, and the next boot starts the main task again.
@@ -57,10 +78,13 @@ type MainTaskFactory<M> = Box<dyn FnOnce(Handle<M>) -> BoxedTask>;
 /// }
 /// # drop(echo());
 /// ```
+#[track_caller]
 pub fn task_node<M: Message, F: Future<Output = ()> + 'static>(
     main_task: impl FnOnce(Handle<M>) -> F + 'static,
 ) -> TaskNode<M> {
-    TaskNode { start: Some(Box::new(|handle| Box::pin(main_task(handle)))), executor: None }
+    let site = Location::caller();
+    let start = move |cx| SpawnedTask { future: Box::pin(main_task(cx)), site, is_main: true };
+    TaskNode { start: Some(Box::new(start)), executor: None }
 }
 
 /// A node implemented as async tasks. Created by [`task_node`].
@@ -111,11 +135,13 @@ impl<M: Message> TaskNode<M> {
 
 /// The executor that owns and polls the tasks of a running node.
 struct TaskExecutor<M: Message> {
-    tasks: BTreeMap<u64, (BoxedTask, Waker)>,
+    tasks: BTreeMap<u64, Task>,
     last_task_id: u64,
     ready: Arc<ReadyQueue>,
     state: Rc<RefCell<SharedState<M>>>,
     exposed: Option<Rc<dyn Any>>,
+    /// Whether the node has reported that no task is left to receive its messages.
+    has_warned: bool,
 }
 
 /// The ids of the tasks that were woken and not yet polled, in wake order.
@@ -146,32 +172,43 @@ impl Wake for TaskWaker {
 impl<M: Message> TaskExecutor<M> {
     /// Polls tasks until none is ready.
     fn run_until_idle(&mut self, cx: &mut Context<'_, TaskNode<M>>) {
-        self.state.borrow_mut().now = cx.now();
-        let _entered = runtime::EnterGuard::enter(self.state.clone());
         loop {
+            // The first commands may come from a destructor or from `on_writable`.
+            self.run_queued_commands(cx);
             self.register_spawned_tasks();
             let Some(task) = self.pop_ready_task() else { break };
-            if let Some((job, waker)) = self.tasks.get_mut(&task)
-                && job.as_mut().poll(&mut std::task::Context::from_waker(waker)).is_ready()
-            {
-                self.tasks.remove(&task);
-            }
-            self.run_queued_commands(cx);
+            self.poll_task(task, cx);
         }
-        if let Some(exposed) = self.state.borrow_mut().exposed.take() {
-            self.exposed = Some(exposed);
+        let exposed = self.state.borrow_mut().exposed.take();
+        if exposed.is_some() {
+            self.exposed = exposed;
         }
+        self.note_endings(cx);
+    }
+
+    fn poll_task(&mut self, id: u64, cx: &mut Context<'_, TaskNode<M>>) {
+        let Some(Task { spawned, waker, waits }) = self.tasks.get_mut(&id) else { return };
+        let poll = || spawned.future.as_mut().poll(&mut std::task::Context::from_waker(waker));
+        if waits::record_waits(waits, poll).is_pending() {
+            return;
+        }
+        if spawned.is_main {
+            let endings = &mut self.state.borrow_mut().endings;
+            endings.main = Some(spawned.site);
+            cx.remark(endings.describe_main().unwrap_or_default());
+        }
+        self.tasks.remove(&id);
     }
 
     /// Registers newly spawned tasks and marks them as ready.
     fn register_spawned_tasks(&mut self) {
-        for job in std::mem::take(&mut self.state.borrow_mut().spawned) {
+        for spawned in std::mem::take(&mut self.state.borrow_mut().spawned) {
             self.last_task_id += 1;
             let task_waker =
                 Arc::new(TaskWaker { task: self.last_task_id, ready: self.ready.clone() });
             let waker = Waker::from(task_waker);
             waker.wake_by_ref();
-            self.tasks.insert(self.last_task_id, (job, waker));
+            self.tasks.insert(self.last_task_id, Task { spawned, waker, waits: Vec::new() });
         }
     }
 
@@ -198,14 +235,20 @@ impl<M: Message> TaskExecutor<M> {
 }
 
 impl<M: Message> TaskNode<M> {
-    /// Applies an event to the shared state and then polls the tasks that were woken.
-    fn dispatch_event(
+    /// Applies an event to the shared state and then polls the tasks that were woken. The result of
+    /// `event` is dropped when the state is no longer borrowed, so its destructor may use a handle.
+    fn dispatch_event<R>(
         &mut self,
         cx: &mut Context<'_, Self>,
-        event: impl FnOnce(&mut SharedState<M>),
+        event: impl FnOnce(&mut SharedState<M>) -> R,
     ) {
         if let Some(executor) = &mut self.executor {
-            event(&mut executor.state.borrow_mut());
+            let _entered = runtime::EnterGuard::enter(executor.state.clone());
+            let mut state = executor.state.borrow_mut();
+            state.now = cx.now();
+            let result = event(&mut state);
+            drop(state);
+            drop(result);
             executor.run_until_idle(cx);
         }
     }
@@ -218,10 +261,18 @@ impl<M: Message> Node for TaskNode<M> {
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         let Some(main_task) = self.start.take() else { return };
         let state = Rc::new(RefCell::new(SharedState::new(cx)));
-        state.borrow_mut().spawned.push(main_task(Handle::new(&state)));
-        let (tasks, ready) = (BTreeMap::new(), Arc::default());
-        self.executor = Some(TaskExecutor { tasks, last_task_id: 0, ready, state, exposed: None });
-        self.dispatch_event(cx, |_| {});
+        self.executor = Some(TaskExecutor {
+            tasks: BTreeMap::new(),
+            last_task_id: 0,
+            ready: Arc::default(),
+            state: state.clone(),
+            exposed: None,
+            has_warned: false,
+        });
+        let entered = runtime::EnterGuard::enter(state.clone());
+        let main_task = main_task(Handle::new(&state));
+        drop(entered);
+        self.dispatch_event(cx, |state| state.spawned.insert(0, main_task));
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, from: NodeId, message: M) {
@@ -243,6 +294,19 @@ impl<M: Message> Node for TaskNode<M> {
 
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
         self.dispatch_event(cx, |state| state.session_event(peer, session));
+    }
+
+    fn on_writable(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
+        if let Some(executor) = &self.executor {
+            Handle::new(&executor.state).queue_flush(peer);
+        }
+        self.dispatch_event(cx, |_| {});
+    }
+
+    fn describe_waits(&self, waits: &mut Waits) {
+        if let Some(executor) = &self.executor {
+            executor.describe_waits(waits);
+        }
     }
 
     fn view(&self, view: &mut View) {

@@ -25,8 +25,10 @@
 //! # drop(node());
 //! ```
 
+use super::endings::{self, TaskError};
 use super::handle::SharedState;
-use super::{Alarm, BoxedTask, Elapsed, Message, channel};
+use super::waits::{Awaited, Waiting};
+use super::{Alarm, Elapsed, Message, SpawnedTask, channel};
 use squall_engine::ids::LocalTime;
 use squall_engine::misuse::blame_protocol;
 use squall_engine::units::Span;
@@ -36,7 +38,8 @@ use std::rc::{Rc, Weak};
 use std::task::{Context, Poll, Waker};
 
 thread_local! {
-    /// The node whose task is currently running. It is set only while a handler runs.
+    /// The node whose task is currently running. It is set only while a handler runs, and while
+    /// the node is being dropped.
     static CURRENT_NODE: RefCell<Option<Rc<dyn NodeRuntime>>> = const { RefCell::new(None) };
 }
 
@@ -44,7 +47,8 @@ thread_local! {
 pub(super) trait NodeRuntime {
     fn now(&self) -> LocalTime;
     fn random_u64(&self) -> u64;
-    fn spawn_task(&self, job: BoxedTask);
+    fn spawn_task(&self, job: SpawnedTask);
+    fn add_task_error(&self, error: Rc<TaskError>);
     fn set_alarm(&self, time: Span) -> u64;
     fn poll_alarm(&self, alarm: u64, waker: &Waker) -> Poll<()>;
     fn cancel_alarm(&self, alarm: u64);
@@ -59,8 +63,12 @@ impl<M: Message> NodeRuntime for RefCell<SharedState<M>> {
         blame_protocol(|| self.borrow_mut()).stream.next_u64()
     }
 
-    fn spawn_task(&self, job: BoxedTask) {
+    fn spawn_task(&self, job: SpawnedTask) {
         self.borrow_mut().spawned.push(job);
+    }
+
+    fn add_task_error(&self, error: Rc<TaskError>) {
+        self.borrow_mut().endings.add_error(error);
     }
 
     fn set_alarm(&self, time: Span) -> u64 {
@@ -95,17 +103,18 @@ pub(super) struct EnterGuard(Option<Rc<dyn NodeRuntime>>);
 
 impl EnterGuard {
     pub(super) fn enter(node: Rc<dyn NodeRuntime>) -> EnterGuard {
-        EnterGuard(CURRENT_NODE.replace(Some(node)))
+        // A node that is stored in a thread-local variable may be dropped after `CURRENT_NODE`.
+        EnterGuard(CURRENT_NODE.try_with(|current| current.replace(Some(node))).ok().flatten())
     }
 }
 
 impl Drop for EnterGuard {
     fn drop(&mut self) {
-        CURRENT_NODE.set(self.0.take());
+        let _ = CURRENT_NODE.try_with(|current| current.replace(self.0.take()));
     }
 }
 
-fn current_node() -> Rc<dyn NodeRuntime> {
+pub(super) fn current_node() -> Rc<dyn NodeRuntime> {
     let node = CURRENT_NODE.with_borrow(Clone::clone);
     blame_protocol(|| node.expect("squall::runtime works in the tasks of a node alone"))
 }
@@ -115,9 +124,10 @@ fn current_node() -> Rc<dyn NodeRuntime> {
 ///
 /// # Panics
 /// Panics if called outside a node's task, like every function in this module.
+#[track_caller]
 pub fn spawn<T: 'static>(task: impl Future<Output = T> + 'static) -> channel::OneshotReceiver<T> {
-    let (sender, receiver) = channel::oneshot();
-    current_node().spawn_task(Box::pin(async move { sender.send(task.await) }));
+    let (task, receiver) = endings::joinable(task);
+    current_node().spawn_task(task);
     receiver
 }
 
@@ -134,13 +144,16 @@ pub fn random() -> u64 {
 }
 
 /// Returns a future that completes after the given duration of simulated time.
+#[track_caller]
 pub fn sleep(time: Span) -> Sleep {
-    Sleep::start(Rc::downgrade(&current_node()), time)
+    Sleep::start(Rc::downgrade(&current_node()), time, Waiting::new(Awaited::Sleep))
 }
 
 /// Wraps a future so that it fails with [`Elapsed`] unless it completes within `time`.
+#[track_caller]
 pub fn timeout<F: Future>(time: Span, future: F) -> Timeout<F> {
-    Timeout { future: Box::pin(future), sleep: sleep(time) }
+    let sleep = Sleep::start(Rc::downgrade(&current_node()), time, Waiting::new(Awaited::Timeout));
+    Timeout { future: Box::pin(future), sleep }
 }
 
 /// A future with a time limit. Created by [`timeout`].
@@ -167,6 +180,7 @@ impl<F: Future> Future for Timeout<F> {
 pub struct Sleep {
     node: Weak<dyn NodeRuntime>,
     alarm: u64,
+    waiting: Waiting,
 }
 
 impl std::fmt::Debug for Sleep {
@@ -177,18 +191,18 @@ impl std::fmt::Debug for Sleep {
 
 impl Sleep {
     /// Creates the future and starts its timer immediately.
-    pub(super) fn start(node: Weak<dyn NodeRuntime>, time: Span) -> Sleep {
+    pub(super) fn start(node: Weak<dyn NodeRuntime>, time: Span, waiting: Waiting) -> Sleep {
         let alarm = upgrade_node(&node).set_alarm(time);
-        Sleep { node, alarm }
+        Sleep { node, alarm, waiting }
     }
 }
 
 impl Future for Sleep {
     type Output = ();
 
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        let node = upgrade_node(&self.node);
-        node.poll_alarm(self.alarm, cx.waker())
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let poll = upgrade_node(&self.node).poll_alarm(self.alarm, cx.waker());
+        self.waiting.track(poll)
     }
 }
 

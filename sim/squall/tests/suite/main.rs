@@ -1,7 +1,9 @@
 //! Integration tests of the `squall` crate, compiled as a single binary.
 
+mod backpressure;
 mod check;
 mod consistency;
+mod file_names;
 mod harness;
 mod isolate;
 mod mistakes;
@@ -9,5 +11,6 @@ mod mistakes;
 mod service;
 #[cfg(feature = "proptest")]
 mod strategies;
+mod task_lifecycle;
 mod tasks;
 mod vacuity;

@@ -124,7 +124,7 @@ fn check_with_mistake(mistake: &str) -> Check {
     check.regressions(dir).set(&format!("config.mistake={mistake}"))
 }
 
-fn failure_message(check: Check) -> String {
+pub(crate) fn failure_message(check: Check) -> String {
     let panic = catch_unwind(AssertUnwindSafe(|| check.holds())).expect_err("expected a panic");
     panic.downcast_ref::<String>().expect("the panic payload is a string").clone()
 }

@@ -40,6 +40,7 @@ pub struct Trigger {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub point: Option<Point>,
     /// If `point` is a sync, matches only a sync that makes a change to this file durable.
+    /// May name a slot, and `*` stands for any text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
     /// How many times the condition must match before the trigger fires. Default: once.

@@ -1,10 +1,12 @@
 //! The disk API for handlers. Every change and every sync is a separate effect, so a crash can be
 //! injected before any of them.
 
-use super::{Bytes, Change, Disk, DiskError, FileName, Log, Slot, SyncOutcome, Ticket};
+use super::{Bytes, Change, Disk, DiskError, FileName, Log, Slot, SyncOutcome, Ticket, slot};
 use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::node_env::{NodeEnv, halt};
+use crate::api::side_channel::Remark;
 use crate::base::units::Span;
+use crate::base::warning_reasons::SLOT_AS_FILE;
 use crate::env::slowness::slowed_duration;
 
 /// A handler's access to its node's disk. Reads include the changes that the handler has staged.
@@ -98,7 +100,9 @@ impl<'a> DiskAccess<'a> {
         self.truncate_raw(file, length)
     }
 
-    /// Renames a file, replacing any existing file named `to`. Halts the node on a disk error.
+    /// Renames a file or a log atomically, replacing any existing file named `to`. Does nothing if
+    /// the file does not exist. The change is not durable until the next sync. Halts the node on a
+    /// disk error. For a slot, use [`Slot::rename`].
     pub fn rename(&mut self, file: &str, to: &str) {
         let result = self.try_rename(file, to);
         self.unwrap_or_halt(result)
@@ -110,12 +114,13 @@ impl<'a> DiskAccess<'a> {
     /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_rename(&mut self, file: &str, to: &str) -> Result<(), DiskError> {
         let (file, to) = (FileName::from(file), FileName::from(to));
-        self.env.disk.invalidate_log_index(&file);
+        self.release_name(&file, "rename");
         self.env.disk.invalidate_log_index(&to);
         self.stage_change(Change::Rename { file, to })
     }
 
-    /// Removes a file. Halts the node on a disk error.
+    /// Removes a file or a log, if it exists. The change is not durable until the next sync. Halts
+    /// the node on a disk error. For a slot, use [`Slot::remove`].
     pub fn remove(&mut self, file: &str) {
         let result = self.try_remove(file);
         self.unwrap_or_halt(result)
@@ -127,25 +132,53 @@ impl<'a> DiskAccess<'a> {
     /// Returns the same errors as [`DiskAccess::try_write`].
     pub fn try_remove(&mut self, file: &str) -> Result<(), DiskError> {
         let file = FileName::from(file);
-        self.env.disk.invalidate_log_index(&file);
+        self.release_name(&file, "remove");
         self.stage_change(Change::Remove { file })
     }
 
-    /// Returns the names of all files in sorted order.
+    /// Discards what is cached about a file that `method` is about to remove or rename, and warns
+    /// if the name belongs to a slot instead.
+    fn release_name(&mut self, file: &FileName, method: &str) {
+        let disk = &mut self.env.disk;
+        disk.invalidate_log_index(file);
+        disk.replays.retain(|cached| cached.file != *file);
+        if disk.live.get(file).is_none()
+            && slot::newest_version(&disk.live, file) > 0
+            && let Some(side_channel) = self.out.side_channel()
+        {
+            let name = &**file;
+            let text = format!(
+                "calls `{method}` on the slot {name:?}, which does nothing; use \
+                 `slot(name).{method}`"
+            );
+            side_channel.remarks.push(Remark { text, warning: Some(SLOT_AS_FILE) });
+        }
+    }
+
+    /// Returns the names of all files, sorted by their bytes: `wal-10` comes before `wal-9`. A slot
+    /// appears as its copies, `NAME.0`, `NAME.1` and so on.
     pub fn list(&self) -> impl Iterator<Item = &str> {
         self.env.disk.live.names().map(|name| &**name)
     }
 
-    /// Opens `file` as a log of typed values.
+    /// Returns the names of all slots in sorted order: each `NAME` for which there is a file
+    /// `NAME.0`, `NAME.1` or the like.
+    pub fn list_slots(&self) -> impl Iterator<Item = &str> {
+        slot::slot_names(&self.env.disk.live)
+    }
+
+    /// Opens `file` as a log of typed values. The first append creates the file.
     #[inline]
     #[must_use]
-    pub fn log<T>(self, file: &'static str) -> Log<'a, T> {
-        Log::new(self, file)
+    pub fn log<T>(self, file: &str) -> Log<'a, T> {
+        Log::new(self, file.into())
     }
 
     /// Opens `file` as a slot: a single typed value that is replaced atomically.
+    #[inline]
     #[must_use]
-    pub fn slot<T>(self, file: &'static str) -> Slot<'a, T> {
+    pub fn slot<T>(self, file: &str) -> Slot<'a, T> {
+        let file = self.env.disk.slot_file_name(file);
         Slot::new(self, file)
     }
 
@@ -276,7 +309,7 @@ impl<'a> DiskAccess<'a> {
         &mut self.env.disk
     }
 
-    fn stage_change(&mut self, change: Change) -> Result<(), DiskError> {
+    pub(super) fn stage_change(&mut self, change: Change) -> Result<(), DiskError> {
         self.env.count_effect();
         let disk = &mut self.env.disk;
         if !disk.faults.is_empty() {

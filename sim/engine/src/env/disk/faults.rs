@@ -95,7 +95,10 @@ impl Disk {
         let grows = match change {
             Change::Write { at, bytes, .. } => at + bytes.len() as u64 > length,
             Change::Truncate { length: new_length, .. } => *new_length > length,
-            Change::Rename { .. } | Change::Remove { .. } => false,
+            Change::Rename { .. }
+            | Change::Remove { .. }
+            | Change::RenameSlot { .. }
+            | Change::RemoveSlot { .. } => false,
         };
         let full = grows && self.active_faults().any(|active| active.kind.full);
         if full { Err(DiskError::Full) } else { Ok(()) }

@@ -11,7 +11,7 @@ use std::rc::Rc;
 pub(super) type Bytes = PooledVec<u8>;
 
 /// The maximum length of a file name that is stored inline, without a heap allocation.
-const MAX_INLINE_LEN: usize = 15;
+pub(super) const MAX_INLINE_LEN: usize = 15;
 
 /// A file name. Every disk change creates, clones and compares a name, so short names are stored
 /// inline in 16 bytes.
@@ -33,6 +33,11 @@ impl FileName {
         self.long
             .as_ref()
             .map_or_else(|| &self.key[..self.key[MAX_INLINE_LEN].into()], |long| long.as_bytes())
+    }
+
+    /// Returns true if the name is `text`, without the cost of converting `text`.
+    pub(super) fn is(&self, text: &str) -> bool {
+        self.bytes() == text.as_bytes()
     }
 
     #[cold]

@@ -29,12 +29,12 @@ impl LogIndex {
 #[derive(Debug)]
 pub struct Log<'a, T> {
     pub(super) disk: DiskAccess<'a>,
-    pub(super) file: &'static str,
-    value: PhantomData<T>,
+    pub(super) file: FileName,
+    value: PhantomData<fn() -> T>,
 }
 
 impl<'a, T> Log<'a, T> {
-    pub(super) fn new(disk: DiskAccess<'a>, file: &'static str) -> Log<'a, T> {
+    pub(super) fn new(disk: DiskAccess<'a>, file: FileName) -> Log<'a, T> {
         Log { disk, file, value: PhantomData }
     }
 
@@ -54,7 +54,7 @@ impl<'a, T> Log<'a, T> {
     /// Returns the log's index, which is built by scanning the file once after each boot.
     pub(super) fn index(&mut self) -> Result<&mut LogIndex, DiskError> {
         let disk = self.disk.disk();
-        let position = disk.find_log(&self.file.into())?;
+        let position = disk.find_log(&self.file)?;
         Ok(&mut disk.logs[position])
     }
 }
@@ -73,7 +73,7 @@ impl<T: DeserializeOwned> Log<'_, T> {
     /// # Errors
     /// Returns an error if the read fails or a record is corrupt.
     pub fn try_read(&mut self) -> Result<Vec<T>, DiskError> {
-        let contents = self.disk.try_read(self.file)?.unwrap_or_default();
+        let contents = self.disk.try_read(&self.file)?.unwrap_or_default();
         let (values, end) = decode_values(contents);
         if !frame::is_torn(&contents[end as usize..], values.len()) {
             return Err(DiskError::Corrupt);
@@ -104,7 +104,7 @@ impl<T: Serialize> Log<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised.
     pub fn try_append(&mut self, value: &T) -> Result<(), DiskError> {
-        self.disk.append_record(self.file.into(), frame::encode_with_empty_header(value))
+        self.disk.append_record(self.file.clone(), frame::encode_with_empty_header(value))
     }
 }
 
@@ -158,7 +158,8 @@ impl Disk {
     /// necessary.
     #[inline]
     fn find_log(&mut self, file: &FileName) -> Result<usize, DiskError> {
-        let position = self.logs.iter().position(|index| index.file == *file);
+        // In a segmented log, the newest segment is the busiest.
+        let position = self.logs.iter().rposition(|index| index.file == *file);
         position.map_or_else(|| self.build_log_index(file), Ok)
     }
 
@@ -173,6 +174,8 @@ impl Disk {
             return Err(DiskError::Corrupt);
         }
         index.torn = !rest.is_empty();
+        // The index of a file that is empty or missing is not worth the memory.
+        self.logs.retain(|index| index.torn || !index.ends.is_empty());
         self.logs.push(index);
         Ok(self.logs.len() - 1)
     }

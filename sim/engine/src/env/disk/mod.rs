@@ -12,6 +12,7 @@ mod faults;
 mod frame;
 mod image;
 mod log;
+mod names;
 mod replay;
 mod slot;
 
@@ -24,6 +25,7 @@ pub use slot::Slot;
 #[doc(hidden)]
 pub use crate::compat::disk::*;
 pub(crate) use faults::ActiveDiskFault;
+pub(crate) use names::matches_file_pattern;
 
 use crate::base::ids::{EventId, Time};
 use crate::base::stream::Stream;
@@ -31,6 +33,7 @@ use crate::base::units::{Span, SpanRange};
 use crate::config::scenario::fault::Unsynced;
 use backup::DiskHistory;
 use image::{Bytes, DiskImage, FileName};
+use names::WholeSlots;
 use std::collections::{BTreeMap, VecDeque};
 
 /// The sector size in bytes. A write within one sector is atomic and never torn.
@@ -71,6 +74,8 @@ enum Change {
     Truncate { file: FileName, length: u64 },
     Rename { file: FileName, to: FileName },
     Remove { file: FileName },
+    RenameSlot { file: FileName, to: FileName },
+    RemoveSlot { file: FileName },
 }
 
 /// An asynchronous sync that is in progress.
@@ -116,6 +121,9 @@ pub struct Disk {
     /// Log indexes and slot metadata, cached since the node booted.
     logs: Vec<log::LogIndex>,
     slots: Vec<slot::SlotMetadata>,
+    /// The highest version that a removed or renamed slot had. New values get higher versions, so
+    /// that they supersede the old copies even if a failed sync loses the removal.
+    retired_slot_version: u64,
     /// Host-side cache of [`Log::replay`]; it survives crashes and never affects the run.
     replays: Vec<replay::ReplayCache>,
     /// The sequence numbers of the changes that were lost in a failed sync and will never be
@@ -162,12 +170,18 @@ impl Change {
             Change::Write { file, .. }
             | Change::Truncate { file, .. }
             | Change::Rename { file, .. }
-            | Change::Remove { file } => file,
+            | Change::Remove { file }
+            | Change::RenameSlot { file, .. }
+            | Change::RemoveSlot { file } => file,
         }
     }
 
-    fn touches(&self, name: &FileName) -> bool {
-        self.file() == name || matches!(self, Change::Rename { to, .. } if to == name)
+    /// Returns the new name, if the change renames a file or a slot.
+    fn new_name(&self) -> Option<&FileName> {
+        match self {
+            Change::Rename { to, .. } | Change::RenameSlot { to, .. } => Some(to),
+            _ => None,
+        }
     }
 
     fn apply(&self, image: &mut DiskImage) {
@@ -182,6 +196,8 @@ impl Change {
             Change::Remove { file } => {
                 image.remove(file);
             }
+            Change::RenameSlot { file, to } => slot::rename_copies(image, file, to),
+            Change::RemoveSlot { file } => slot::remove_copies(image, file),
         }
     }
 
@@ -204,11 +220,12 @@ impl Change {
 /// ordered after the changes made under the old name.
 fn pair_with_original_names(changes: Vec<Change>) -> Vec<(FileName, Change)> {
     let mut renamed: BTreeMap<FileName, FileName> = BTreeMap::new();
+    let slots = WholeSlots::from_changes(changes.iter());
     let mut with_original_name = |change: Change| {
-        let name = change.file();
+        let name = slots.resolve(change.file());
         let file = renamed.get(name).unwrap_or(name).clone();
-        if let Change::Rename { to, .. } = &change {
-            renamed.insert(to.clone(), file.clone());
+        if let Some(to) = change.new_name() {
+            renamed.insert(slots.resolve(to).clone(), file.clone());
         }
         (file, change)
     };
@@ -252,6 +269,7 @@ impl Disk {
             idle_at: Time::ZERO,
             logs: Vec::new(),
             slots: Vec::new(),
+            retired_slot_version: 0,
             replays: Vec::new(),
             failed: Vec::new(),
             unreported_failure: None,
@@ -302,7 +320,7 @@ impl Disk {
     pub fn written(&self, file: &str) -> Option<Vec<u8>> {
         let file = FileName::from(file);
         let mut image = self.durable.clone_subset(std::slice::from_ref(&file));
-        if self.changes.iter().any(|(_, change)| matches!(change, Change::Rename { .. })) {
+        if self.changes.iter().any(|(_, change)| change.new_name().is_some()) {
             image = self.durable.clone();
         }
         let performed = self.changes.iter().take_while(|(number, _)| *number < self.performed);
@@ -312,11 +330,14 @@ impl Disk {
         image.get(&file).map(<[u8]>::to_vec)
     }
 
-    /// Returns true if a change to `file` has been performed but is not yet durable.
-    pub(crate) fn has_unsynced(&self, file: &str) -> bool {
-        let mut performed = self.changes.iter().take_while(|(number, _)| *number < self.performed);
-        let file = FileName::from(file);
-        performed.any(|(_, change)| change.touches(&file))
+    /// Returns the names of the files that are durable, in the order of [`DiskAccess::list`].
+    pub fn durable_files(&self) -> impl Iterator<Item = &str> {
+        self.durable.names().map(|name| &**name)
+    }
+
+    /// Returns the names of the slots that are durable, like [`DiskAccess::list_slots`].
+    pub fn durable_slots(&self) -> impl Iterator<Item = &str> {
+        slot::slot_names(&self.durable)
     }
 
     /// Returns the durable contents of a file, which survive any crash.
@@ -378,11 +399,17 @@ impl Disk {
             let changed = self.changes.iter().map(|(_, change)| change.file());
             names.extend(changed.filter(|name| slot::is_copy(name, file)).cloned());
         }
+        let slots = WholeSlots::from_changes(self.changes.iter().map(|(_, change)| change));
         for (number, change) in self.changes.iter().rev() {
-            if *number < self.performed && names.iter().any(|name| change.touches(name)) {
+            let is_named = |file: &FileName| {
+                let file = slots.resolve(file);
+                names.iter().any(|name| slots.resolve(name) == file)
+            };
+            let touches = is_named(change.file()) || change.new_name().is_some_and(is_named);
+            if *number < self.performed && touches {
                 covered.push(*number);
-                if let Change::Rename { file, to } = change {
-                    names.extend([file.clone(), to.clone()]);
+                if let Some(to) = change.new_name() {
+                    names.extend([change.file().clone(), to.clone()]);
                 }
             }
         }
@@ -533,6 +560,7 @@ impl Disk {
         self.idle_at = Time::ZERO;
         self.logs.clear();
         self.slots.clear();
+        self.replays.retain(|cached| self.live.get(&cached.file).is_some());
     }
 
     /// Keeps, tears or drops one unsynced change in a crash. Returns true if the change survives

@@ -34,7 +34,7 @@ where
 /// The result of the last replay of one file.
 #[derive(Debug)]
 pub(super) struct ReplayCache {
-    file: FileName,
+    pub(super) file: FileName,
     /// The raw bytes of the records that have been applied.
     bytes: Vec<u8>,
     /// The end offset of each applied record.
@@ -104,12 +104,12 @@ impl<T: DeserializeOwned> Log<'_, T> {
     /// # Errors
     /// Returns the same errors as [`Log::try_read`].
     pub fn try_replay<S: Replay<Record = T>>(&mut self, initial: S) -> Result<S, DiskError> {
-        let file = FileName::from(self.file);
+        let file = self.file.clone();
         let replays = &mut self.disk.disk().replays;
         let index = replays.iter().position(|cached| cached.file == file);
         let cached = index.map(|index| replays.swap_remove(index));
 
-        let contents = self.disk.try_read(self.file)?.unwrap_or_default();
+        let contents = self.disk.try_read(&self.file)?.unwrap_or_default();
         let mut cached = match cached {
             Some(cached) if cached.is_valid_for(&initial, contents) => cached,
             _ => ReplayCache::new(file, initial),
@@ -118,7 +118,9 @@ impl<T: DeserializeOwned> Log<'_, T> {
         if !frame::is_torn(&contents[cached.bytes.len()..], cached.ends.len()) {
             return Err(DiskError::Corrupt);
         }
-        self.disk.disk().replays.push(cached);
+        if !cached.ends.is_empty() {
+            self.disk.disk().replays.push(cached);
+        }
         self.index()?;
         Ok(state)
     }

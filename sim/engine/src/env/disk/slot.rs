@@ -4,15 +4,20 @@
 //! overwrites the copy with the newest durable value, or a copy that a pending sync will make
 //! durable.
 
-use super::{Bytes, Disk, DiskAccess, DiskError, DiskImage, FileName, frame};
+use super::image::MAX_INLINE_LEN;
+use super::{Bytes, Change, Disk, DiskAccess, DiskError, DiskImage, FileName, frame};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use std::collections::BTreeSet;
 use std::marker::PhantomData;
+
+/// The metadata of slots whose files are gone is discarded each time this many more are cached.
+const METADATA_SWEEP_INTERVAL: usize = 64;
 
 /// The cached metadata of a slot.
 #[derive(Debug)]
 pub(super) struct SlotMetadata {
-    file: &'static str,
+    file: FileName,
     /// The file name of each copy, indexed by copy number.
     names: Vec<FileName>,
     /// The copies that must not be overwritten, oldest first. Each one holds the newest durable
@@ -34,27 +39,69 @@ struct SlotCopy {
 #[derive(Debug)]
 pub struct Slot<'a, T> {
     disk: DiskAccess<'a>,
-    file: &'static str,
-    value: PhantomData<T>,
+    file: FileName,
+    value: PhantomData<fn() -> T>,
 }
 
 impl SlotMetadata {
     pub(super) fn has_name(&self, file: &str) -> bool {
-        self.file == file
+        self.file.is(file)
     }
 
     /// Returns the file name of the copy with the given number.
     fn copy_name(&mut self, number: usize) -> FileName {
         while self.names.len() <= number {
-            self.names.push(format!("{}.{}", self.file, self.names.len()).as_str().into());
+            self.names.push(format!("{}.{}", &*self.file, self.names.len()).as_str().into());
         }
         self.names[number].clone()
     }
 }
 
 impl<'a, T> Slot<'a, T> {
-    pub(super) fn new(disk: DiskAccess<'a>, file: &'static str) -> Slot<'a, T> {
+    pub(super) fn new(disk: DiskAccess<'a>, file: FileName) -> Slot<'a, T> {
         Slot { disk, file, value: PhantomData }
+    }
+
+    /// Removes the slot atomically, if it exists. The change is not durable until the next sync.
+    /// Halts the node on a disk error.
+    pub fn remove(&mut self) {
+        let result = self.try_remove();
+        self.disk.unwrap_or_halt(result)
+    }
+
+    /// Like [`Slot::remove`], but returns disk errors instead of halting the node.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails. The slot is then unchanged.
+    pub fn try_remove(&mut self) -> Result<(), DiskError> {
+        let version = newest_version(&self.disk.disk().live, &self.file);
+        self.disk.stage_change(Change::RemoveSlot { file: self.file.clone() })?;
+        self.disk.disk().retire_slot(&self.file, version);
+        Ok(())
+    }
+
+    /// Moves the value to the slot `to` atomically, replacing its value. Does nothing if this slot
+    /// does not exist. The change is not durable until the next sync. Halts the node on a disk
+    /// error.
+    pub fn rename(&mut self, to: &str) {
+        let result = self.try_rename(to);
+        self.disk.unwrap_or_halt(result)
+    }
+
+    /// Like [`Slot::rename`], but returns disk errors instead of halting the node.
+    ///
+    /// # Errors
+    /// Returns an error if the write fails. Both slots are then unchanged.
+    pub fn try_rename(&mut self, to: &str) -> Result<(), DiskError> {
+        let (live, to) = (&self.disk.disk().live, FileName::from(to));
+        if to == self.file || copy_names(live, &self.file).is_empty() {
+            return Ok(());
+        }
+        let version = newest_version(live, &self.file).max(newest_version(live, &to));
+        self.disk.stage_change(Change::RenameSlot { file: self.file.clone(), to: to.clone() })?;
+        self.disk.disk().retire_slot(&self.file, version);
+        self.disk.disk().retire_slot(&to, version);
+        Ok(())
     }
 }
 
@@ -73,9 +120,8 @@ impl<T: DeserializeOwned> Slot<'_, T> {
     /// Returns an error if the read fails, if there are several copies and none is intact, or if
     /// the first sector of a copy is corrupt.
     pub fn try_read(&mut self) -> Result<Option<T>, DiskError> {
-        let (disk, file) = (self.disk.disk(), self.file);
-        let copies = disk.live.names().filter(|name| is_copy(name, file)).cloned();
-        let copies: Vec<FileName> = copies.collect();
+        let (disk, file) = (self.disk.disk(), &*self.file);
+        let copies = copy_names(&disk.live, file);
         let misread = disk.apply_read_faults(&copies)?;
         let image = misread.as_ref().unwrap_or(&disk.live);
         let value = decode_value(image, file);
@@ -106,19 +152,20 @@ impl<T: Serialize> Slot<'_, T> {
     /// # Panics
     /// Panics if the value cannot be serialised.
     pub fn try_write(&mut self, value: &T) -> Result<(), DiskError> {
-        self.disk.write_copy(self.file, frame::encode_with_empty_header(value))
+        self.disk.write_copy(&self.file, frame::encode_with_empty_header(value))
     }
 }
 
 impl DiskAccess<'_> {
     /// Assigns the next version to `record` and writes it to a free copy of the slot.
-    fn write_copy(&mut self, file: &'static str, mut record: Bytes) -> Result<(), DiskError> {
+    fn write_copy(&mut self, file: &FileName, mut record: Bytes) -> Result<(), DiskError> {
         let disk = self.disk();
-        let index = disk.slots.iter().position(|slot| slot.has_name(file));
+        let index = disk.slots.iter().rposition(|slot| slot.file == *file);
         let index = index.unwrap_or_else(|| disk.load_slot_metadata(file));
         disk.release_old_copies(index);
         let (slot, issued) = (&mut disk.slots[index], disk.issued);
-        let version = slot.in_use.last().map_or(0, |newest| newest.version) + 1;
+        let newest = slot.in_use.last().map_or(0, |newest| newest.version);
+        let version = newest.max(disk.retired_slot_version) + 1;
         // The latest copy can be overwritten if no sync has been issued since it was written.
         let replaces = |last: &SlotCopy| last.change.is_some_and(|change| change >= issued);
         let kept = slot.in_use.len() - usize::from(slot.in_use.last().is_some_and(replaces));
@@ -136,13 +183,47 @@ impl DiskAccess<'_> {
 }
 
 impl Disk {
+    /// Converts the name of a slot. A long name is shared with the slot's metadata if there is any,
+    /// so that writing to a slot does not allocate.
+    #[inline]
+    pub(super) fn slot_file_name(&self, file: &str) -> FileName {
+        if file.len() > MAX_INLINE_LEN
+            && let Some(slot) = self.slots.iter().rfind(|slot| slot.has_name(file))
+        {
+            return slot.file.clone();
+        }
+        file.into()
+    }
+
+    /// Discards the metadata of a slot that was removed or renamed at the given version.
+    fn retire_slot(&mut self, file: &FileName, version: u64) {
+        self.slots.retain(|slot| slot.file != *file);
+        self.retired_slot_version = self.retired_slot_version.max(version);
+    }
+
+    /// Discards the metadata of the slots whose copies were removed one by one, as files.
+    fn sweep_slot_metadata(&mut self) {
+        let Disk { slots, live, durable, retired_slot_version, .. } = self;
+        slots.retain(|slot| {
+            let exists = |name| live.get(name).is_some() || durable.get(name).is_some();
+            let is_kept = slot.names.iter().any(exists);
+            if !is_kept && let Some(newest) = slot.in_use.last() {
+                *retired_slot_version = newest.version.max(*retired_slot_version);
+            }
+            is_kept
+        });
+    }
+
     /// Finds the newest copy of a slot, caches its metadata, and returns the index in `self.slots`.
     #[cold]
-    fn load_slot_metadata(&mut self, file: &'static str) -> usize {
+    fn load_slot_metadata(&mut self, file: &FileName) -> usize {
+        if self.slots.len() % METADATA_SWEEP_INTERVAL == METADATA_SWEEP_INTERVAL - 1 {
+            self.sweep_slot_metadata();
+        }
         let newest = find_newest_copy(&self.live, file);
         let copy = newest.map(|(number, version, _)| SlotCopy { number, version, change: None });
         let in_use = copy.into_iter().collect();
-        self.slots.push(SlotMetadata { file, names: Vec::new(), in_use });
+        self.slots.push(SlotMetadata { file: file.clone(), names: Vec::new(), in_use });
         self.slots.len() - 1
     }
 
@@ -162,6 +243,47 @@ impl Disk {
 /// Returns true if `name` is one of the copies of the slot `file`.
 pub(super) fn is_copy(name: &str, file: &str) -> bool {
     copy_number(name, file).is_some()
+}
+
+/// Returns the name of the slot that a file named `{slot}.{number}` is a copy of.
+pub(super) fn slot_name(copy: &str) -> Option<&str> {
+    let (slot, _) = copy.rsplit_once('.')?;
+    is_copy(copy, slot).then_some(slot)
+}
+
+/// Returns the names of the slots in `image`, in sorted order.
+pub(super) fn slot_names(image: &DiskImage) -> impl Iterator<Item = &str> {
+    image.names().filter_map(|name| slot_name(name)).collect::<BTreeSet<&str>>().into_iter()
+}
+
+/// Returns the names of the copies of the slot `file`, in sorted order.
+fn copy_names(image: &DiskImage, file: &str) -> Vec<FileName> {
+    image.files(file).map(|(name, _)| name).filter(|name| is_copy(name, file)).cloned().collect()
+}
+
+#[cold]
+pub(super) fn remove_copies(image: &mut DiskImage, file: &str) {
+    for copy in copy_names(image, file) {
+        image.remove(&copy);
+    }
+}
+
+/// Replaces the copies of the slot `to` with those of the slot `file`, if that has any.
+#[cold]
+pub(super) fn rename_copies(image: &mut DiskImage, file: &str, to: &str) {
+    let copies = copy_names(image, file);
+    if !copies.is_empty() {
+        remove_copies(image, to);
+    }
+    for copy in copies {
+        let name = format!("{to}{}", &copy[file.len()..]);
+        *image.open(&name.as_str().into()) = image.remove(&copy).unwrap_or_default();
+    }
+}
+
+/// Returns the version of the newest intact copy of a slot, or 0 if there is none.
+pub(super) fn newest_version(image: &DiskImage, file: &str) -> u64 {
+    find_newest_copy(image, file).map_or(0, |(_, version, _)| version)
 }
 
 /// Parses the copy number from a file name of the form `{file}.{number}`.

@@ -10,7 +10,7 @@ use crate::base::view::View;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::{Point, Target, Trigger};
 use crate::config::scenario::target::Selector;
-use crate::env::disk::Ticket;
+use crate::env::disk::{Ticket, matches_file_pattern};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A trigger that has not fired.
@@ -123,11 +123,13 @@ impl ArmedTrigger {
             Step::SyncBegun(_) => !point.is_send() && !after && covers(),
             Step::Sync(_) if after => point.is_after() && std::mem::take(&mut self.sync_matches),
             Step::Sync(synced) => {
-                let named = match (synced, file) {
-                    (Some(synced), Some(file)) => **synced == **file,
-                    _ => true,
-                };
-                let is_match = !point.is_send() && named && covers();
+                let is_match = !point.is_send()
+                    && match (synced, file) {
+                        (Some(synced), Some(file)) => {
+                            matches_file_pattern(file, synced) && system.has_unsynced(node, synced)
+                        }
+                        _ => covers(),
+                    };
                 if point.is_after() {
                     self.sync_matches = is_match;
                     return false;

@@ -9,4 +9,5 @@ pub(super) mod monitors;
 pub(super) mod progress;
 pub(super) mod roles;
 pub(super) mod service;
+pub(super) mod waits;
 pub(super) mod warnings;

@@ -121,6 +121,11 @@ impl PropertyTracker {
         reached.get_or_insert(event);
     }
 
+    /// Returns true if `name` is an `eventually` property.
+    pub(in crate::sim) fn is_eventually(&self, name: &str) -> bool {
+        self.properties.iter().any(|it| it.name == name && it.form == PropertyKind::Eventually)
+    }
+
     /// Records that the kernel found one of the protocol's properties violated.
     pub(in crate::sim) fn mark_failed(&mut self, name: &str) {
         if let Some(tracked) = self.properties.iter_mut().find(|tracked| tracked.name == name) {

@@ -3,6 +3,7 @@
 //! verdict and affect neither the verdict nor the digest.
 
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::warning_reasons::ADVISORY;
 use crate::config::scenario::roster::Roster;
 use crate::sim::core::Core;
 use serde::{Deserialize, Serialize};
@@ -10,6 +11,9 @@ use std::borrow::Cow;
 
 /// Maximum number of distinct warnings recorded per run.
 const MAX_WARNINGS: usize = 16;
+/// Maximum number of distinct advisory warnings recorded per run and reason. They do not count
+/// against `MAX_WARNINGS`, so that they never displace a warning that fails a test.
+const MAX_ADVISORY_WARNINGS: usize = 3;
 
 /// A warning about protocol behaviour that is almost certainly unintended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +28,15 @@ pub struct ProtocolWarning {
     pub at: Time,
     /// The number of occurrences.
     pub times: u64,
+}
+
+impl ProtocolWarning {
+    /// Returns true if the warning describes something that a correct protocol may do, such as
+    /// `stream-overflow`. Tests print such a warning, but do not fail.
+    #[must_use]
+    pub fn is_advisory(&self) -> bool {
+        ADVISORY.contains(&self.reason.as_str())
+    }
 }
 
 /// The warnings collected during a run.
@@ -47,9 +60,18 @@ impl Warnings {
         };
         if let Some((_, warning)) = self.entries.iter_mut().find(is_same) {
             warning.times += 1;
-        } else if self.entries.len() < MAX_WARNINGS {
+        } else if self.has_room_for(reason) {
             let reason = reason.to_string();
             self.entries.push((kind, ProtocolWarning { reason, sentence, event, at, times: 1 }));
+        }
+    }
+
+    fn has_room_for(&self, reason: &str) -> bool {
+        let warnings = self.entries.iter().map(|(_, warning)| warning);
+        if ADVISORY.contains(&reason) {
+            warnings.filter(|warning| warning.reason == reason).count() < MAX_ADVISORY_WARNINGS
+        } else {
+            warnings.filter(|warning| !warning.is_advisory()).count() < MAX_WARNINGS
         }
     }
 }
@@ -67,6 +89,21 @@ impl Core {
     /// Warns that a check could not be performed.
     pub(in crate::sim) fn warn(&mut self, reason: &str, message: String) {
         self.warnings.record(message.clone(), (self.last_event, self.now), (reason, message));
+    }
+
+    /// Records an advisory warning about `subject`, which is a node or a link.
+    pub(in crate::sim) fn advise(
+        &mut self,
+        reason: &str,
+        subject: String,
+        event: EventId,
+        message: String,
+    ) {
+        self.warnings.record(subject, (event, self.now), (reason, message));
+    }
+
+    pub(in crate::sim) fn has_warning(&self, reason: &str, subject: &str) -> bool {
+        self.warnings.entries.iter().any(|(other, it)| other == subject && it.reason == reason)
     }
 
     /// Warns that a message was sent to a node or client that does not exist.

@@ -8,15 +8,17 @@ use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::slab::Slab;
 use crate::base::units::Span;
 use crate::config::scenario::tables::Streams as Table;
+use crate::env::send_buffers::SendBuffers;
 use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
 
 /// The sessions between all pairs of participants that have communicated.
 #[derive(Debug)]
 pub(in crate::sim) struct Sessions<M> {
     pub(super) config: Table,
     pub(super) endpoints: Vec<Endpoint<M>>,
-    /// Endpoint index for each (owner, peer) pair.
-    by_pair: BTreeMap<(NodeId, NodeId), u32>,
+    /// The index and the send buffer's fill level of each endpoint, shared with the nodes.
+    pub(super) buffers: Rc<SendBuffers>,
     pub(super) packets: Slab<Packet<M>>,
     /// For each node, the endpoints that hold undelivered segments because the node's inbox was
     /// full.
@@ -38,6 +40,8 @@ pub(super) struct Endpoint<M> {
     pub(super) established: bool,
     /// Number of sessions that have ended but have not yet been reported to the owning node.
     pub(super) unreported_closes: u32,
+    /// The event whose handler requested `on_writable`, while the send buffer has no room.
+    pub(super) writable_request: Option<EventId>,
     /// Segments that were sent but not yet acknowledged. The next field is the sequence number of
     /// the first.
     pub(super) unacknowledged: VecDeque<Segment<M>>,
@@ -94,7 +98,7 @@ impl<M> Sessions<M> {
         Sessions {
             config,
             endpoints: Vec::new(),
-            by_pair: BTreeMap::new(),
+            buffers: Rc::new(SendBuffers::new(config.buffer)),
             packets: Slab::new(),
             backpressured: BTreeMap::new(),
         }
@@ -102,21 +106,24 @@ impl<M> Sessions<M> {
 
     /// Returns the index of `owner`'s endpoint for `peer`, creating both endpoints on first use.
     pub(super) fn get_or_create_endpoint(&mut self, owner: NodeId, peer: NodeId) -> u32 {
-        if let Some(endpoint) = self.by_pair.get(&(owner, peer)) {
+        let mut by_pair = self.buffers.endpoints.borrow_mut();
+        if let Some(endpoint) = by_pair.get(&(owner, peer)) {
             return *endpoint;
         }
         let at = self.endpoints.len() as u32;
         self.endpoints.push(Endpoint::new(owner, peer, at + 1));
         self.endpoints.push(Endpoint::new(peer, owner, at));
-        self.by_pair.insert((owner, peer), at);
-        self.by_pair.insert((peer, owner), at + 1);
+        by_pair.insert((owner, peer), at);
+        by_pair.insert((peer, owner), at + 1);
+        self.buffers.room.borrow_mut().extend([self.config.buffer; 2]);
         at
     }
 
     /// Returns the indices of all of a participant's endpoints.
     pub(super) fn endpoints_of(&self, owner: NodeId) -> Vec<u32> {
         let from = (owner, NodeId::node(0));
-        let own_only = self.by_pair.range(from..).take_while(|((other, _), _)| *other == owner);
+        let by_pair = self.buffers.endpoints.borrow();
+        let own_only = by_pair.range(from..).take_while(|((other, _), _)| *other == owner);
         own_only.map(|(_, endpoint)| *endpoint).collect()
     }
 
@@ -157,6 +164,7 @@ impl<M> Endpoint<M> {
             latest: 0,
             established: false,
             unreported_closes: 0,
+            writable_request: None,
             unacknowledged: VecDeque::new(),
             first_unacknowledged: 0,
             waiting_since: Time::ZERO,

@@ -5,6 +5,7 @@
 //! has left the session.
 
 mod endpoints;
+mod flow_control;
 
 pub(super) use endpoints::Sessions;
 
@@ -52,6 +53,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let state = &mut self.sessions.endpoints[endpoint as usize];
         if state.unacknowledged.len() as u64 >= u64::from(self.sessions.config.buffer) {
             self.record_lost_message(from, (from, to), Loss::Overflow, event, &message);
+            self.core.warn_stream_overflow((from, to), event);
             return self.end_session(endpoint, event);
         }
         let was_empty = state.unacknowledged.is_empty();
@@ -62,6 +64,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let message = Some(message);
         let (sent_by, sent_at) = (event, now);
         state.unacknowledged.push_back(Segment { message, random, attempts: 0, sent_by, sent_at });
+        self.update_send_buffer(endpoint);
         self.transmit_segment(endpoint, number);
         if was_empty {
             self.restart_retransmit_timer(endpoint);
@@ -277,6 +280,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             state.waiting_since = now;
             state.retransmit_timeout = self.sessions.config.retransmit;
             self.restart_retransmit_timer(endpoint);
+            self.update_send_buffer(endpoint);
         }
     }
 
@@ -345,6 +349,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
             self.sessions.endpoints[endpoint as usize].unreported_closes += 1;
         }
+        self.update_send_buffer(endpoint);
         self.notify_session_change(owner, peer, Session::Down, cause);
     }
 
@@ -356,7 +361,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let last = inbox.iter().rposition(|waiting| match waiting {
             QueuedInput::Message { envelope } => self.messages.get(*envelope).from == peer,
             QueuedInput::Session { peer: other, .. } => *other == peer,
-            QueuedInput::Timer { .. } | QueuedInput::Synced(_) => false,
+            QueuedInput::Timer { .. } | QueuedInput::Synced(_) | QueuedInput::Writable { .. } => {
+                false
+            }
         });
         let up = |index: &usize| {
             matches!(inbox[*index], QueuedInput::Session { session: Session::Up, .. })
@@ -397,6 +404,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let endpoint = self.sessions.get_or_create_endpoint(owner, peer);
             let state = &mut self.sessions.endpoints[endpoint as usize];
             state.unreported_closes = state.unreported_closes.saturating_sub(1);
+            self.update_send_buffer(endpoint);
         }
         if self.core.progress.is_recording() {
             self.record_action(owner, "gets a session event", false);
@@ -430,7 +438,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let state = &mut self.sessions.endpoints[endpoint as usize];
             self.core.stats.lost += state.undelivered_count();
             state.leave_session();
-            state.unreported_closes = 0;
+            (state.unreported_closes, state.writable_request) = (0, None);
+            self.update_send_buffer(endpoint);
         }
         self.sessions.backpressured.remove(&node);
     }

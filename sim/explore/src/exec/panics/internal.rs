@@ -72,6 +72,11 @@ pub(super) fn set_last_run(plan: &Plan) {
     LAST_RUN.set(Some(RunName::from_plan(plan)));
 }
 
+/// Returns the scenario and seed of the most recent run on this thread, and forgets them.
+pub(super) fn take_last_run() -> Option<String> {
+    LAST_RUN.take().map(|RunName { scenario, seed }| format!("{scenario}, seed {seed}"))
+}
+
 /// Runs `work` and catches panics that originate in squall. Other panics continue to unwind.
 ///
 /// # Errors

@@ -14,8 +14,10 @@ pub use crate::compat::panics::*;
 
 use squall_engine::misuse::{Blame, blame};
 use squall_engine::plan::Plan;
+use squall_engine::teardown::follows_failure;
 use std::any::Any;
 use std::cell::{Cell, RefCell};
+use std::io::Write;
 use std::panic::{
     AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind, set_hook, take_hook,
 };
@@ -36,6 +38,8 @@ thread_local! {
 struct RunPanics {
     first: Option<PanicRecord>,
     last: Option<PanicRecord>,
+    /// The last panic of a destructor that ran after another failure, which is reported instead.
+    discarded: Option<PanicRecord>,
 }
 
 /// A panic recorded by the panic hook.
@@ -131,7 +135,7 @@ pub(crate) fn guard_run<T>(
     run: impl FnOnce() -> T,
 ) -> Result<(Option<T>, Option<CaughtPanic>), InternalError> {
     internal::set_last_run(plan);
-    let (done, RunPanics { first, last }) = record_panics(run);
+    let (done, RunPanics { first, last, .. }) = record_panics(run);
     let done = match done.map_err(|payload| payload.downcast::<InternalError>()) {
         Ok(value) => Some(value),
         Err(Ok(error)) => return Err(*error),
@@ -185,6 +189,10 @@ fn record_run_panic(record: &PanicRecord) -> bool {
     }
     RUN_PANICS.with_borrow_mut(|running| {
         let Some(panics) = running else { return false };
+        if follows_failure() {
+            panics.discarded = Some(record.clone());
+            return true;
+        }
         panics.first.get_or_insert_with(|| record.clone());
         panics.last = Some(record.clone());
         true
@@ -194,13 +202,19 @@ fn record_run_panic(record: &PanicRecord) -> bool {
 /// Prints the protocol panic that is about to abort the process. Returns false if no run is in
 /// progress.
 fn report_double_panic() -> bool {
-    let Some(CaughtPanic { place: location, words: message }) = last_run_panic() else {
+    let discarded = RUN_PANICS.with_borrow(|panics| panics.as_ref()?.discarded.clone());
+    let discarded = discarded.filter(|_| follows_failure()).map(|record| record.panic);
+    let Some(CaughtPanic { place: location, words: message }) = discarded.or_else(last_run_panic)
+    else {
         return false;
     };
-    eprintln!(
-        "squall: the protocol panicked at {location} while a panic was being handled: \
-         {message}\nsquall: Rust aborts when a destructor panics during unwinding"
+    let run = internal::take_last_run().map(|run| format!("{run}: ")).unwrap_or_default();
+    let text = format!(
+        "squall: {run}the protocol panicked at {location} while a panic was being handled: \
+         {message}\nsquall: Rust aborts when a destructor panics during unwinding\n"
     );
+    // The test runner would capture `eprintln!`, and the abort would discard what it captured.
+    let _ = std::io::stderr().write_all(text.as_bytes());
     true
 }
 

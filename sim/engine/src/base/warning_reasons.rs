@@ -1,0 +1,10 @@
+//! The reason codes of advisory warnings, which are reported but fail no test.
+
+/// A node no longer reads its messages.
+pub(crate) const STOPPED_SERVING: &str = "stopped-serving";
+/// A session broke because its sender exceeded `network.stream.buffer`.
+pub(crate) const STREAM_OVERFLOW: &str = "stream-overflow";
+/// A node passed the name of a slot to an operation on single files.
+pub(crate) const SLOT_AS_FILE: &str = "slot-as-file";
+
+pub(crate) const ADVISORY: [&str; 3] = [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE];

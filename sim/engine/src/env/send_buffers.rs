@@ -1,0 +1,28 @@
+//! The fill level of each stream's send buffer. The kernel updates it, and handlers read it.
+
+use crate::base::ids::NodeId;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+/// The send buffers of all session endpoints in a run.
+#[derive(Debug)]
+pub(crate) struct SendBuffers {
+    /// The capacity of each buffer, in messages.
+    capacity: u32,
+    /// The endpoint index for each (owner, peer) pair that has communicated.
+    pub(crate) endpoints: RefCell<BTreeMap<(NodeId, NodeId), u32>>,
+    /// The number of messages that each endpoint can still accept, by endpoint index.
+    pub(crate) room: RefCell<Vec<u32>>,
+}
+
+impl SendBuffers {
+    pub(crate) fn new(capacity: u32) -> SendBuffers {
+        SendBuffers { capacity, endpoints: RefCell::default(), room: RefCell::default() }
+    }
+
+    /// Returns the number of messages that `owner` can still send to `peer`.
+    pub(crate) fn room(&self, owner: NodeId, peer: NodeId) -> usize {
+        let endpoint = self.endpoints.borrow().get(&(owner, peer)).copied();
+        endpoint.map_or(self.capacity, |endpoint| self.room.borrow()[endpoint as usize]) as usize
+    }
+}
