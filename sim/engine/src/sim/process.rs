@@ -79,6 +79,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Drops all nodes of a run that ended at `end`.
     pub(crate) fn drop_nodes(&mut self, end: Time, teardown: &mut Teardown) {
+        let _scope = self.enter_scope();
         for node in 0..self.core.nodes.len() {
             self.drop_node(NodeId::node(node as u32), end, teardown);
         }
