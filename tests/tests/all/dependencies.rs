@@ -33,3 +33,20 @@ fn downstream_lockfile_contains_no_cli_crates() {
         assert!(!lock.contains(&format!("name = \"{name}\"")), "{name} is locked");
     }
 }
+
+/// Returns each crate that squall needs, with its version and enabled features.
+fn crates_with_features(features: &[&str]) -> Vec<String> {
+    let arguments = ["tree", "-p", "squall", "-e", "normal,build", "--prefix", "none", "--locked"];
+    let printed = cargo_stdout(&[&arguments, features, &["--format", "{p} [{f}]"]].concat());
+    printed.lines().skip(1).map(|line| line.trim_end_matches(" (*)").to_string()).collect()
+}
+
+/// Cargo recompiles a crate whose features change, and every crate that depends on it.
+#[test]
+fn cli_feature_recompiles_no_dependency() {
+    let with_cli = crates_with_features(&["--features", "cli"]);
+    let mut changed = crates_with_features(&[]);
+    assert!(changed.iter().any(|name| name.starts_with("squall-engine ")), "{changed:?}");
+    changed.retain(|name| !with_cli.contains(name));
+    assert_eq!(changed, Vec::<String>::new(), "enable the missing features unconditionally");
+}
