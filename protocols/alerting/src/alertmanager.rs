@@ -47,6 +47,16 @@ impl Alertmanager {
         cx.set_timer(Timer::Maintenance, MAINTENANCE);
     }
 
+    /// Returns the targets for which this Alertmanager holds an alert.
+    pub(super) fn targets(&self) -> impl Iterator<Item = NodeId> {
+        self.alerts.keys().copied()
+    }
+
+    /// Returns true if `summary` is the latest entry of the notification log.
+    pub(super) fn has_logged(&self, summary: &Summary) -> bool {
+        self.log.as_ref().is_some_and(|entry| entry.summary == *summary)
+    }
+
     /// Sends a log entry to all peers. `None` requests each peer's latest entry instead.
     fn gossip(&self, cx: &mut Cx<'_>, entry: Option<&Entry>) {
         for peer in cx.members(ALERTMANAGER).to_vec() {

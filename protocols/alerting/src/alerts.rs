@@ -25,7 +25,7 @@ struct Alert {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum State {
+pub(super) enum State {
     Pending,
     Firing,
     Resolved(LocalTime),
@@ -131,6 +131,11 @@ impl Alerts {
             };
         }
         any
+    }
+
+    /// Returns the state of each target's alert.
+    pub(super) fn states(&self) -> impl Iterator<Item = (NodeId, State)> {
+        self.0.iter().map(|(target, alert)| (*target, alert.state))
     }
 
     /// Returns the number of pending alerts and the number of firing alerts.

@@ -4,6 +4,7 @@
 mod alertmanager;
 mod alerts;
 mod config;
+mod evidence;
 mod message;
 mod monitors;
 mod pager;

@@ -2,25 +2,30 @@
 //! outages.
 
 use super::config::{Config, Rule};
+use super::evidence::Evidence;
 use super::{Alerting, Pager, Participant};
 use squall::prelude::*;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Alerting>;
 
 pub(super) fn properties() -> Properties<Alerting> {
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
     let [mut in_time, mut restarted, mut for_reason, mut measured] =
-        [(); 4].map(|()| OutageTracker::default());
+        [(); 4].map(|()| OutageTracker { evidence: evidence.clone(), ..OutageTracker::default() });
     let mut pages = DuplicatePageMonitor::default();
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "paged-in-time",
             "The pager is notified within `page_within` when a target starts failing, and again \
              when it recovers.",
             move |world, moment| {
                 in_time.update(world, moment);
-                in_time.check_paged_in_time(world)
+                in_time.check_paged_in_time(world, moment)
             },
         )
         .always(
@@ -29,7 +34,7 @@ pub(super) fn properties() -> Properties<Alerting> {
              period.",
             move |world, moment| {
                 restarted.update(world, moment);
-                restarted.check_paged_after_restarts(world)
+                restarted.check_paged_after_restarts(world, moment)
             },
         )
         .always(
@@ -64,20 +69,21 @@ struct OutageTracker {
     /// The number of pages seen so far. `paged_targets` holds the firing targets of the last page.
     pages: u64,
     paged_targets: BTreeSet<NodeId>,
+    evidence: Rc<RefCell<Evidence>>,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Outage {
     since: Time,
     event: EventId,
-    until: Option<Time>,
+    until: Option<(Time, EventId)>,
     /// Number of crashes of non-target nodes since the outage began.
     restarts: u64,
 }
 
 impl Outage {
     fn duration(&self, now: Time) -> Span {
-        self.until.unwrap_or(now).since(self.since)
+        self.until.map_or(now, |(until, _)| until).since(self.since)
     }
 }
 
@@ -117,7 +123,7 @@ impl OutageTracker {
                 self.last_outage.insert(id, outage);
             }
             Some(outage) if !is_failing => {
-                outage.until = Some(now);
+                outage.until = Some((now, world.event()));
                 self.healthy_since.insert(id, (now, world.event()));
             }
             None if !is_failing => {
@@ -127,9 +133,22 @@ impl OutageTracker {
         }
     }
 
-    fn check_paged_in_time(&self, world: Cluster<'_>) -> Verdict {
+    /// Describes what became of a target's alert since the event `since`, up to this moment.
+    fn explain_delay(
+        &self,
+        world: Cluster<'_>,
+        moment: Moment,
+        (target, since): (NodeId, EventId),
+    ) -> (String, Vec<EventId>) {
+        let mut evidence = self.evidence.borrow_mut();
+        // Observers run after the properties, and have not seen this moment yet.
+        evidence.observe(world, moment);
+        evidence.explain_delay(world, target, since)
+    }
+
+    fn check_paged_in_time(&self, world: Cluster<'_>, moment: Moment) -> Verdict {
         let within = world.config().page_within();
-        self.check_paged_within(world, |_| within)?;
+        self.check_paged_within(world, moment, |_| within)?;
         let Some(pager) = find_pager(world) else { return Ok(()) };
         let healthy =
             |id: &NodeId| self.healthy_since.get(id).map(|(since, event)| (*id, *since, *event));
@@ -140,23 +159,30 @@ impl OutageTracker {
             return Ok(());
         };
         let name = world.name(id);
+        let (steps, witnesses) = self.explain_delay(world, moment, (id, event));
         let message = format!(
-            "{name} has been healthy for {within}, but the pager still shows it as failing."
+            "{name} recovered at {event}, but after {within} the pager still shows it as failing. \
+             {steps}"
         );
-        Err(PropertyFailure::new("not-told-of-the-end", message).with_witnesses([event]))
+        Err(PropertyFailure::new("not-told-of-the-end", message).with_witnesses(witnesses))
     }
 
-    fn check_paged_after_restarts(&self, world: Cluster<'_>) -> Verdict {
+    fn check_paged_after_restarts(&self, world: Cluster<'_>, moment: Moment) -> Verdict {
         let (within, grace) = (world.config().page_within(), world.config().for_grace_period);
         if world.config().r#for < grace {
             return Ok(());
         }
-        self.check_paged_within(world, |outage| within + grace * outage.restarts)
+        self.check_paged_within(world, moment, |outage| within + grace * outage.restarts)
     }
 
     /// Checks that the pager was notified of every ongoing outage that has lasted longer than
     /// `within`.
-    fn check_paged_within(&self, world: Cluster<'_>, within: impl Fn(&Outage) -> Span) -> Verdict {
+    fn check_paged_within(
+        &self,
+        world: Cluster<'_>,
+        moment: Moment,
+        within: impl Fn(&Outage) -> Span,
+    ) -> Verdict {
         let Some(pager) = find_pager(world) else { return Ok(()) };
         let is_unreported = |(id, outage): &(&NodeId, &Outage)| {
             let is_overdue =
@@ -165,9 +191,13 @@ impl OutageTracker {
         };
         let Some((id, outage)) = self.last_outage.iter().find(is_unreported) else { return Ok(()) };
         let (name, within) = (world.name(*id), within(outage));
-        let message =
-            format!("{name} has been failing for {within}, but the pager was not notified.");
-        Err(PropertyFailure::new("not-told", message).with_witnesses([outage.event]))
+        let (steps, witnesses) = self.explain_delay(world, moment, (*id, outage.event));
+        let message = format!(
+            "{name} has been failing since {}, but after {within} the pager does not show it. \
+             {steps}",
+            outage.event
+        );
+        Err(PropertyFailure::new("not-told", message).with_witnesses(witnesses))
     }
 
     /// Returns the targets that the latest page newly reported, each with its most recent outage.
@@ -189,20 +219,36 @@ impl OutageTracker {
 
     fn check_paged_for_real_outage(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
         let (now, min_duration) = (world.time(), min_outage_duration(world.config()));
-        for (id, outage) in self.newly_paged_targets(world, moment) {
-            let duration = outage.map_or(Span::ZERO, |outage| outage.duration(now));
-            if duration < min_duration {
-                let message = format!(
-                    "the pager was notified of {}, which failed for only {} instead of {}.",
-                    world.name(id),
-                    truncate_to_seconds(duration),
-                    world.config().r#for,
-                );
-                let witness = outage.map(|outage| outage.event);
-                return Err(PropertyFailure::new("too-short", message).with_witnesses(witness));
+        let is_too_short = |(_, outage): &(NodeId, Option<Outage>)| {
+            outage.map_or(Span::ZERO, |outage| outage.duration(now)) < min_duration
+        };
+        let too_short = self.newly_paged_targets(world, moment).find(is_too_short);
+        let Some((id, outage)) = too_short else { return Ok(()) };
+        let mut witnesses = vec![world.event()];
+        let mut message = format!(
+            "the pager was notified of {} at {}, although it ",
+            world.name(id),
+            world.event()
+        );
+        match outage {
+            Some(outage) => {
+                let duration = truncate_to_seconds(outage.duration(now));
+                message += &format!("failed for only {duration}, from {}", outage.event);
+                witnesses.push(outage.event);
+                if let Some((_, ended)) = outage.until {
+                    message += &format!(" to {ended}");
+                    witnesses.push(ended);
+                }
             }
+            None => message += "never failed",
         }
-        Ok(())
+        message += &format!("; `for` is {}.", world.config().r#for);
+        if let Some((firing, event)) = self.evidence.borrow().explain_firing(world, id) {
+            message += &format!(" {firing}");
+            witnesses.push(event);
+        }
+        witnesses.sort_unstable();
+        Err(PropertyFailure::new("too-short", message).with_witnesses(witnesses))
     }
 }
 
@@ -216,11 +262,11 @@ fn min_outage_duration(config: &Config) -> Span {
     config.r#for.saturating_sub(config.scrape_interval + config.scrape_timeout)
 }
 
-/// Detects duplicate pages by tracking the page count and the event of the last page.
+/// Detects duplicate pages by tracking the page count and the sender and event of the last page.
 #[derive(Default)]
 struct DuplicatePageMonitor {
     count: u64,
-    last_page: Option<EventId>,
+    last_page: Option<(NodeId, EventId)>,
 }
 
 impl DuplicatePageMonitor {
@@ -231,14 +277,23 @@ impl DuplicatePageMonitor {
         if std::mem::replace(&mut self.count, pager.pages()) == pager.pages() {
             return Ok(());
         }
-        let before = self.last_page.replace(world.event());
-        match pager.duplicate_interval() {
-            Some(gap) if gap < world.config().repeat_interval => {
-                let gap = truncate_to_seconds(gap);
-                let message = format!("the pager received a duplicate notification after {gap}.");
-                Err(PropertyFailure::new("repeated", message).with_witnesses(before))
-            }
-            Some(_) | None => Ok(()),
+        let (Some(sender), second) = (pager.sender, world.event()) else { return Ok(()) };
+        let before = self.last_page.replace((sender, second));
+        let interval = world.config().repeat_interval;
+        let gap = pager.duplicate_interval().filter(|gap| *gap < interval);
+        let (Some(gap), Some((first_sender, first))) = (gap, before) else { return Ok(()) };
+        let name = world.name(sender);
+        let mut message = format!(
+            "{} notified the pager at {first}, and {name} sent the same notification {} later, at \
+             {second}; `repeat_interval` is {interval}.",
+            world.name(first_sender),
+            truncate_to_seconds(gap)
+        );
+        if let Some(Participant::Alertmanager(alertmanager)) = world.node(sender)
+            && !alertmanager.has_logged(pager.last())
+        {
+            message += &format!(" The notification log of {name} does not have the first.");
         }
+        Err(PropertyFailure::new("repeated", message).with_witnesses([first, second]))
     }
 }

@@ -15,6 +15,8 @@ pub struct Pager {
     last_received_at: LocalTime,
     /// Time between the last two notifications.
     gap: Option<Span>,
+    /// The Alertmanager that sent the most recent notification.
+    pub(super) sender: Option<NodeId>,
 }
 
 impl Pager {
@@ -46,6 +48,7 @@ impl Pager {
         self.gap = (self.pages > 0).then(|| now.since(self.last_received_at));
         self.previous = std::mem::replace(&mut self.last, summary.clone());
         (self.pages, self.last_received_at) = (self.pages + 1, now);
+        self.sender = Some(from);
         cx.count("pages", 1);
         cx.mark(if summary.firing.is_empty() { "all-clear" } else { "paged" });
         cx.send(from, Message::Notified(*number));

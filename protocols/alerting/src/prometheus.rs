@@ -19,8 +19,10 @@ pub struct Prometheus {
     config: Config,
     scrapes: u64,
     series: BTreeMap<NodeId, Series>,
-    alerts: Alerts,
-    evaluations: u64,
+    pub(super) alerts: Alerts,
+    pub(super) evaluations: u64,
+    /// The time of the latest evaluation, for monitors and the view.
+    evaluated_at: LocalTime,
     /// The alert state loaded from disk at startup.
     saved: Option<ForState>,
 }
@@ -45,6 +47,7 @@ impl Prometheus {
             series: BTreeMap::new(),
             alerts: Alerts::default(),
             evaluations: 0,
+            evaluated_at: LocalTime::ZERO,
             saved: None,
         }
     }
@@ -107,6 +110,28 @@ impl Prometheus {
         }
     }
 
+    /// Returns true if service discovery had removed the target at the latest evaluation.
+    fn is_forgotten(&self, series: &Series) -> bool {
+        let forget = self.config.forget_after;
+        let is_old = self.evaluated_at >= series.last_success + forget;
+        self.config.rule == Rule::Down && forget > Span::ZERO && !series.up && is_old
+    }
+
+    /// Describes the data that the rule sees for a target, for violation messages.
+    pub(super) fn describe_series(&self, target: NodeId) -> &'static str {
+        let Some(series) = self.series.get(&target) else { return "before any scrape" };
+        match (series.up, series.errors) {
+            _ if self.is_forgotten(series) => "when service discovery had removed the target",
+            (true, Some((true, _))) => "after a scrape that showed errors",
+            (true, Some((false, _))) => "after a scrape without errors",
+            (true, None) => "before any scrape",
+            (false, Some(_)) if self.config.rule == Rule::Errors => {
+                "on an old sample, as the latest scrape had failed"
+            }
+            (false, _) => "after a failed scrape",
+        }
+    }
+
     fn evaluate(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Evaluate, self.config.evaluation_interval);
         let now = cx.now();
@@ -116,6 +141,7 @@ impl Prometheus {
             cx.mark("fired");
         }
         self.evaluations += 1;
+        self.evaluated_at = now;
         // Restore at the second evaluation, when every target has been scraped.
         if self.evaluations == 2
             && self.config.bug != Bug::RestartResetsFor
@@ -156,5 +182,12 @@ impl Prometheus {
         view.field("up", self.series.values().filter(|series| series.up).count());
         view.field("pending", pending);
         view.field("firing", firing);
+        if self.config.rule == Rule::Errors {
+            let has_errors = |series: &&Series| matches!(series.errors, Some((true, _)));
+            view.field("with errors", self.series.values().filter(has_errors).count());
+        } else if self.config.forget_after > Span::ZERO {
+            let forgotten = self.series.values().filter(|series| self.is_forgotten(series));
+            view.field("forgotten", forgotten.count());
+        }
     }
 }

@@ -34,6 +34,8 @@ pub struct Backend {
     executed_posts: BTreeSet<u64>,
     /// Tag of the post that the last handler executed, for monitors.
     pub(super) last_post: Option<u64>,
+    /// Tag of the post that was executed most recently, for the view.
+    latest_post: Option<u64>,
 }
 
 /// A request that a backend has queued or is processing.
@@ -66,6 +68,7 @@ impl Backend {
             done: 0,
             executed_posts: BTreeSet::new(),
             last_post: None,
+            latest_post: None,
         }
     }
 
@@ -115,7 +118,7 @@ impl Backend {
         if let PageOp::Post { tag, .. } = task.job.operation
             && (!self.idempotency_keys || self.executed_posts.insert(tag))
         {
-            self.last_post = Some(tag);
+            (self.last_post, self.latest_post) = (Some(tag), Some(tag));
         }
         self.done += 1;
         cx.count("served", 1);
@@ -203,6 +206,9 @@ impl Node for Backend {
         view.field("working", self.workers.iter().flatten().count());
         view.field("queue", self.queue.len());
         view.field("done", self.done);
+        if let Some(tag) = self.latest_post {
+            view.field("post", tag);
+        }
         if self.update.is_some() {
             view.field("stage", format!("{:?}", self.stage));
         }

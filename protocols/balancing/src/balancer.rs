@@ -36,14 +36,19 @@ pub struct Balancer {
     tokens: RetryTokens,
     sticks: StickTable,
     /// The breaker shared by all backends under `Bug::OneBreaker`.
-    shared_breaker: Option<Breaker>,
+    pub(super) shared_breaker: Option<Breaker>,
     pub(super) probes: u64,
     /// Service discovery state, if the backend list comes from registries.
     pub(super) listing: Option<DiscoveryState>,
     /// For monitors: the shard backend that owns a request refused by the last handler.
     pub(super) refused: Option<usize>,
-    /// For monitors: the load of the backend chosen last, and its load bound.
-    pub(super) loaded: Option<(u32, u32)>,
+    /// For monitors: the backend chosen last, its load, and its load bound.
+    pub(super) loaded: Option<(usize, u32, u32)>,
+    /// For monitors: the tag of a post that the last handler decided to retry, although an earlier
+    /// attempt may have taken effect.
+    pub(super) retried_post: Option<u64>,
+    /// For the view: how often no backend was available for a request.
+    refusals: u64,
     /// For monitors: a backend that the last handler sent a request to despite being out of
     /// rotation.
     pub(super) misplaced: Option<usize>,
@@ -136,6 +141,8 @@ impl Balancer {
             listing,
             refused: None,
             loaded: None,
+            retried_post: None,
+            refusals: 0,
             misplaced: None,
             lost: None,
             config: config.clone(),
@@ -249,7 +256,7 @@ impl Balancer {
         };
         if self.config.policy == Policy::ConsistentHash {
             let max_load = load_bound(self.config.hash_balance_factor, &candidates);
-            self.loaded = max_load.map(|max_load| (candidates[chosen].load + 1, max_load));
+            self.loaded = max_load.map(|max_load| (chosen, candidates[chosen].load + 1, max_load));
         }
         if let Some(stick) = self.config.stick {
             self.sticks.insert(stick, client, chosen, now);
@@ -294,6 +301,7 @@ impl Balancer {
         if !call.in_flight.is_empty() {
             return;
         }
+        self.refusals += 1;
         cx.count("refused", 1);
         cx.mark("nobody-left");
         if self.config.wait_for_ready {
@@ -500,6 +508,8 @@ impl Balancer {
             || call.operation.is_idempotent()
             || self.config.retry.idempotency_keys
             || self.config.bug == Bug::ResendsPosts;
+        let is_doubtful_post = !call.had_no_effect && !call.operation.is_idempotent();
+        let doubtful_post = is_doubtful_post.then(|| call.operation.tag());
         let (attempts, late) = (call.attempts, cx.now() >= call.deadline);
         if let Some(hedge) = self.config.hedge
             && call.operation.is_idempotent()
@@ -521,6 +531,7 @@ impl Balancer {
             let jitter = 800 + cx.random().below(401);
             doubled.min(backoff.high) * jitter / 1000
         });
+        self.retried_post = doubtful_post;
         cx.set_timer(Timer::Retry(ticket), wait);
     }
 
@@ -656,6 +667,7 @@ impl Balancer {
     /// Clears the fields that the previous handler set for monitors.
     fn clear_monitor_state(&mut self) {
         (self.refused, self.loaded, self.misplaced, self.lost) = (None, None, None, None);
+        self.retried_post = None;
     }
 
     /// Returns true if the accepted requests equal the responded, cancelled and pending requests
@@ -667,6 +679,37 @@ impl Balancer {
     /// Returns the numbers of accepted, responded and pending requests.
     pub(super) fn request_counts(&self) -> (u64, u64, usize) {
         (self.accepted, self.responded, self.calls.len())
+    }
+
+    /// Adds the state of the configured checks, queues and breakers to the view.
+    fn view_upstreams(&self, view: &mut View) {
+        let config = &self.config;
+        let list = |describe: fn(&Upstream) -> Option<String>| {
+            let items: Vec<String> = self.upstreams.iter().filter_map(describe).collect();
+            if items.is_empty() { "none".to_string() } else { items.join(" ") }
+        };
+        if config.checks.is_some() {
+            view.field("down", list(|it| (!it.check.up).then(|| it.node.to_string())));
+        }
+        if config.outliers.is_some() {
+            view.field("ejected", list(|it| it.is_ejected().then(|| it.node.to_string())));
+        }
+        if self.listing.is_some() {
+            view.field("unlisted", list(|it| (!it.is_listed()).then(|| it.node.to_string())));
+        }
+        if config.max_conns > 0 {
+            let queued: Vec<usize> = self.upstreams.iter().map(|it| it.waiting.len()).collect();
+            view.field("queued", format_args!("{queued:?}"));
+        }
+        if let Some(breaker) = &self.shared_breaker {
+            view.field("breaker", breaker.describe());
+        } else if config.breaker.is_some() {
+            let tripped = list(|upstream| {
+                let breaker = upstream.breaker.as_ref().filter(|breaker| breaker.is_tripped())?;
+                Some(format!("{} {}", upstream.node, breaker.describe()))
+            });
+            view.field("breakers", tripped);
+        }
     }
 }
 
@@ -724,5 +767,7 @@ impl Node for Balancer {
             "out",
             self.upstreams.iter().filter(|upstream| upstream.is_out_of_rotation()).count(),
         );
+        view.field("refused", self.refusals);
+        self.view_upstreams(view);
     }
 }

@@ -96,6 +96,25 @@ impl Breaker {
         (self.window_start, self.requests, self.failures, self.trial_requests) = (now, 0, 0, 0);
     }
 
+    /// Returns true if the breaker is open, as opposed to half open or closed.
+    pub(super) fn is_open(&self) -> bool {
+        matches!(self.state, State::Open(_))
+    }
+
+    /// Returns true unless the breaker is closed.
+    pub(super) fn is_tripped(&self) -> bool {
+        self.state != State::Closed
+    }
+
+    /// Describes the state for the balancer's view.
+    pub(super) fn describe(&self) -> String {
+        match self.state {
+            State::Closed => "closed".to_string(),
+            State::Open(_) => "open".to_string(),
+            State::HalfOpen => format!("half open ({} in flight)", self.trial_requests),
+        }
+    }
+
     /// Returns the number of trial requests in flight, or 0 unless the breaker is half open.
     pub(super) fn trial_requests(&self) -> u32 {
         if self.state == State::HalfOpen { self.trial_requests } else { 0 }

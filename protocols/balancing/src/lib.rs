@@ -10,6 +10,7 @@ mod compat;
 mod config;
 mod discovery;
 mod enactor;
+mod evidence;
 mod health;
 mod message;
 mod monitors;

@@ -55,7 +55,11 @@ impl Registry {
         self.active_plan
     }
 
-    fn active_backends(&self) -> Vec<NodeId> {
+    pub(super) fn newest_plan(&self) -> Plan {
+        self.newest
+    }
+
+    pub(super) fn active_backends(&self) -> Vec<NodeId> {
         self.plans.get(&self.active_plan).cloned().unwrap_or_default()
     }
 

@@ -98,8 +98,17 @@ impl Upstream {
             && self.is_present()
             && (panic || self.is_healthy(config, now))
             && breaker.is_none_or(|breaker| breaker.allows_request(now, unlimited_trials));
-        let load = self.active + self.waiting.len() as u32;
-        Candidate { usable, weight: self.current_weight(config, now), load }
+        Candidate { usable, weight: self.current_weight(config, now), load: self.load() }
+    }
+
+    /// Returns the number of requests that are in flight to the backend or queued for it.
+    pub(super) fn load(&self) -> u32 {
+        self.active + self.waiting.len() as u32
+    }
+
+    /// Returns the number of trial requests in flight while the backend's breaker is half open.
+    pub(super) fn trial_requests(&self) -> u32 {
+        self.breaker.as_ref().map_or(0, Breaker::trial_requests)
     }
 
     /// Returns true if the backend passes its checks, is not ejected and is not excluded by

@@ -1,6 +1,7 @@
 //! A look-aside cache with leases in front of a store.
 #![doc = include_str!("../page.md")]
 
+mod evidence;
 mod monitors;
 mod server;
 mod store;

@@ -6,6 +6,7 @@
 use super::{Bug, Config, Key, Lease, Message, Timer};
 use squall::prelude::*;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// A cache server that stores expiring values and grants leases on misses.
 #[derive(Debug)]
@@ -17,6 +18,27 @@ pub struct Server {
     /// The current lease on each key and the time it was granted.
     leases: BTreeMap<Key, (Lease, LocalTime)>,
     granted: u64,
+    /// The latest change and its sequence number, for monitors and the view.
+    pub(super) last_update: Option<(u64, Update)>,
+}
+
+/// A change to the cache's state for one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Update {
+    Granted(Key, Lease),
+    Stored(Key, Option<u64>, Lease),
+    Invalidated(Key),
+}
+
+impl fmt::Display for Update {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Update::Granted(key, lease) => write!(f, "lease {} on {key}", lease.0),
+            Update::Stored(key, Some(value), _) => write!(f, "{key}={value}"),
+            Update::Stored(key, None, _) => write!(f, "{key}=nil"),
+            Update::Invalidated(key) => write!(f, "{key} invalidated"),
+        }
+    }
 }
 
 impl Server {
@@ -28,6 +50,7 @@ impl Server {
             values: BTreeMap::new(),
             leases: BTreeMap::new(),
             granted: 0,
+            last_update: None,
         }
     }
 
@@ -44,7 +67,13 @@ impl Server {
         }
         self.granted += 1;
         self.leases.insert(key, (Lease(self.granted), now));
+        self.record_update(Update::Granted(key, Lease(self.granted)));
         Some(Lease(self.granted))
+    }
+
+    fn record_update(&mut self, update: Update) {
+        let number = self.last_update.map_or(0, |(number, _)| number + 1);
+        self.last_update = Some((number, update));
     }
 }
 
@@ -74,6 +103,7 @@ impl Node for Server {
                 if has_lease || skips_lease_check {
                     self.leases.remove(&key);
                     self.values.insert(key, (value, now));
+                    self.record_update(Update::Stored(key, value, lease));
                 } else {
                     cx.mark("set-refused");
                 }
@@ -81,6 +111,7 @@ impl Node for Server {
             Message::Delete(ticket, key) => {
                 self.values.remove(&key);
                 self.leases.remove(&key);
+                self.record_update(Update::Invalidated(key));
                 cx.send(from, Message::Deleted(ticket));
             }
             Message::Ask(_)
@@ -98,5 +129,8 @@ impl Node for Server {
     fn view(&self, view: &mut View) {
         view.field("values", self.values.len());
         view.field("leases", self.leases.len());
+        if let Some((_, update)) = self.last_update {
+            view.field("latest", update);
+        }
     }
 }

@@ -10,11 +10,13 @@ use std::collections::BTreeMap;
 pub struct Store {
     service_time: Span,
     values: BTreeMap<Key, u64>,
+    /// The latest write, for monitors and the view.
+    pub(super) last_write: Option<(Key, u64)>,
 }
 
 impl Store {
     pub(super) fn new(config: &Config) -> Store {
-        Store { service_time: config.store_time, values: BTreeMap::new() }
+        Store { service_time: config.store_time, values: BTreeMap::new(), last_write: None }
     }
 
     pub(super) fn value(&self, key: Key) -> Option<u64> {
@@ -39,6 +41,7 @@ impl Node for Store {
             Message::Write(ticket, key, value) => {
                 cx.work(self.service_time);
                 self.values.insert(key, value);
+                self.last_write = Some((key, value));
                 cx.disk().log("writes").append(&(key, value));
                 cx.disk().sync();
                 cx.send(from, Message::Written(ticket));
@@ -58,5 +61,8 @@ impl Node for Store {
 
     fn view(&self, view: &mut View) {
         view.field("keys", self.values.len());
+        if let Some((key, value)) = self.last_write {
+            view.field("latest", format_args!("{key}={value}"));
+        }
     }
 }

@@ -58,10 +58,12 @@ impl Web {
         }
     }
 
-    /// Returns the keys that are being loaded from the store.
-    pub(super) fn keys_being_filled(&self) -> impl Iterator<Item = Key> {
-        let fills = |task: &&Task| matches!(task.step, Step::Fill(_));
-        self.tasks.values().filter(fills).map(|task| task.key)
+    /// Returns the keys that are being loaded from the store, each with its lease.
+    pub(super) fn keys_being_filled(&self) -> impl Iterator<Item = (Key, Lease)> {
+        self.tasks.values().filter_map(|task| match task.step {
+            Step::Fill(lease) => Some((task.key, lease)),
+            Step::Get | Step::Wait | Step::Write(_) | Step::Delete => None,
+        })
     }
 
     /// Returns the keys that are being written or invalidated.

@@ -128,6 +128,7 @@ impl Server {
         if let Some(reply) = write.reply.take() {
             if write.stores_hints {
                 self.observed.acknowledged_writes.push((write.key, write.cell));
+                self.last_completed = Some((write.key, write.cell));
             }
             node::reply_to_client(cx, write.client, reply);
         }

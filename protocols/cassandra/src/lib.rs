@@ -5,6 +5,7 @@ mod anti_entropy;
 mod compat;
 mod config;
 mod coordinator;
+mod divergence;
 mod gossip;
 mod join;
 mod message;

@@ -1,9 +1,12 @@
 //! Cassandra's cluster-wide properties, and the measure of lost writes.
 
+use super::config::Timestamps;
+use super::divergence::{RowHistory, find_divergent_row};
+use super::node::FinalRead;
 use super::paxos::Ballot;
 use super::ring::Ring;
 use super::table::Cell;
-use super::{APPLIED, Cassandra, LOST, Server};
+use super::{APPLIED, Cassandra, LOST};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +15,10 @@ type Cluster<'a> = &'a dyn World<Cassandra>;
 pub(super) fn properties() -> Properties<Cassandra> {
     let (mut checked, mut measured) = (LostWriteMonitor::default(), LostWriteMonitor::default());
     let (mut decided, mut join_monitor) = (SerialReadMonitor::default(), JoinMonitor::default());
+    let rows = RowHistory::default();
+    let observer = rows.clone();
     Properties::none()
+        .observe(move |world, moment| observer.observe(world, moment))
         .always(
             "writes-take-effect",
             "An acknowledged write is newer than every write acknowledged before it began.",
@@ -34,12 +40,9 @@ pub(super) fn properties() -> Properties<Cassandra> {
             move |world, moment| join_monitor.check(world, moment),
         )
         .eventually("replicas-agree", "All replicas of a row are equal.", |world, _| {
-            describe_divergent_row(world).is_none()
+            find_divergent_row(world).is_none()
         })
-        .explain_failure(|world| {
-            describe_divergent_row(world)
-                .unwrap_or_else(|| "some write was always in progress".to_string())
-        })
+        .explain_with_witnesses(move |world| rows.explain_divergence(world))
         .measure(move |world, moment, gauge| {
             gauge.count(LOST, measured.check(world, moment).len() as u64);
             if let Some((_, server)) = moment.node_at_rest(world) {
@@ -53,7 +56,8 @@ pub(super) fn properties() -> Properties<Cassandra> {
 #[derive(Default)]
 struct LostWriteMonitor {
     newest: BTreeMap<Key, (Cell, EventId)>,
-    late: BTreeMap<(Key, Cell), (Cell, EventId)>,
+    /// For each write that will be lost, its start, and the winning cell and its acknowledgement.
+    late: BTreeMap<(Key, Cell), (EventId, (Cell, EventId))>,
 }
 
 impl LostWriteMonitor {
@@ -62,20 +66,25 @@ impl LostWriteMonitor {
         let Some((id, server)) = moment.node_at_rest(world) else { return Vec::new() };
         for (key, cell) in &server.observed.started_writes {
             if let Some(newest) = self.newest.get(key).filter(|(newest, _)| newest > cell) {
-                self.late.insert((*key, *cell), *newest);
+                self.late.insert((*key, *cell), (world.event(), *newest));
             }
         }
         let mut lost = Vec::new();
         for (key, cell) in &server.observed.acknowledged_writes {
-            if let Some((newest, event)) = self.late.remove(&(*key, *cell)) {
-                let name = world.name(id);
+            if let Some((began, (newest, event))) = self.late.remove(&(*key, *cell)) {
+                let (name, now) = (world.name(id), world.event());
+                let clock = match world.config().timestamps {
+                    Timestamps::Coordinator => format!("the clock of {name}"),
+                    Timestamps::Client => "the client's clock".to_string(),
+                };
+                let behind = Span::micros(newest.stamp.0 - cell.stamp.0);
                 let message = format!(
-                    "{name} acknowledged {key}={cell}, but it loses to {newest}, which was \
-                     acknowledged at {event}, before that write began."
+                    "{key}={newest} was acknowledged at {event}. The write {key}={cell} began \
+                     later, at {began}, but its timestamp, from {clock}, is {behind} older. {name} \
+                     acknowledged it at {now}, although it loses to the first."
                 );
-                lost.push(
-                    PropertyFailure::new("written-into-the-past", message).with_witnesses([event]),
-                );
+                let failure = PropertyFailure::new("written-into-the-past", message);
+                lost.push(failure.with_witnesses(BTreeSet::from([event, began, now])));
             }
             let newest = self.newest.entry(*key).or_insert((*cell, world.event()));
             if *cell > newest.0 {
@@ -90,28 +99,44 @@ impl LostWriteMonitor {
 /// latest serial read and the original ballots of all decided proposals.
 #[derive(Default)]
 struct SerialReadMonitor {
-    last_read: BTreeMap<Key, (Ballot, EventId)>,
+    last_read: BTreeMap<Key, (FinalRead, NodeId, EventId)>,
+    /// The replica that first accepted each proposal.
+    accepted: BTreeMap<(Key, Ballot), (NodeId, EventId)>,
     decided: BTreeSet<(Key, Ballot)>,
 }
 
 impl SerialReadMonitor {
     fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
-        let Some((_, server)) = moment.node_at_rest(world) else { return Ok(()) };
+        let Some((id, server)) = moment.node_at_rest(world) else { return Ok(()) };
+        let now = world.event();
+        if let Some(proposal) = server.observed.accepted {
+            self.accepted.entry(proposal).or_insert((id, now));
+        }
         for (key, born) in &server.observed.decided {
             let is_new = self.decided.insert((*key, *born));
-            let later = self.last_read.get(key).filter(|(read, _)| is_new && read > born);
-            if let Some((read, event)) = later {
-                let message = format!(
-                    "The proposal for {key} with ballot {born} was decided, although a read with \
-                     ballot {read} had superseded it at {event}."
-                );
-                return Err(PropertyFailure::new("older-revived", message).with_witnesses([*event]));
+            let accepted = self.accepted.remove(&(*key, *born));
+            let later = self.last_read.get(key).filter(|(read, ..)| is_new && read.ballot > *born);
+            let Some((read, reader, event)) = later else { continue };
+            let mut message = format!("{} proposed an update of {key}", world.name(born.1));
+            if let Some((replica, event)) = accepted {
+                message += &format!(", which {} accepted at {event}", world.name(replica));
             }
+            let phases =
+                if read.proposed { "prepare and propose phases" } else { "prepare phase alone" };
+            message += &format!(
+                ". {} answered a serial read with a higher ballot at {event}, after the {phases}, \
+                 without seeing the update. {} still got the update decided at {now}.",
+                world.name(*reader),
+                world.name(id)
+            );
+            let mut witnesses = BTreeSet::from([*event, now]);
+            witnesses.extend(accepted.map(|(_, event)| event));
+            return Err(PropertyFailure::new("older-revived", message).with_witnesses(witnesses));
         }
-        for (key, ballot) in &server.observed.final_reads {
-            let last = self.last_read.entry(*key).or_insert((*ballot, world.event()));
-            if *ballot > last.0 {
-                *last = (*ballot, world.event());
+        for read in &server.observed.final_reads {
+            let last = self.last_read.entry(read.key).or_insert((*read, id, now));
+            if read.ballot > last.0.ballot {
+                *last = (*read, id, now);
             }
         }
         Ok(())
@@ -122,42 +147,58 @@ impl SerialReadMonitor {
 /// write and the largest ring so far.
 #[derive(Default)]
 struct JoinMonitor {
-    newest: BTreeMap<Key, (Cell, EventId)>,
+    newest: BTreeMap<Key, AcknowledgedWrite>,
     ring: Option<Ring>,
-    has_grown: bool,
+    /// The node that joined last, and the event at which it did.
+    joined: Option<(NodeId, EventId)>,
+}
+
+#[derive(Clone, Copy)]
+struct AcknowledgedWrite {
+    cell: Cell,
+    event: EventId,
+    coordinator: NodeId,
+    /// A node that the coordinator considered to be joining at that time.
+    joining: Option<NodeId>,
 }
 
 impl JoinMonitor {
     /// Checks all rows when a node has joined, and afterwards each row that is written.
     fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
-        let Some((_, server)) = moment.node_at_rest(world) else { return Ok(()) };
+        let Some((coordinator, server)) = moment.node_at_rest(world) else { return Ok(()) };
         // Count deletions from their start, because a tombstone may be purged before it is
         // acknowledged.
         let deleted = server.observed.started_writes.iter().filter(|(_, cell)| cell.deleted);
         let mut changed: BTreeSet<Key> = BTreeSet::new();
         for (key, cell) in server.observed.acknowledged_writes.iter().chain(deleted) {
-            let newest = self.newest.entry(*key).or_insert((*cell, world.event()));
-            if *cell > newest.0 {
-                *newest = (*cell, world.event());
+            let joining = server.ring.joining().first().copied();
+            let write =
+                AcknowledgedWrite { cell: *cell, event: world.event(), coordinator, joining };
+            let newest = self.newest.entry(*key).or_insert(write);
+            if *cell > newest.cell {
+                *newest = write;
             }
             changed.insert(*key);
         }
         let size = self.ring.as_ref().map(|ring| ring.members().len());
         if size.is_none_or(|size| server.ring.members().len() > size) {
-            self.has_grown = size.is_some();
+            self.joined = self.ring.as_ref().and_then(|ring| {
+                let node = server.ring.members().difference(ring.members()).next()?;
+                Some((*node, world.event()))
+            });
             self.ring = Some(server.ring.clone());
             changed.extend(self.newest.keys());
-        }
-        if !self.has_grown {
-            return Ok(());
         }
         changed.into_iter().try_for_each(|key| self.check_row(world, key))
     }
 
     /// Checks that every possible read set includes a replica with the row's newest write.
     fn check_row(&self, world: Cluster<'_>, key: Key) -> Result<(), PropertyFailure> {
-        let Some(ring) = &self.ring else { return Ok(()) };
-        let ((cell, event), replicas) = (self.newest[&key], ring.replicas(key));
+        let (Some(ring), Some((newcomer, joined))) = (&self.ring, self.joined) else {
+            return Ok(());
+        };
+        let AcknowledgedWrite { cell, event, coordinator, joining } = self.newest[&key];
+        let replicas = ring.replicas(key);
         let read_count = world.config().read_consistency.required_responses(replicas.len());
         let overlap = read_count
             + world.config().write_consistency.required_responses(replicas.len())
@@ -169,36 +210,22 @@ impl JoinMonitor {
         if cell.deleted || !overlap || missing.len() < read_count {
             return Ok(());
         }
+        let holders = at_rest(world).filter(|(_, server)| server.row(key) >= Some(cell));
+        let holders: Vec<String> = holders.map(|(node, _)| world.name(node)).collect();
+        let holders = if holders.is_empty() { "no node".to_string() } else { holders.join(", ") };
+        let replicas: Vec<String> = replicas.iter().map(|node| world.name(*node)).collect();
+        let pending = joining.map(|node| format!(", while it saw {} as joining", world.name(node)));
         let message = format!(
-            "{key}={cell} was acknowledged at {event}, but {} do not have it, so a read from \
-             them misses it.",
+            "{} acknowledged {key}={} at {event}{}; the write is on {holders}. Since {} joined at \
+             {joined}, the replicas of {key} are {}, so a read from {} misses it.",
+            world.name(coordinator),
+            cell.value,
+            pending.unwrap_or_default(),
+            world.name(newcomer),
+            replicas.join(", "),
             missing.join(" and "),
         );
-        Err(PropertyFailure::new("confirmed-write-missed", message).with_witnesses([event]))
+        let failure = PropertyFailure::new("confirmed-write-missed", message);
+        Err(failure.with_witnesses(BTreeSet::from([event, joined])))
     }
-}
-
-/// Describes a row whose replicas differ, if there is one.
-fn describe_divergent_row(world: Cluster<'_>) -> Option<String> {
-    let nodes: Vec<(NodeId, &Server)> = at_rest(world).collect();
-    let keys: BTreeSet<Key> =
-        nodes.iter().flat_map(|(_, server)| server.rows.keys()).copied().collect();
-    let ring = &nodes.first()?.1.ring;
-    keys.into_iter().find_map(|key| {
-        let replicas = ring.replicas(key);
-        let holds =
-            |id: &NodeId| nodes.iter().find(|(node, _)| node == id).map(|one| one.1.row(key));
-        let held: Vec<Option<Option<Cell>>> = replicas.iter().map(holds).collect();
-        let first = held.first()?;
-        if held.iter().all(|one| one.is_some() && one == first) {
-            return None;
-        }
-        let describe = |(id, row): (&NodeId, &Option<Option<Cell>>)| match row {
-            None => format!("{} is not at rest", world.name(*id)),
-            Some(None) => format!("{} has nothing", world.name(*id)),
-            Some(Some(cell)) => format!("{} has {cell}", world.name(*id)),
-        };
-        let all: Vec<String> = replicas.iter().zip(&held).map(describe).collect();
-        Some(format!("for {key}, {}", all.join(", ")))
-    })
 }

@@ -52,6 +52,8 @@ pub struct Server {
     /// The highest timestamp that this node has issued or seen in a ballot.
     pub(super) latest_timestamp: Stamp,
     pub(super) observed: HandlerRecord,
+    /// The write that this coordinator last acknowledged or decided, for the view.
+    pub(super) last_completed: Option<(Key, Cell)>,
 }
 
 /// An operation for which the coordinator is awaiting replica responses.
@@ -68,12 +70,25 @@ pub(super) struct HandlerRecord {
     /// Writes that this node started to coordinate.
     pub(super) started_writes: Vec<(Key, Cell)>,
     pub(super) acknowledged_writes: Vec<(Key, Cell)>,
-    /// The row and ballot of each completed serial read or failed condition.
-    pub(super) final_reads: Vec<(Key, Ballot)>,
+    /// The serial reads and failed conditions that this node completed.
+    pub(super) final_reads: Vec<FinalRead>,
+    /// The row and original ballot of the update that this replica accepted.
+    pub(super) accepted: Option<(Key, Ballot)>,
+    /// Rows whose cell on this replica changed.
+    pub(super) changed_rows: Vec<Key>,
     /// The row and original ballot of each decided proposal.
     pub(super) decided: Vec<(Key, Ballot)>,
     /// Number of conditional writes acknowledged as applied.
     pub(super) applied: u64,
+}
+
+/// A completed serial read or failed condition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FinalRead {
+    pub(super) key: Key,
+    pub(super) ballot: Ballot,
+    /// Whether the round went through the propose phase.
+    pub(super) proposed: bool,
 }
 
 /// The rows that result from replaying the commit log.
@@ -110,6 +125,7 @@ impl Server {
             last_call_id: u64::from(boot.restarts) << 32,
             latest_timestamp: Stamp::default(),
             observed: HandlerRecord::default(),
+            last_completed: None,
         }
     }
 
@@ -136,6 +152,7 @@ impl Server {
             return;
         }
         self.rows.insert(key, cell);
+        self.observed.changed_rows.push(key);
         cx.disk().log(COMMIT_LOG).append(&Record::Mutation(key, cell));
         if self.config.commitlog_sync == CommitLogSync::Batch {
             cx.disk().sync_file(COMMIT_LOG);
@@ -151,6 +168,7 @@ impl Server {
         for key in expired.collect::<Vec<_>>() {
             cx.mark("tombstone-dropped");
             self.rows.remove(&key);
+            self.observed.changed_rows.push(key);
             cx.disk().log(COMMIT_LOG).append(&Record::Purged(key));
         }
     }
@@ -293,15 +311,27 @@ impl Node for Server {
 
     fn view(&self, view: &mut View) {
         view.role(if self.join_state == JoinState::Member { "node" } else { "joining" });
-        let rows = self.rows.iter().map(|(key, cell)| match cell.live_value() {
+        let format_row = |key: Key, cell: Cell| match cell.live_value() {
             Some(value) => format!("{key}={value}"),
             None => format!("{key} deleted"),
-        });
+        };
+        let rows = self.rows.iter().map(|(key, cell)| format_row(*key, *cell));
         view.field("rows", rows.collect::<Vec<_>>().join(" "));
         for node in self.ring.joining() {
             view.field("awaits", node);
         }
         view.field("hints", self.hints.values().map(BTreeMap::len).sum::<usize>());
         view.field("calls", self.calls.len());
+        view.field("ring", self.ring.members().len());
+        if !self.paxos.is_empty() {
+            let accepted = self
+                .paxos
+                .iter()
+                .filter_map(|(key, paxos)| Some(format_row(*key, paxos.undecided_cell()?)));
+            view.field("accepted", accepted.collect::<Vec<_>>().join(" "));
+        }
+        if let Some((key, cell)) = self.last_completed {
+            view.field("completed", format_row(key, cell));
+        }
     }
 }

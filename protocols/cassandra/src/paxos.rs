@@ -6,7 +6,7 @@
 
 use super::config::{Bug, Level};
 use super::message::{Call, Message};
-use super::node::{Cx, PendingCall, Server};
+use super::node::{Cx, FinalRead, PendingCall, Server};
 use super::table::{Cell, Stamp, Table, TableOp};
 use super::{Timer, node};
 use squall::prelude::*;
@@ -40,6 +40,11 @@ pub struct Paxos {
 }
 
 impl Paxos {
+    /// Returns the cell of the proposal that this replica has accepted but not seen committed.
+    pub(super) fn undecided_cell(&self) -> Option<Cell> {
+        self.accepted?.cell
+    }
+
     /// Combines this state with the state handed over by the replica that this node replaces.
     pub(super) fn merge(self, other: Paxos) -> Paxos {
         let later = |first: Option<Proposal>, second: Option<Proposal>| {
@@ -129,6 +134,7 @@ impl Server {
             return Err(promised);
         }
         (paxos.promised, paxos.accepted) = (Some(proposal.ballot), Some(proposal));
+        self.observed.accepted = proposal.cell.map(|_| (key, proposal.born));
         self.persist_paxos(cx, key);
         Ok(())
     }
@@ -303,6 +309,7 @@ impl Server {
                 let key = round.request.operation().key();
                 round.phase = Phase::Committing(majority, 0, then);
                 self.observed.decided.push((key, proposal.born));
+                self.last_completed = proposal.cell.map(|cell| (key, cell));
                 self.gossip.send_to_live_nodes(
                     cx,
                     &round.voters,
@@ -331,7 +338,9 @@ impl Server {
         if answer == KvAnswer::Swapped(true) {
             self.observed.applied += 1;
         } else {
-            self.observed.final_reads.push((round.request.operation().key(), round.ballot));
+            let (key, ballot) = (round.request.operation().key(), round.ballot);
+            let proposed = !matches!(round.phase, Phase::Preparing(_));
+            self.observed.final_reads.push(FinalRead { key, ballot, proposed });
         }
         // Another coordinator may have completed this round's earlier proposal.
         let reply = match answer {

@@ -37,7 +37,7 @@ pub struct Agent {
     /// Whether the agent has restarted at least once.
     restarted: bool,
     /// Whether a service instance is registered with this agent.
-    has_instance: bool,
+    pub(super) has_instance: bool,
     session: Option<HeldLease<SessionId>>,
     /// Whether the servers have reported that the session no longer exists.
     session_ended: bool,
@@ -84,6 +84,14 @@ impl Agent {
 
     pub(super) fn session(&self) -> Option<HeldLease<SessionId>> {
         self.session
+    }
+
+    /// Returns the value that the agent is writing, until the write is answered.
+    pub(super) fn pending_write(&self) -> Option<u64> {
+        match self.caller.pending()?.operation() {
+            Operation::Write(value, _) => Some(*value),
+            _ => None,
+        }
     }
 
     fn send_to_server(&self, cx: &mut Cx<'_>, request: RequestOf<Operation>) {
@@ -295,6 +303,10 @@ impl Agent {
         if let Some(session) = self.session {
             view.field("session", session.key);
             view.field("renewed", session.since);
+        }
+        view.field("instance", if self.has_instance { "known" } else { "unknown" });
+        if let Some(value) = self.pending_write() {
+            view.field("writes", value);
         }
     }
 }

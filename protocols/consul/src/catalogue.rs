@@ -95,6 +95,12 @@ impl Catalogue {
         self.machines.get(&node).is_some_and(|machine| machine.instance)
     }
 
+    /// Returns the live nodes on which a service instance is registered.
+    pub(super) fn healthy_instances(&self) -> impl Iterator<Item = NodeId> {
+        let healthy = self.machines.iter().filter(|(_, machine)| machine.alive && machine.instance);
+        healthy.map(|(node, _)| *node)
+    }
+
     /// Returns the index at which the data read by `operation` was last modified. The result is at
     /// least 1, because a query with index 0 does not block.
     #[must_use]
@@ -196,11 +202,7 @@ impl Service for Catalogue {
             Operation::Kv(operation) => {
                 Outcome::Kv(KvAnswer::Value(self.values.get(&operation.key()).copied()))
             }
-            Operation::Instances(_) => {
-                let healthy =
-                    self.machines.iter().filter(|(_, machine)| machine.alive && machine.instance);
-                Outcome::Instances(healthy.map(|(node, _)| *node).collect())
-            }
+            Operation::Instances(_) => Outcome::Instances(self.healthy_instances().collect()),
             Operation::Renew(session) if !self.has_session(*session) => Outcome::Refused,
             Operation::Look(_) => self.lock_status(),
             _ => Outcome::Done,

@@ -7,6 +7,7 @@ mod clients;
 mod compat;
 mod config;
 mod consumer;
+mod evidence;
 mod monitors;
 mod operation;
 mod server;

@@ -1,12 +1,14 @@
 //! Monitors for Consul's cluster-wide guarantees and for mutual exclusion under the lock.
 
-use super::catalogue::LostUpdate;
+use super::evidence::Evidence;
 use super::operation::SessionId;
 use super::{Consul, Participant, Server};
 use squall::prelude::*;
 use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Consul>;
@@ -15,8 +17,10 @@ pub(super) fn properties() -> Properties<Consul> {
     let mut sessions = LeaseMonitor::new("session");
     let (mut delays, mut registrations) =
         (LockDelayMonitor::default(), RegistrationMonitor::default());
-    let mut first_seen = BTreeMap::new();
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
+    let [for_instances, for_updates, for_lock, for_consumers] = [(); 4].map(|()| evidence.clone());
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "session-lasts",
             "A live node's session never ends before its TTL has elapsed since its owner \
@@ -32,50 +36,42 @@ pub(super) fn properties() -> Properties<Consul> {
         .always(
             "instance-stays",
             "An instance stays in the catalogue while the agent on its machine restarts.",
-            move |world, moment| registrations.check(world, moment),
+            move |world, moment| registrations.check(world, moment, &for_instances.borrow()),
         )
         .always(
             "no-lost-update",
             "Every write to the protected value replaces the value that the writer read. Consul \
              does not guarantee this with `sequencer = false`.",
-            move |world, moment| check_no_lost_update(&mut first_seen, world, moment),
+            move |world, moment| check_no_lost_update(world, moment, &for_updates.borrow()),
         )
         .eventually(
             "lock-is-acquired",
             "An agent acquires the lock during the calm.",
             |_, moment| matches!(moment, Moment::Mark(_, "locked")),
         )
+        .explain_with_witnesses(move |world| for_lock.borrow().explain_unavailable_lock(world))
         .eventually(
             "consumers-know",
             "Every consumer knows the instances on all machines that are up, and no others.",
             |world, _| consumers_are_up_to_date(world),
         )
+        .explain_with_witnesses(move |world| {
+            for_consumers.borrow().explain_outdated_consumer(world, &agents_at_rest(world))
+        })
 }
 
-fn server_at_rest<'a>(world: Cluster<'a>, moment: Moment) -> Option<&'a Server> {
+fn server_at_rest<'a>(world: Cluster<'a>, moment: Moment) -> Option<(NodeId, &'a Server)> {
     match moment.node_at_rest(world)? {
-        (_, Participant::Server(server)) => Some(server),
+        (id, Participant::Server(server)) => Some((id, server)),
         _ => None,
     }
 }
 
-/// Checks that no update of the protected value was lost. `first_seen` maps each version to the
-/// event at which a server first applied it.
-fn check_no_lost_update(
-    first_seen: &mut BTreeMap<u64, EventId>,
-    world: Cluster<'_>,
-    moment: Moment,
-) -> Verdict {
-    let Some(server) = server_at_rest(world, moment) else { return Ok(()) };
-    let lock = server.catalogue().lock();
-    first_seen.entry(lock.value).or_insert(world.event());
-    let Some(LostUpdate { value, read }) = lock.overwritten else { return Ok(()) };
-    let message = format!(
-        "version {value} of the protected value was overwritten by an agent that had read \
-         version {read}."
-    );
-    let witnesses =
-        [read, value].into_iter().filter_map(|version| first_seen.get(&version).copied());
+/// Checks that no update of the protected value was lost.
+fn check_no_lost_update(world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
+    let Some((_, server)) = server_at_rest(world, moment) else { return Ok(()) };
+    let Some(lost) = server.catalogue().lock().overwritten else { return Ok(()) };
+    let (message, witnesses) = evidence.explain_lost_update(world, lost);
     Err(PropertyFailure::new("overwritten", message).with_witnesses(witnesses))
 }
 
@@ -91,7 +87,8 @@ fn check_session_ttls(
             }
             Ok(())
         }
-        Some((_, Participant::Server(server))) => {
+        Some((id, Participant::Server(server))) => {
+            sessions.observe_server(world, id, server.raft.is_leader(), &server.expired_sessions);
             let (catalogue, ttl) = (server.catalogue(), world.config().session_ttl);
             let is_live = |session| !catalogue.has_expired(session);
             sessions.check_server(world, (server.raft.applied().count(), ttl), is_live)
@@ -135,11 +132,13 @@ impl LockDelayMonitor {
         }
         let after = Span::millis(after.as_nanos() / 1_000_000);
         let message = format!(
-            "{} let an agent acquire the lock {after} after it saw the holder's session end; the \
-             lock delay is {delay}.",
-            world.name(id)
+            "{} saw the lock holder's session end at {event}, and let an agent acquire the lock \
+             {after} later, at {}; `lock_delay` is {delay}.",
+            world.name(id),
+            world.event()
         );
-        Err(PropertyFailure::new("too-soon", message).with_witnesses([event]))
+        let witnesses = BTreeSet::from([event, world.event()]);
+        Err(PropertyFailure::new("too-soon", message).with_witnesses(witnesses))
     }
 }
 
@@ -153,8 +152,8 @@ struct RegistrationMonitor {
 }
 
 impl RegistrationMonitor {
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
-        let Some(server) = server_at_rest(world, moment) else { return Ok(()) };
+    fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
+        let Some((id, server)) = server_at_rest(world, moment) else { return Ok(()) };
         if server.raft.applied().count() < self.max_applied {
             return Ok(());
         }
@@ -168,19 +167,18 @@ impl RegistrationMonitor {
         else {
             return Ok(());
         };
-        let message = format!(
-            "the instance on {} is running but is no longer in the catalogue.",
-            world.name(*machine)
-        );
-        Err(PropertyFailure::new("deregistered", message).with_witnesses([*since]))
+        let (message, witnesses) = evidence.explain_deregistration(world, id, (*machine, *since));
+        Err(PropertyFailure::new("deregistered", message).with_witnesses(witnesses))
     }
 }
 
+fn agents_at_rest(world: Cluster<'_>) -> Vec<NodeId> {
+    let agents = at_rest(world).filter(|(_, node)| matches!(node, Participant::Agent(_)));
+    agents.map(|(id, _)| id).collect()
+}
+
 fn consumers_are_up_to_date(world: Cluster<'_>) -> bool {
-    let agents: Vec<NodeId> = at_rest(world)
-        .filter(|(_, node)| matches!(node, Participant::Agent(_)))
-        .map(|(id, _)| id)
-        .collect();
+    let agents = agents_at_rest(world);
     at_rest(world).all(|(_, node)| match node {
         Participant::Consumer(consumer) => consumer.instances() == agents,
         Participant::Server(_) | Participant::Agent(_) => true,

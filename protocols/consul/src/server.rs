@@ -39,6 +39,8 @@ pub struct Server {
     /// Node health updates that this leader has proposed and that may not be applied yet.
     proposed_health: BTreeMap<NodeId, bool>,
     blocked_queries: Vec<BlockedQuery>,
+    /// The sessions that this server has declared expired since it booted, for monitors.
+    pub(super) expired_sessions: Vec<SessionId>,
 }
 
 /// A blocking query that waits for a change or for its deadline.
@@ -67,6 +69,7 @@ impl Server {
             admitted_lock_requests: 0,
             proposed_health: BTreeMap::new(),
             blocked_queries: Vec::new(),
+            expired_sessions: Vec::new(),
         }
     }
 
@@ -167,6 +170,7 @@ impl Server {
         if self.raft.is_leader() {
             for session in self.deadlines.expired_keys(cx.now()) {
                 cx.mark("session-ended");
+                self.expired_sessions.push(session);
                 self.propose(cx, Operation::Close(session));
             }
         }
@@ -247,5 +251,12 @@ impl Server {
     pub(super) fn view(&self, view: &mut View) {
         self.raft.view(view);
         view.field("sessions", self.catalogue().sessions().count());
+        let lock = self.catalogue().lock();
+        match lock.holder {
+            Some(session) => view.field("lock", session.node),
+            None => view.field("lock", "free"),
+        }
+        view.field("value", lock.value);
+        view.field("instances", self.catalogue().healthy_instances().count());
     }
 }

@@ -4,6 +4,7 @@
 mod clients;
 mod compat;
 mod config;
+mod evidence;
 mod member;
 mod monitors;
 mod operation;

@@ -5,7 +5,7 @@
 //! (`ensureLeadership` in server/etcdserver/server.go).
 
 use super::config::{Bug, Config};
-use super::operation::{Answer, KeyRange, Lease, Operation};
+use super::operation::{Answer, KeyRange, Lease, Operation, StoreKey};
 use super::store::{Change, Store};
 use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
@@ -35,6 +35,8 @@ pub struct Member {
     leadership_check: Option<u64>,
     /// Expired leases that are about to be revoked.
     expired: Vec<Lease>,
+    /// The leases that this member has asked to revoke since it booted, for monitors.
+    pub(super) revoked: Vec<Lease>,
     watches: Watches<KeyRange>,
     /// The latest revision that has been sent to all synced watches.
     notified_revision: Revision,
@@ -53,6 +55,7 @@ impl Member {
             deadlines: Deadlines::default(),
             leadership_check: None,
             expired: Vec::new(),
+            revoked: Vec::new(),
             watches: Watches::default(),
             notified_revision: Revision::default(),
         }
@@ -120,6 +123,7 @@ impl Member {
     fn revoke_expired_leases(&mut self, cx: &mut Cx<'_>) {
         for lease in std::mem::take(&mut self.expired) {
             cx.mark("lease-expired");
+            self.revoked.push(lease);
             let request = self.caller.request(Operation::Revoke(lease));
             self.handle_request(cx, cx.id(), request);
         }
@@ -226,5 +230,15 @@ impl Member {
         self.raft.view(view);
         view.field("revision", self.store().revision());
         view.field("leases", self.store().leases().count());
+        match self.store().lock_holder() {
+            Some(entry) => view.field("holder", entry.name),
+            None => view.field("holder", "none"),
+        }
+        if let Some(entry) = self.store().get(KeyRange::One(StoreKey::Guarded)).first() {
+            view.field("guarded", entry.value);
+        }
+        if self.config.auto_compaction_retention > 0 {
+            view.field("compacted", self.store().changes().first());
+        }
     }
 }

@@ -1,5 +1,6 @@
 //! Monitors for etcd's cluster-wide guarantees and for mutual exclusion under the lock.
 
+use super::evidence::{Evidence, PendingWrite};
 use super::operation::{Lease, StoreKey};
 use super::store::Change;
 use super::watcher::Observation;
@@ -9,7 +10,9 @@ use squall::check_histories::{WatchChecker, WatchFlaw};
 use squall::prelude::*;
 use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Etcd>;
@@ -18,12 +21,16 @@ pub(super) fn properties() -> Properties<Etcd> {
     let (mut watches, mut leases) = (WatchMonitor::default(), LeaseMonitor::new("lease"));
     let (mut queue, mut updates) = (LockQueueMonitor::default(), LostUpdateMonitor::default());
     let mut catch_up = CatchUpMonitor::default();
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
+    let [for_watches, for_queue, for_updates, for_lock, for_watchers] =
+        [(); 5].map(|()| evidence.clone());
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "watch-complete",
             "A watcher receives every change from its start revision, exactly once and in order, \
              or is notified of a compaction.",
-            move |world, moment| watches.check(world, moment),
+            move |world, moment| watches.check(world, moment, &for_watches.borrow()),
         )
         .always(
             "lease-lasts",
@@ -34,24 +41,26 @@ pub(super) fn properties() -> Properties<Etcd> {
         .always(
             "lock-in-turn",
             "A worker that acquires the lock has the oldest key in the queue at that time.",
-            move |world, moment| queue.check(world, moment),
+            move |world, moment| queue.check(world, moment, &for_queue.borrow()),
         )
         .always(
             "no-lost-update",
             "Every write to the protected value replaces the value that the worker read. etcd \
              does not guarantee this with `guarded = false`.",
-            move |world, moment| updates.check(world, moment),
+            move |world, moment| updates.check(world, moment, &for_updates.borrow()),
         )
         .eventually(
             "lock-is-acquired",
             "A worker acquires the lock during the calm.",
             |world, moment| matches!(moment, Moment::Mark(_, "locked")) || has_no_worker(world),
         )
+        .explain_with_witnesses(move |world| for_lock.borrow().explain_unavailable_lock(world))
         .eventually(
             "watchers-catch-up",
             "Every running watcher receives all changes.",
             move |world, moment| catch_up.check(world, moment),
         )
+        .explain_with_witnesses(move |world| for_watchers.borrow().explain_lagging_watcher(world))
 }
 
 /// Returns true if all nodes are at rest and none of them is a worker.
@@ -96,9 +105,24 @@ impl ChangeHistory {
         later.flat_map(|(at, changes)| changes.iter().map(|change| (Revision(*at), change)))
     }
 
-    /// Adds the event that first applied `revision` as a witness of the violation.
-    fn add_witness(&self, failure: PropertyFailure, revision: Revision) -> PropertyFailure {
-        failure.with_witnesses(self.events.get(&revision.0).copied())
+    /// Names `revision` and the event that first applied it, which is added to `witnesses`.
+    fn cite(&self, revision: Revision, witnesses: &mut BTreeSet<EventId>) -> String {
+        let Some(event) = self.events.get(&revision.0) else {
+            return format!("revision {revision}");
+        };
+        witnesses.insert(*event);
+        format!("revision {revision} ({event})")
+    }
+
+    /// Lists the changes made at `revision`.
+    fn describe_changes(&self, revision: Revision) -> String {
+        let describe = |change: &Change| match change.entry {
+            Some(_) => format!("a write of {}", change.name),
+            None => format!("the deletion of {}", change.name),
+        };
+        let changes = self.changes.get(&revision.0).into_iter().flatten();
+        let changes: Vec<String> = changes.map(describe).collect();
+        if changes.is_empty() { "no change".to_string() } else { changes.join(" and ") }
     }
 }
 
@@ -111,7 +135,7 @@ struct WatchMonitor {
 }
 
 impl WatchMonitor {
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
         self.history.record_new_changes(world, moment);
         if let Moment::Down(id) = moment {
             self.progress.remove(&id);
@@ -129,7 +153,12 @@ impl WatchMonitor {
                     if let Err(flaw) =
                         checker.check_event(&self.history.changes, revision.0, changes)
                     {
-                        return Err(self.history.watch_violation(&world.name(id), *revision, flaw));
+                        return Err(self.history.watch_violation(
+                            world,
+                            evidence,
+                            (id, *revision),
+                            flaw,
+                        ));
                     }
                 }
             }
@@ -141,32 +170,35 @@ impl WatchMonitor {
 
 impl ChangeHistory {
     /// Builds the violation for a flaw in the changes that a watcher received at revision `at`.
-    fn watch_violation(&self, watcher: &str, at: Revision, flaw: WatchFlaw) -> PropertyFailure {
-        let describe_changes = |revision| {
-            let changes =
-                self.changes_since(Revision(revision)).take_while(|item| item.0.0 == revision);
-            changes.map(|(_, change)| change.to_string()).collect::<Vec<String>>().join(", ")
+    fn watch_violation(
+        &self,
+        world: Cluster<'_>,
+        evidence: &Evidence,
+        (watcher, at): (NodeId, Revision),
+        flaw: WatchFlaw,
+    ) -> PropertyFailure {
+        let mut witnesses = BTreeSet::from([world.event()]);
+        let mut message = world.name(watcher);
+        if let Some((awaited, since)) = evidence.awaited(watcher) {
+            message += &format!(", waiting for revision {awaited} since {since},");
+            witnesses.insert(since);
+        }
+        let (reason, problem, revision) = match flaw {
+            WatchFlaw::Missed(missed) => ("missed", "but never got", Revision(missed)),
+            WatchFlaw::Repeated(_) => ("repeated", "although it was already past", at),
+            WatchFlaw::Differs(_) => ("differs", "but with changes other than those of", at),
         };
-        let (reason, message, revision) = match flaw {
-            WatchFlaw::Missed(missed) => {
-                let missing = describe_changes(missed);
-                let message = format!("{watcher} saw revision {at}, but not {missed}: {missing}.");
-                ("missed", message, Revision(missed))
-            }
-            WatchFlaw::Repeated(_) => {
-                let message =
-                    format!("{watcher} went back to revision {at}: {}.", describe_changes(at.0));
-                ("repeated", message, at)
-            }
-            WatchFlaw::Differs(_) => {
-                let message = format!(
-                    "{watcher} saw the wrong changes at revision {at}; expected {}.",
-                    describe_changes(at.0)
-                );
-                ("differs", message, at)
-            }
-        };
-        self.add_witness(PropertyFailure::new(reason, message), revision)
+        message += &format!(
+            " received revision {at} at {}, {problem} {}: {}.",
+            world.event(),
+            self.cite(revision, &mut witnesses),
+            self.describe_changes(revision)
+        );
+        if let Some((first, event)) = evidence.compaction(revision) {
+            message += &format!(" The history had been compacted at revision {first} ({event}).");
+            witnesses.insert(event);
+        }
+        PropertyFailure::new(reason, message).with_witnesses(witnesses)
     }
 }
 
@@ -182,7 +214,8 @@ fn check_lease_ttls(
             }
             Ok(())
         }
-        Some((_, Participant::Member(member))) => {
+        Some((id, Participant::Member(member))) => {
+            leases.observe_server(world, id, member.raft.is_leader(), &member.revoked);
             let applied_and_ttl = (member.raft.applied().count(), world.config().lease_ttl());
             leases.check_server(world, applied_and_ttl, |lease| member.store().has_lease(lease))
         }
@@ -203,7 +236,7 @@ struct LockQueueMonitor {
 }
 
 impl LockQueueMonitor {
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
         let new = self.history.record_new_changes(world, moment);
         for (revision, change) in self.history.changes_since(new) {
             if !matches!(change.name, StoreKey::Lock(_)) {
@@ -225,62 +258,100 @@ impl LockQueueMonitor {
         {
             return Ok(());
         }
-        self.check_claim(&world.name(id), claim)
+        let locked = evidence.acquisition(id).unwrap_or(world.event());
+        self.check_claim(world, (id, locked), claim)
     }
 
-    fn check_claim(&self, worker: &str, claim: LockClaim) -> Verdict {
+    fn check_claim(
+        &self,
+        world: Cluster<'_>,
+        (worker, locked): (NodeId, EventId),
+        claim: LockClaim,
+    ) -> Verdict {
         let LockClaim { created: since, acquired: learnt, .. } = claim;
         let is_queued = |deleted: &Option<Revision>| deleted.is_none_or(|deleted| deleted > learnt);
-        let prefix = format!("{worker} acquired the lock at revision {learnt}, but");
-        if let Some(Some(deleted)) =
+        let mut witnesses = BTreeSet::new();
+        let (reason, problem) = if let Some(Some(deleted)) =
             self.lifetimes.get(&since).filter(|deleted| !is_queued(deleted))
         {
-            let message =
-                format!("{prefix} its key was deleted with its lease at revision {deleted}.");
-            return Err(self
-                .history
-                .add_witness(PropertyFailure::new("without-lease", message), *deleted));
-        }
-        match self.lifetimes.range(..since).find(|(_, deleted)| is_queued(deleted)) {
-            Some((older, _)) => {
-                let message = format!(
-                    "{prefix} an older key, created at revision {older}, was still queued."
-                );
-                Err(self.history.add_witness(PropertyFailure::new("out-of-turn", message), *older))
-            }
-            None => Ok(()),
-        }
+            let deleted = self.history.cite(*deleted, &mut witnesses);
+            ("without-lease", format!("its own key had been deleted with its lease at {deleted}"))
+        } else if let Some((older, _)) =
+            self.lifetimes.range(..since).find(|(_, deleted)| is_queued(deleted))
+        {
+            let older = self.history.cite(*older, &mut witnesses);
+            ("out-of-turn", format!("an older key, created at {older}, was still queued"))
+        } else {
+            return Ok(());
+        };
+        let message = format!(
+            "{} queued for the lock at {}. It read the queue at revision {learnt} and took the \
+             lock at {locked}, although {problem}.",
+            world.name(worker),
+            self.history.cite(since, &mut witnesses)
+        );
+        witnesses.insert(locked);
+        Err(PropertyFailure::new(reason, message).with_witnesses(witnesses))
     }
 }
 
-/// Checks for lost updates of the protected value. `last` holds the latest value, with the revision
-/// and event that wrote it.
+/// Checks for lost updates of the protected value. `last` holds the latest value, with the event
+/// that wrote it.
 #[derive(Default)]
 struct LostUpdateMonitor {
     history: ChangeHistory,
-    last: Option<(u64, Revision, EventId)>,
+    last: Option<(u64, EventId)>,
 }
 
 impl LostUpdateMonitor {
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
         let new = self.history.record_new_changes(world, moment);
-        for (revision, change) in self.history.changes_since(new) {
+        for (_, change) in self.history.changes_since(new) {
             let Some(entry) = change.entry.filter(|entry| entry.name == StoreKey::Guarded) else {
                 continue;
             };
-            let before = self.last.replace((entry.value, revision, world.event()));
-            if let Some((value, written, event)) = before
-                && entry.value != value + 1
+            if let Some(before) = self.last.replace((entry.value, world.event()))
+                && entry.value != before.0 + 1
             {
-                let message = format!(
-                    "version {value}, written at revision {written}, was overwritten at revision \
-                     {revision} by a worker that had read version {}.",
-                    entry.value - 1
-                );
-                return Err(PropertyFailure::new("overwritten", message).with_witnesses([event]));
+                return Err(self.history.lost_update(world, evidence, before, entry.value));
             }
         }
         Ok(())
+    }
+}
+
+impl ChangeHistory {
+    /// Builds the violation for a write of `new` that replaced `value` without having read it.
+    fn lost_update(
+        &self,
+        world: Cluster<'_>,
+        evidence: &Evidence,
+        (value, written): (u64, EventId),
+        new: u64,
+    ) -> PropertyFailure {
+        let (read, now) = (new - 1, world.event());
+        let mut witnesses = BTreeSet::from([written, now]);
+        let mut message =
+            format!("version {value}, written at {written}, was overwritten at {now} by ");
+        if let Some((worker, PendingWrite { claim, locked, sent, delay, .. })) =
+            evidence.writer_of(new)
+        {
+            message += &format!(
+                "{}, which had acquired the lock at {locked} and read version {read}. It sent the \
+                 write {delay} later, at {sent}",
+                world.name(worker)
+            );
+            witnesses.extend([locked, sent]);
+            let deletion = Change { name: StoreKey::Lock(claim.lease), entry: None };
+            let deleted = self.changes_since(claim.created).find(|(_, it)| **it == deletion);
+            if let Some((revision, _)) = deleted {
+                let deleted = self.cite(revision, &mut witnesses);
+                message += &format!("; its lock key was deleted at {deleted}");
+            }
+        } else {
+            message += &format!("a worker that had read version {read}");
+        }
+        PropertyFailure::new("overwritten", message + ".").with_witnesses(witnesses)
     }
 }
 

@@ -89,7 +89,12 @@ impl Store {
         }
     }
 
-    fn get(&self, names: KeyRange) -> Vec<Entry> {
+    /// Returns the oldest key in the lock queue.
+    pub(super) fn lock_holder(&self) -> Option<Entry> {
+        self.get(KeyRange::Locks).into_iter().min_by_key(|entry| entry.created)
+    }
+
+    pub(super) fn get(&self, names: KeyRange) -> Vec<Entry> {
         match names {
             KeyRange::One(name) => self.entries.get(&name).copied().into_iter().collect(),
             _ => {

@@ -39,6 +39,8 @@ pub struct Worker {
     /// Id of the current watch.
     watch_id: u64,
     claim: Option<LockClaim>,
+    /// The protected value as the worker last read it, for monitors and the view.
+    value_read: u64,
 }
 
 /// Current stage of a worker's lock, read, write and unlock cycle.
@@ -83,12 +85,18 @@ impl Worker {
             stage: WorkerStage::Resting,
             watch_id: 0,
             claim: None,
+            value_read: 0,
         }
     }
 
     /// Returns the worker's most recent lock acquisition.
     pub(super) fn last_claim(&self) -> Option<LockClaim> {
         self.claim
+    }
+
+    /// Returns the value that the worker is writing, until the write is answered.
+    pub(super) fn pending_write(&self) -> Option<u64> {
+        matches!(self.stage, WorkerStage::Writing(_)).then_some(self.value_read + 1)
     }
 
     /// Returns the lease of the current session.
@@ -245,6 +253,7 @@ impl Worker {
         };
         let work = cx.random_span(self.config.work);
         cx.work(work);
+        self.value_read = value;
         let owns_lock = Compare::Created(StoreKey::Lock(lease), since);
         let put = Step::Put { name: StoreKey::Guarded, value: value + 1, lease: None };
         let compares = if self.config.guarded { vec![owns_lock] } else { Vec::new() };
@@ -352,6 +361,9 @@ impl Worker {
         if let Some(held) = self.session {
             view.field("lease", held.key);
             view.field("renewed", held.since);
+        }
+        if let Some(value) = self.pending_write() {
+            view.field("writes", value);
         }
     }
 }

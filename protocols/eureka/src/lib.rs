@@ -4,6 +4,7 @@
 mod compat;
 mod config;
 mod consumer;
+mod evidence;
 mod instance;
 mod message;
 mod monitors;

@@ -1,54 +1,57 @@
 //! Monitors for Eureka's cluster-wide guarantees.
 
+use super::evidence::Evidence;
 use super::{Eureka, Participant};
 use squall::prelude::*;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a> = &'a dyn World<Eureka>;
 
 pub(super) fn properties() -> Properties<Eureka> {
     let mut cancellations = CancellationMonitor::default();
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
+    let [for_evictions, for_cancellations, for_agreement] = [(); 3].map(|()| evidence.clone());
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "preserves-itself",
             "No registry evicts instances while the share that renewed in the last two minutes \
              is at or below the renewal threshold.",
-            check_self_preservation,
+            move |world, moment| check_self_preservation(world, moment, &for_evictions.borrow()),
         )
         .always(
             "cancelled-stays-away",
             "Once a registry has removed an instance that cancelled its lease, the instance \
              reappears in that registry only after a restart.",
-            move |world, moment| cancellations.check(world, moment),
+            move |world, moment| cancellations.check(world, moment, &for_cancellations.borrow()),
         )
         .eventually(
             "registries-agree",
             "Every registry lists exactly the running instances.",
             |world, _| registries_agree(world),
         )
+        .explain_with_witnesses(move |world| {
+            for_agreement.borrow().explain_disagreement(world, &running_instances(world))
+        })
 }
 
-fn check_self_preservation(world: Cluster<'_>, moment: Moment) -> Verdict {
+fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
     let Some((id, Participant::Registry(registry))) = moment.node_at_rest(world) else {
         return Ok(());
     };
     let Some(eviction) = registry.last_eviction() else { return Ok(()) };
     let threshold_ppm = u64::from(world.config().renewal_percent_threshold.as_ppm());
-    let renewing_scaled = (eviction.registered - eviction.silent) as u64 * 1_000_000;
+    let renewing_scaled = (eviction.registered - eviction.silent.len()) as u64 * 1_000_000;
     if renewing_scaled > eviction.registered as u64 * threshold_ppm
         || !world.config().enable_self_preservation
     {
         return Ok(());
     }
-    let message = format!(
-        "{} evicted instances although {} of {} had not renewed for two minutes, which suggests \
-         a network partition.",
-        world.name(id),
-        eviction.silent,
-        eviction.registered,
-    );
-    Err(PropertyFailure::new("evicted", message))
+    let (message, witnesses) = evidence.explain_eviction(world, id, eviction);
+    Err(PropertyFailure::new("evicted", message).with_witnesses(witnesses))
 }
 
 /// Checks that a cancelled instance does not reappear in a registry that removed it. Both
@@ -60,7 +63,7 @@ struct CancellationMonitor {
 }
 
 impl CancellationMonitor {
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+    fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
         if let Moment::Down(id) = moment {
             self.registered.retain(|(registry, _)| *registry != id);
             self.removed.retain(|(registry, _), _| *registry != id);
@@ -73,9 +76,9 @@ impl CancellationMonitor {
             let (pair, is_registered) = ((id, node), registry.is_registered(node));
             let removed = self.removed.get(&pair).copied().filter(|_| !instance.is_running());
             if let (Some(event), true) = (removed, is_registered) {
-                let (registry, node) = (world.name(id), world.name(node));
-                let message = format!("{node} cancelled its lease but reappeared in {registry}.");
-                return Err(PropertyFailure::new("came-back", message).with_witnesses([event]));
+                let (message, witnesses) =
+                    evidence.explain_return(world, (id, registry), (node, event));
+                return Err(PropertyFailure::new("came-back", message).with_witnesses(witnesses));
             }
             if instance.is_running() {
                 self.removed.remove(&pair);
@@ -90,13 +93,16 @@ impl CancellationMonitor {
     }
 }
 
-fn registries_agree(world: Cluster<'_>) -> bool {
+fn running_instances(world: Cluster<'_>) -> Vec<NodeId> {
     let is_running_instance = |node: &Participant| match node {
         Participant::Instance(instance) => instance.is_running(),
         _ => false,
     };
-    let running: Vec<NodeId> =
-        at_rest(world).filter(|(_, node)| is_running_instance(node)).map(|(id, _)| id).collect();
+    at_rest(world).filter(|(_, node)| is_running_instance(node)).map(|(id, _)| id).collect()
+}
+
+fn registries_agree(world: Cluster<'_>) -> bool {
+    let running = running_instances(world);
     at_rest(world).all(|(_, node)| match node {
         Participant::Registry(registry) => registry.instances().eq(running.iter().copied()),
         Participant::Instance(_) | Participant::Consumer(_) => true,

@@ -44,16 +44,20 @@ struct Lease {
     /// The time from which the lease duration is counted. A renewal sets it one lease duration into
     /// the future, which reproduces a documented bug in Eureka's `Lease.renew`.
     last_update: LocalTime,
+    /// The instance or peer whose message last registered the lease, for monitors.
+    source: NodeId,
 }
 
 /// A record of an eviction, for the self-preservation monitor.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Eviction {
     at: LocalTime,
-    /// Number of instances registered before the eviction. `silent` counts those without a renewal
+    /// Number of instances registered before the eviction. `silent` lists those without a renewal
     /// in the last two minutes.
     pub(super) registered: usize,
-    pub(super) silent: usize,
+    pub(super) silent: Vec<NodeId>,
+    /// The renewals in the previous minute, and the threshold that they exceeded.
+    pub(super) renewals: (u64, u64),
 }
 
 impl Registry {
@@ -81,8 +85,23 @@ impl Registry {
     }
 
     /// Returns the registry's most recent eviction.
-    pub(super) fn last_eviction(&self) -> Option<Eviction> {
-        self.last_eviction
+    pub(super) fn last_eviction(&self) -> Option<&Eviction> {
+        self.last_eviction.as_ref()
+    }
+
+    /// Returns each registered instance with the time of its last registration or renewal.
+    pub(super) fn renewal_times(&self) -> impl Iterator<Item = (NodeId, LocalTime)> {
+        self.leases.iter().map(|(node, lease)| (*node, lease.renewed))
+    }
+
+    /// Returns the instance or peer whose message last registered `instance`.
+    pub(super) fn source_of(&self, instance: NodeId) -> Option<NodeId> {
+        self.leases.get(&instance).map(|lease| lease.source)
+    }
+
+    /// Returns the renewals in the previous minute, and the threshold for eviction.
+    pub(super) fn renewals_and_threshold(&self) -> (u64, u64) {
+        (self.renewals.1, self.renewal_threshold())
     }
 
     /// Returns the number of renewals per minute that the registry must exceed to evict instances.
@@ -96,15 +115,15 @@ impl Registry {
 
     /// Returns true if eviction is suspended because too few renewals arrived in the previous
     /// minute.
-    fn is_in_self_preservation(&self) -> bool {
+    pub(super) fn is_in_self_preservation(&self) -> bool {
         self.config.enable_self_preservation && self.renewals.1 <= self.renewal_threshold()
     }
 
-    fn register(&mut self, now: LocalTime, node: NodeId, dirty: Dirty) {
+    fn register(&mut self, now: LocalTime, (source, node): (NodeId, NodeId), dirty: Dirty) {
         let current = self.leases.get(&node).map(|lease| lease.dirty);
         self.expected += u64::from(current.is_none());
         let dirty = current.map_or(dirty, |current| current.max(dirty));
-        self.leases.insert(node, Lease { dirty, renewed: now, last_update: now });
+        self.leases.insert(node, Lease { dirty, renewed: now, last_update: now, source });
     }
 
     /// Renews the lease of `node`. Returns false if the instance is unknown or its registered
@@ -143,7 +162,7 @@ impl Registry {
         event: Event,
     ) {
         match event {
-            Event::Register(dirty) => self.register(cx.now(), node, dirty),
+            Event::Register(dirty) => self.register(cx.now(), (from, node), dirty),
             Event::Renew(dirty) if self.renew(cx.now(), node, dirty) => {
                 if from == node {
                     cx.send(from, Message::Renewed);
@@ -186,9 +205,10 @@ impl Registry {
         if expired.is_empty() {
             return;
         }
-        let is_silent = |lease: &&Lease| now.since(lease.renewed) > MINUTE * 2;
-        let silent = self.leases.values().filter(is_silent).count();
-        self.last_eviction = Some(Eviction { at: now, registered, silent });
+        let silent = self.renewal_times().filter(|(_, renewed)| now.since(*renewed) > MINUTE * 2);
+        let silent = silent.map(|(node, _)| node).collect();
+        let renewals = self.renewals_and_threshold();
+        self.last_eviction = Some(Eviction { at: now, registered, silent, renewals });
         cx.mark("evicted");
         expired.into_iter().for_each(|node| self.cancel(node));
     }
@@ -208,10 +228,10 @@ impl Registry {
     }
 
     /// Completes the startup sync with a peer's instance list, unless the list is empty.
-    fn on_peer_list(&mut self, cx: &mut Cx<'_>, list: &[(NodeId, Dirty)]) {
+    fn on_peer_list(&mut self, cx: &mut Cx<'_>, from: NodeId, list: &[(NodeId, Dirty)]) {
         if self.sync_attempts.is_some() && !list.is_empty() {
             (self.sync_attempts, self.serve_from) = (None, cx.now());
-            list.iter().for_each(|(node, dirty)| self.register(cx.now(), *node, *dirty));
+            list.iter().for_each(|(node, dirty)| self.register(cx.now(), (from, *node), *dirty));
             self.refresh_response_cache();
         }
     }
@@ -248,7 +268,7 @@ impl Registry {
             Message::Fetch if cx.now() >= self.serve_from => {
                 cx.send(from, Message::List(self.response_cache.clone()));
             }
-            Message::List(list) => self.on_peer_list(cx, &list),
+            Message::List(list) => self.on_peer_list(cx, from, &list),
             Message::Fetch | Message::Renewed | Message::Call(_) | Message::Answer(_) => {}
         }
     }
@@ -284,5 +304,6 @@ impl Registry {
         view.field("instances", self.leases.len());
         view.field("expects", self.expected);
         view.field("renewals", self.renewals.1);
+        view.field("threshold", self.renewal_threshold());
     }
 }

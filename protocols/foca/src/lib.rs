@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod compat;
+mod monitors;
 
 use ::foca::{Error, Identity, Notification, PeriodicParams, PostcardCodec, Runtime, State};
 use rand_chacha::ChaCha8Rng;
@@ -141,19 +142,7 @@ impl Protocol for Foca {
     }
 
     fn properties(_: &Config) -> Properties<Foca> {
-        let mut down_monitor = DownIsFinalMonitor::default();
-        Properties::none()
-            .always(
-                "down-is-final",
-                "Once a node has declared a member's identity down, the member never comes back \
-                 with that identity or an earlier one.",
-                move |world, moment| down_monitor.check(world, moment),
-            )
-            .eventually(
-                "membership-converges",
-                "The member list of every running node contains exactly the running nodes.",
-                |world, _| membership_converged(world),
-            )
+        monitors::properties()
     }
 }
 
@@ -165,6 +154,13 @@ pub struct MemberId {
     boot: u32,
     /// Number of times the identity has been renewed since boot, or `None` if renewal is disabled.
     renewed: Option<u32>,
+}
+
+impl MemberId {
+    /// Formats the identity without its node, as `BOOT.RENEWALS`.
+    fn label(&self) -> String {
+        format!("{}.{}", self.boot, self.renewed.unwrap_or(0))
+    }
 }
 
 impl Identity for MemberId {
@@ -369,6 +365,10 @@ impl Node for Host {
         view.field("members", self.members().count());
         if let Some(library) = &self.member {
             view.field("renewed", library.identity().renewed.unwrap_or(0));
+            view.field("identity", library.identity().label());
+            let down = library.iter_membership_state().filter(|it| it.state() == State::Down);
+            let down: Vec<String> = down.map(|member| member.id().node.to_string()).collect();
+            view.field("down", down.join(" "));
         }
     }
 
@@ -379,51 +379,4 @@ impl Node for Host {
     fn size(message: &Packet) -> u64 {
         message.0.len() as u64
     }
-}
-
-/// Checks that an identity that was declared down never becomes alive again. For each node, stores
-/// the latest down identity of every peer and the event that declared it down.
-#[derive(Default)]
-struct DownIsFinalMonitor(Vec<BTreeMap<NodeId, (MemberId, EventId)>>);
-
-impl DownIsFinalMonitor {
-    fn check(&mut self, world: &dyn World<Foca>, moment: Moment) -> Result<(), PropertyFailure> {
-        self.0.resize_with(world.size() as usize, BTreeMap::new);
-        if let Moment::Down(id) = moment {
-            self.0[id.index()].clear();
-        }
-        let Some((id, host)) = moment.node_at_rest(world) else { return Ok(()) };
-        let Some(library) = &host.member else { return Ok(()) };
-        let down = &mut self.0[id.index()];
-        for member in library.iter_membership_state() {
-            let name = *member.id();
-            if member.state() == State::Down {
-                let latest = down.entry(name.node).or_insert((name, world.event()));
-                if name > latest.0 {
-                    *latest = (name, world.event());
-                }
-            } else if let Some((latest, since)) = down.get(&name.node)
-                && name <= *latest
-            {
-                let (observer, peer) = (world.name(id), world.name(name.node));
-                let message =
-                    format!("{observer} declared {peer} down but now considers it alive again.");
-                return Err(PropertyFailure::new("risen", message).with_witnesses([*since]));
-            }
-        }
-        Ok(())
-    }
-}
-
-/// Returns true if the member list of every running node contains exactly the running nodes.
-fn membership_converged(world: &dyn World<Foca>) -> bool {
-    let nodes = (0..world.size()).map(NodeId::node);
-    let up: Vec<NodeId> = nodes.filter(|node| world.is_up(*node)).collect();
-    up.iter().all(|node| {
-        world.node(*node).is_none_or(|host| {
-            let mut members: Vec<NodeId> = host.members().collect();
-            members.sort_unstable();
-            members == up
-        })
-    })
 }

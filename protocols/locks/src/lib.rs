@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod config;
+mod evidence;
 mod monitors;
 mod resource;
 mod store;

@@ -1,45 +1,31 @@
 //! Safety and liveness properties of the lock. Safety is checked by looking for lost updates at the
 //! resource, regardless of which workers believe that they hold the lock.
 
-use super::resource::LostUpdate;
-use super::{Locks, Member, Version};
+use super::evidence::Evidence;
+use super::{Locks, Member};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::rc::Rc;
 
 pub(super) fn properties() -> Properties<Locks> {
-    let mut updates = UpdateHistory::default();
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
+    let (for_updates, for_liveness) = (evidence.clone(), evidence.clone());
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "no-lost-update",
             "A worker that writes the resource has read the version that it replaces.",
-            move |world, moment| updates.check_lost_update(world, moment),
+            move |world, moment| {
+                let Some((_, Member::Resource(resource))) = moment.node_at_rest(world) else {
+                    return Ok(());
+                };
+                let Some(lost) = resource.lost_update else { return Ok(()) };
+                let (message, witnesses) = for_updates.borrow().explain_lost_update(world, lost);
+                Err(PropertyFailure::new("overwritten", message).with_witnesses(witnesses))
+            },
         )
         .eventually("lock-is-acquired", "In the calm a worker acquires the lock.", |_, moment| {
             matches!(moment, Moment::Mark(_, "acquired"))
         })
-}
-
-/// The event at which each version of the resource was written.
-#[derive(Default)]
-struct UpdateHistory(BTreeMap<Version, EventId>);
-
-impl UpdateHistory {
-    fn check_lost_update(
-        &mut self,
-        world: &dyn World<Locks>,
-        moment: Moment,
-    ) -> Result<(), PropertyFailure> {
-        let Some((_, Member::Resource(resource))) = moment.node_at_rest(world) else {
-            return Ok(());
-        };
-        self.0.entry(resource.version).or_insert(world.event());
-        let Some(LostUpdate { worker, replaced, read }) = resource.lost_update else {
-            return Ok(());
-        };
-        let (worker, written) = (world.name(worker), self.0.get(&replaced).copied());
-        let (replaced, read) = (replaced.0, read.0);
-        let message =
-            format!("{worker} overwrote version {replaced}, but had read version {read}.");
-        Err(PropertyFailure::new("overwritten", message).with_witnesses(written))
-    }
+        .explain_with_witnesses(move |world| for_liveness.borrow().explain_unavailable_lock(world))
 }

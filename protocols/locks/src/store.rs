@@ -31,6 +31,8 @@ pub struct Store {
     durable: DurableState,
     /// Expiry time of the lock on the monotonic clock.
     expires_at: LocalTime,
+    /// The worker that was last granted the lock since this store booted, for the view.
+    grantee: Option<NodeId>,
 }
 
 impl Store {
@@ -40,7 +42,13 @@ impl Store {
             persistence: config.persistence(),
             durable: DurableState::default(),
             expires_at: LocalTime::ZERO,
+            grantee: None,
         }
+    }
+
+    /// Returns the attempt that was granted the lock and has not released it. It may have expired.
+    pub(super) fn granted_attempt(&self) -> Option<Value> {
+        self.durable.held.map(|held| held.value)
     }
 
     fn persist(&self, cx: &mut Context<'_, Store>) {
@@ -69,6 +77,7 @@ impl Store {
         self.durable.held = Some(LockGrant { value, until: cx.wall_clock() + ttl, ttl });
         self.persist(cx);
         self.expires_at = cx.now() + ttl;
+        self.grantee = Some(from);
         cx.send(from, Message::Granted(value, self.durable.token));
     }
 }
@@ -104,6 +113,11 @@ impl Node for Store {
         view.field("token", self.durable.token.0);
         if let Some(held) = self.durable.held {
             view.field("until", held.until);
+        }
+        match (self.durable.held, self.grantee) {
+            (Some(_), Some(worker)) => view.field("holder", worker),
+            (Some(_), None) => view.field("holder", "from before the restart"),
+            (None, _) => view.field("holder", "none"),
         }
     }
 }

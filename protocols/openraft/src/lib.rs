@@ -2,6 +2,7 @@
 #![doc = include_str!("../page.md")]
 
 mod compat;
+mod monitors;
 mod network;
 mod runtime;
 mod server;
@@ -14,12 +15,10 @@ pub use runtime::TaskRuntime;
 #[doc(hidden)]
 pub use crate::compat::root::*;
 
-use openraft::{ServerState, SnapshotPolicy};
-use server::ServerStatus;
+use openraft::SnapshotPolicy;
 use squall::TaskNode;
 use squall::prelude::*;
 use squall::{ProtocolSubject, Subject};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// The Raft protocol as implemented by the `openraft` crate.
@@ -140,38 +139,6 @@ impl Protocol for OpenRaft {
     }
 
     fn properties(_: &Config) -> Properties<OpenRaft> {
-        let mut leaders: BTreeMap<u64, (NodeId, EventId)> = BTreeMap::new();
-        let mut first_leader = None;
-        Properties::none()
-            .always("election-safety", "No term has two leaders.", move |world, _| {
-                for (id, status) in server_statuses(world) {
-                    let (state, term) = status.role.get();
-                    if state != ServerState::Leader {
-                        continue;
-                    }
-                    let (first, since) = *leaders.entry(term).or_insert((id, world.event()));
-                    if first != id {
-                        let message = format!("{first} and {id} both lead term {term}");
-                        return Err(
-                            PropertyFailure::new("two-leaders", message).with_witnesses([since])
-                        );
-                    }
-                }
-                Ok(())
-            })
-            .sometimes("leader-change", "A second server is elected.", move |_, moment| {
-                let Moment::Mark(id, "leader-elected") = moment else { return false };
-                *first_leader.get_or_insert(id) != id
-            })
-            .eventually("all-applied", "All servers have applied the same entries.", |world, _| {
-                let mut applied = server_statuses(world).map(|(_, status)| status.machine.borrow());
-                let Some(first) = applied.next() else { return false };
-                first.last.is_some() && applied.all(|other| *other == *first)
-            })
+        monitors::properties()
     }
-}
-
-/// Returns the status of each running server that is at rest.
-fn server_statuses(world: &dyn World<OpenRaft>) -> impl Iterator<Item = (NodeId, &ServerStatus)> {
-    at_rest(world).filter_map(|(id, node)| Some((id, node.exposed::<ServerStatus>()?)))
 }

@@ -1,7 +1,7 @@
 //! Checks that leases and sessions last for their full TTL, measured from the owner's last renewal.
 
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 
 #[doc(hidden)]
@@ -34,13 +34,40 @@ pub struct LeaseMonitor<K> {
     leases: BTreeMap<NodeId, (HeldLease<K>, Time, EventId)>,
     /// The highest number of log entries that any server has applied.
     max_applied: u64,
+    servers: BTreeMap<NodeId, ServerRecord>,
+    /// The latest decision to expire each lease, by the lease's name.
+    expiries: BTreeMap<String, Expiry>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct ServerRecord {
+    is_leader: bool,
+    /// When the server last gained or lost the leadership.
+    role_changed: Option<(Time, EventId)>,
+    /// The number of the server's expiries that have been recorded.
+    expiry_count: usize,
+}
+
+/// A server's decision that a lease has expired.
+#[derive(Clone, Copy, Debug)]
+struct Expiry {
+    server: NodeId,
+    record: ServerRecord,
+    at: Time,
+    event: EventId,
 }
 
 impl<K: Copy + Display> LeaseMonitor<K> {
     /// Creates an empty monitor. Violation messages refer to a lease as `noun`.
     #[must_use]
     pub const fn new(noun: &'static str) -> LeaseMonitor<K> {
-        LeaseMonitor { noun, leases: BTreeMap::new(), max_applied: 0 }
+        LeaseMonitor {
+            noun,
+            leases: BTreeMap::new(),
+            max_applied: 0,
+            servers: BTreeMap::new(),
+            expiries: BTreeMap::new(),
+        }
     }
 
     /// Records the lease held by `owner`. Call this whenever the owner becomes idle, so that a
@@ -54,6 +81,26 @@ impl<K: Copy + Display> LeaseMonitor<K> {
         if self.leases.get(&owner).is_none_or(|(before, ..)| before.since != lease.since) {
             let requested_at = world.time().as_nanos().saturating_sub(lease.took.as_nanos());
             self.leases.insert(owner, (lease, Time::from_nanos(requested_at), world.event()));
+        }
+    }
+
+    /// Records a server's role, and the leases that it has declared expired since it booted, in
+    /// order. Call this whenever the server becomes idle, so that a violation can cite the expiry.
+    pub fn observe_server<P: Protocol>(
+        &mut self,
+        world: &dyn World<P>,
+        server: NodeId,
+        is_leader: bool,
+        expired: &[K],
+    ) {
+        let record = self.servers.entry(server).or_default();
+        if std::mem::replace(&mut record.is_leader, is_leader) != is_leader {
+            record.role_changed = Some((world.time(), world.event()));
+        }
+        let recorded = std::mem::replace(&mut record.expiry_count, expired.len());
+        for lease in expired.iter().skip(recorded) {
+            let expiry = Expiry { server, record: *record, at: world.time(), event: world.event() };
+            self.expiries.insert(lease.to_string(), expiry);
         }
     }
 
@@ -79,13 +126,29 @@ impl<K: Copy + Display> LeaseMonitor<K> {
         let Some((owner, (lease, since, event))) = self.leases.iter().find(ended_early) else {
             return Ok(());
         };
-        let message = format!(
-            "{} {} of {} ended {} after it was renewed, but should last {ttl}.",
+        let mut message = format!(
+            "{} {} of {} ended at {}, {} after its renewal (confirmed at {event}), but should last \
+             {ttl}.",
             self.noun,
             lease.key,
             world.name(*owner),
+            world.event(),
             now.since(*since),
         );
-        Err(PropertyFailure::new("ended-early", message).with_witnesses([*event]))
+        let mut witnesses = BTreeSet::from([*event, world.event()]);
+        if let Some(Expiry { server, record, at, event }) =
+            self.expiries.get(&lease.key.to_string())
+        {
+            message += &format!(" {} asked to end it as expired at {event}", world.name(*server));
+            witnesses.insert(*event);
+            if let Some((changed_at, changed)) = record.role_changed {
+                let change = if record.is_leader { "became" } else { "ceased to be" };
+                message +=
+                    &format!(", {} after it {change} leader at {changed}", at.since(changed_at));
+                witnesses.insert(changed);
+            }
+            message.push('.');
+        }
+        Err(PropertyFailure::new("ended-early", message).with_witnesses(witnesses))
     }
 }

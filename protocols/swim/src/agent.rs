@@ -41,6 +41,8 @@ pub struct Agent {
     pub(super) failed: BTreeMap<NodeId, Member>,
     /// Members whose records were changed by the last handler.
     changed_members: Vec<NodeId>,
+    /// For the view: the first few of the members that were changed most recently.
+    last_changed: Vec<NodeId>,
 }
 
 /// A node's progress in joining or leaving the cluster.
@@ -79,6 +81,8 @@ pub enum Timer {
 
 /// CPU time needed to handle one message.
 const MESSAGE_CPU_TIME: Span = Span::micros(100);
+/// Maximum number of changed member records in the view.
+const SHOWN_CHANGES_MAX: usize = 3;
 
 impl Agent {
     /// Creates the agent for a booting node.
@@ -106,6 +110,7 @@ impl Agent {
             relays: BTreeMap::new(),
             failed: BTreeMap::new(),
             changed_members: Vec::new(),
+            last_changed: Vec::new(),
         }
     }
 
@@ -137,6 +142,12 @@ impl Agent {
     }
 
     pub(super) fn mark_changed(&mut self, node: NodeId) {
+        if self.changed_members.is_empty() {
+            self.last_changed.clear();
+        }
+        if self.last_changed.len() < SHOWN_CHANGES_MAX && !self.last_changed.contains(&node) {
+            self.last_changed.push(node);
+        }
         self.changed_members.push(node);
     }
 
@@ -236,6 +247,11 @@ impl Node for Agent {
         view.field("suspect", self.members.count(Status::Suspect));
         view.field("dead", self.members.count(Status::Dead));
         view.field("health", self.health_score);
+        let changes = self.last_changed.iter().map(|node| match self.member_state(*node) {
+            Some((incarnation, status)) => format!("{node} {} ({})", status.name(), incarnation.0),
+            None => format!("{node} forgotten"),
+        });
+        view.field("latest", changes.collect::<Vec<_>>().join(", "));
     }
 
     fn kind(message: &Message) -> Cow<'static, str> {

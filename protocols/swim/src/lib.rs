@@ -6,6 +6,7 @@ mod broadcast_queue;
 mod compat;
 mod config;
 mod dissemination;
+mod evidence;
 mod members;
 mod message;
 mod monitors;

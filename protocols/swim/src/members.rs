@@ -28,6 +28,17 @@ impl Member {
     }
 }
 
+impl Status {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            Status::Alive => "alive",
+            Status::Suspect => "suspect",
+            Status::Dead => "dead",
+            Status::Left => "left",
+        }
+    }
+}
+
 /// All members that a node knows about, including the node itself.
 #[derive(Debug, Default)]
 pub(super) struct Members {

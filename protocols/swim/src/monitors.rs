@@ -6,25 +6,30 @@
 use super::Swim;
 use super::agent::Agent;
 use super::config::Config;
+use super::evidence::{Evidence, MemberRecord};
 use super::message::{Incarnation, Status};
 use super::scale;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Swim>;
 
 pub(super) fn properties() -> Properties<Swim> {
-    let (mut incarnation_order, mut crashes) =
-        (IncarnationOrderMonitor::default(), CrashDetectionMonitor::default());
+    let evidence = Rc::new(RefCell::new(Evidence::default()));
+    let (for_order, for_convergence) = (evidence.clone(), evidence.clone());
+    let mut crashes = CrashDetectionMonitor { evidence: evidence.clone(), ..Default::default() };
     let (mut convergence, mut false_positives) =
         (ConvergenceMonitor::default(), FalsePositiveCounter::default());
     Properties::none()
+        .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .measure(move |world, moment, gauge| false_positives.observe(world, moment, gauge))
         .always(
             "incarnation-order",
             "No node goes back to an older incarnation of a member, nor, within one incarnation, \
              from suspect or dead to alive (SWIM §4.2).",
-            move |world, moment| incarnation_order.observe(world, moment),
+            move |world, moment| check_incarnation_order(world, moment, &for_order.borrow()),
         )
         .always(
             "crash-known",
@@ -37,7 +42,7 @@ pub(super) fn properties() -> Properties<Swim> {
             "All members agree that the membership is exactly the set of running nodes.",
             move |world, moment| convergence.observe(world, moment),
         )
-        .explain_failure(describe_disagreement)
+        .explain_with_witnesses(move |world| explain_disagreement(world, &for_convergence.borrow()))
 }
 
 /// Counts false positives. Stores, for each pair of nodes, the incarnation in which the first last
@@ -82,57 +87,34 @@ fn detection_bound(config: &Config, size: u32, down: u32) -> Span {
     probe_time + scale::max_suspicion_timeout(config, size) + gossip_time
 }
 
-/// Checks `incarnation-order`. Stores each node's latest state for every member, and the event that
-/// set the state.
-#[derive(Default)]
-struct IncarnationOrderMonitor(Vec<Vec<Option<(MemberState, EventId)>>>);
-
-type MemberState = (Incarnation, Status);
-
-impl IncarnationOrderMonitor {
-    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
-        self.0.resize_with(world.size() as usize, Vec::new);
-        if let Moment::Down(id) = moment {
-            self.0[id.index()].clear();
-        }
-        let Some((id, agent)) = moment.node_at_rest(world) else { return Ok(()) };
-        let row = &mut self.0[id.index()];
-        for node in agent.changed_members() {
-            let now = agent.member_state(*node).map(|state| (state, world.event()));
-            row.resize(row.len().max(node.index() + 1), None);
-            let before = std::mem::replace(&mut row[node.index()], now);
-            if let (Some((before, event)), Some((now, _))) = (before, now)
-                && now < before
-            {
-                return Err(
-                    regression_failure(world, (id, *node), before, now).with_witnesses([event])
-                );
-            }
-        }
-        Ok(())
-    }
-}
-
-fn regression_failure(
+/// Checks `incarnation-order` by comparing the records that a node changed with their previous
+/// states.
+fn check_incarnation_order(
     world: Cluster<'_>,
-    (id, node): (NodeId, NodeId),
-    before: MemberState,
-    now: MemberState,
-) -> PropertyFailure {
-    let describe = |(incarnation, status): MemberState| {
-        let status_name = match status {
-            Status::Alive => "alive",
-            Status::Suspect => "suspect",
-            Status::Dead => "dead",
-            Status::Left => "left",
-        };
-        format!("{status_name} in incarnation {}", incarnation.0)
-    };
-    let (name, node) = (world.name(id), world.name(node));
-    let reason = if now.0 < before.0 { "older-incarnation" } else { "milder-claim" };
-    let message =
-        format!("{name} had {node} as {}, but now as {}.", describe(before), describe(now));
-    PropertyFailure::new(reason, message)
+    moment: Moment,
+    evidence: &Evidence,
+) -> Result<(), PropertyFailure> {
+    let Some((id, agent)) = moment.node_at_rest(world) else { return Ok(()) };
+    for node in agent.changed_members() {
+        if let Some(record @ MemberRecord { state: Some(before), since }) =
+            evidence.member(id, *node)
+            && let Some(now) = agent.member_state(*node)
+            && now < before
+        {
+            let reason = if now.0 < before.0 { "older-incarnation" } else { "milder-claim" };
+            let replacement = MemberRecord { state: Some(now), since: world.event() };
+            let message = format!(
+                "{} {}, but then went back and {}.",
+                world.name(id),
+                record.describe(&world.name(*node)),
+                replacement.describe("it")
+            );
+            return Err(
+                PropertyFailure::new(reason, message).with_witnesses([since, world.event()])
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Checks `crash-known` by tracking each node's uptime and the deadline for detecting each crash.
@@ -142,6 +124,7 @@ struct CrashDetectionMonitor {
     down: u32,
     /// Maps each detection deadline and crashed node to the time of the crash.
     deadlines: BTreeMap<(Time, NodeId), Time>,
+    evidence: Rc<RefCell<Evidence>>,
 }
 
 /// The observed up or down state of one node.
@@ -218,13 +201,7 @@ impl CrashDetectionMonitor {
                 _ if due > now => recheck_at = recheck_at.max(Some(due)),
                 None => recheck_at = recheck_at.max(Some(now + world.config().gossip_interval)),
                 Some(agent) if agent.is_member() && lists_member(agent, node) => {
-                    let (name, crashed) = (world.name(id), world.name(node));
-                    let elapsed = now.since(at);
-                    let message =
-                        format!("{crashed} crashed {elapsed} ago, and {name} still lists it.");
-                    return Err(
-                        PropertyFailure::new("unknown", message).with_witnesses([crash.crash])
-                    );
+                    return Err(self.undetected_crash(world, id, node));
                 }
                 Some(_) => {}
             }
@@ -233,6 +210,26 @@ impl CrashDetectionMonitor {
             self.deadlines.insert((later, node), at);
         }
         Ok(())
+    }
+
+    /// Builds the violation for an `observer` that still lists the crashed `node`.
+    fn undetected_crash(
+        &self,
+        world: Cluster<'_>,
+        observer: NodeId,
+        node: NodeId,
+    ) -> PropertyFailure {
+        let NodeUptime { since, crash, .. } = self.nodes[node.index()];
+        let (name, crashed) = (world.name(observer), world.name(node));
+        let elapsed = world.time().since(since);
+        let mut message =
+            format!("{crashed} crashed at {crash}, {elapsed} ago, but {name} still lists it.");
+        let mut witnesses = BTreeSet::from([crash]);
+        if let Some(record) = self.evidence.borrow().member(observer, node) {
+            message += &format!(" {name} last {}.", record.describe("it"));
+            witnesses.insert(record.since);
+        }
+        PropertyFailure::new("unknown", message).with_witnesses(witnesses)
     }
 }
 
@@ -243,7 +240,7 @@ fn lists_member(agent: &Agent, node: NodeId) -> bool {
 }
 
 /// Describes the first incorrect entry found in any node's member list.
-fn describe_disagreement(world: Cluster<'_>) -> String {
+fn explain_disagreement(world: Cluster<'_>, evidence: &Evidence) -> (String, Vec<EventId>) {
     let present = |id| world.node(id).is_some_and(Agent::is_member);
     let members = || at_rest(world).filter(|(_, agent)| agent.is_member());
     let nodes = || (0..world.size()).map(NodeId::node);
@@ -253,14 +250,46 @@ fn describe_disagreement(world: Cluster<'_>) -> String {
             .map(|node| (id, node))
     };
     let Some((id, node)) = members().find_map(find_mismatch) else {
-        return "there are no members".into();
+        return ("there are no members".into(), Vec::new());
     };
     let (name, other) = (world.name(id), world.name(node));
+    let (mut clauses, mut witnesses) = (Vec::new(), Vec::new());
+    let mut cite = |event: Option<EventId>, describe: &dyn Fn(EventId) -> String| {
+        clauses.extend(event.map(describe));
+        witnesses.extend(event);
+    };
+    let record = evidence.member(id, node);
+    match record {
+        Some(record) => cite(Some(record.since), &|_| format!("{name} {}", record.describe("it"))),
+        None => cite(evidence.node(id).and_then(|observer| observer.booted), &|event| {
+            format!("{name} has not heard of it since it booted at {event}")
+        }),
+    }
+    let life = evidence.node(node);
+    let (crashed, left) = life.map_or((None, None), |life| (life.crashed, life.left));
     if present(node) {
+        let restarted = crashed.and(life.and_then(|life| life.booted));
+        cite(restarted, &|event| format!("{other} restarted at {event}"));
+        let own = world.node(node).and_then(|agent| agent.member_state(node));
+        let incarnation = own.map_or(0, |(incarnation, _)| incarnation.0);
+        cite(life.and_then(|life| life.refuted), &|event| {
+            format!("{other} last refuted a claim at {event}, and is in incarnation {incarnation}")
+        });
+        // The record that dropped the member did the damage.
+        witnesses.reverse();
+    } else {
+        cite(crashed.filter(|_| !world.is_up(node)), &|event| {
+            format!("{other} crashed at {event}")
+        });
+        cite(left, &|event| format!("{other} left at {event}"));
+        witnesses.sort_unstable();
+    }
+    let problem = if present(node) {
         format!("{name} does not list {other}, which is a member")
     } else {
         format!("{name} lists {other}, which is not a member")
-    }
+    };
+    (format!("{problem}. {}", clauses.join("; ")), witnesses)
 }
 
 /// Checks `membership-converges` by tracking which nodes consider themselves members and which

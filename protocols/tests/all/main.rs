@@ -11,6 +11,7 @@ mod cassandra;
 mod consul;
 mod etcd;
 mod eureka;
+mod evidence;
 #[cfg(feature = "foca")]
 mod foca;
 mod helpers;
