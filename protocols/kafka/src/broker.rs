@@ -472,5 +472,10 @@ impl Node for Broker {
             format!("{partition} {}/{}", replica.high_watermark, replica.log.end_offset())
         });
         view.field("committed", logs.collect::<Vec<_>>().join(", "));
+        let led = self.replicas.values().filter(|replica| replica.leader_state.is_some());
+        let in_sync = led.map(|Replica { partition, state, .. }| {
+            format!("{partition} {} of {}", state.isr.len(), state.replicas.len())
+        });
+        view.field("in-sync", in_sync.collect::<Vec<_>>().join(", "));
     }
 }

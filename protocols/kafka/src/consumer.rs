@@ -95,6 +95,27 @@ impl Consumer {
         self.unprocessed.is_empty().then_some(position.offset)
     }
 
+    /// Returns the generation of which the consumer is a member.
+    pub(super) fn generation(&self) -> Option<u32> {
+        match self.membership {
+            Membership::In(generation) => Some(generation),
+            Membership::Out(_) | Membership::Joining => None,
+        }
+    }
+
+    /// Returns the number of records that were polled but not yet processed.
+    pub(super) fn unprocessed_count(&self) -> usize {
+        self.unprocessed.len()
+    }
+
+    /// Returns each partition that is being read, with its fetch offset and committed offset.
+    pub(super) fn read_offsets(&self) -> impl Iterator<Item = (Partition, u64, Option<u64>)> {
+        self.assignments.iter().filter_map(|(partition, assignment)| {
+            let committed = assignment.committed.map(|position| position.offset);
+            Some((*partition, assignment.fetch_position?.offset, committed))
+        })
+    }
+
     /// Moves fetched records to the processing queue, once the previous batch has been processed.
     /// Also commits offsets or rejoins the group when required.
     fn poll(&mut self, cx: &mut Cx<'_>) {
@@ -375,5 +396,9 @@ impl Node for Consumer {
         };
         view.field("read", self.assignments.iter().map(describe).collect::<Vec<_>>().join(", "));
         view.field("at-work", self.unprocessed.len());
+        let committed = self.read_offsets().filter_map(|(partition, _, committed)| {
+            committed.map(|offset| format!("{partition} to {offset}"))
+        });
+        view.field("committed", committed.collect::<Vec<_>>().join(", "));
     }
 }

@@ -2,6 +2,7 @@
 //! that clients sent, the partition logs and the records that consumers processed.
 
 use super::consumer::{ConsumedRecord, PROCESSED_LOG};
+use super::evidence::{Evidence, SentRecord, Sighting};
 use super::log::{EntryPayload, Epoch, Partition};
 use super::{
     Broker, DUPLICATE_RECORDS, Kafka, LOST_RECORDS, Member, REPROCESSED_RECORDS, SKIPPED_RECORDS,
@@ -12,61 +13,48 @@ use squall::check_histories::{
 };
 use squall::models::Datum;
 use squall::prelude::*;
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-type Cluster<'a> = &'a dyn World<Kafka>;
-type SendHistory = HistoryOf<Kafka>;
+pub(super) type Cluster<'a> = &'a dyn World<Kafka>;
+pub(super) type SendHistory = HistoryOf<Kafka>;
+/// A text without a final full stop, and the events that it cites. The last event did the damage.
+pub(super) type Explanation = (String, Vec<EventId>);
 /// The offsets and values returned by one poll, grouped by key.
 type PollResult = BTreeMap<u32, Vec<(u64, Datum)>>;
 
 pub(super) fn properties() -> Properties<Kafka> {
     let mut committed = CommittedEntries::default();
-    let reports = Rc::new(ReportCache::default());
-    let [kept_reports, processed_reports, duplicate_reports, order_reports] =
-        [(); 4].map(|()| Rc::clone(&reports));
+    let checks = Rc::new(FinalChecks::default());
+    let [observed, truncated, kept, processed, once, in_order, lagging] =
+        [(); 7].map(|()| Rc::clone(&checks));
     Properties::none()
+        .observe(move |world, moment| observed.evidence.borrow_mut().observe(world, moment))
         .always(
             "committed-stays",
             "No replica truncates a committed entry.",
-            move |world, moment| committed.check_truncations(world, moment),
+            move |world, moment| committed.check_truncations(world, moment, &truncated.evidence),
         )
         .always_at_end(
             "records-kept",
             "An acknowledged record stays in its partition.",
-            move |world, history| {
-                let report = kept_reports.partitions_report(world, history);
-                check_findings(history, report, is_lost_write, |finding| {
-                    let send = describe_acknowledged_send(history, finding);
-                    ("lost", format!("{send}, but is missing from its partition"))
-                })
-            },
+            move |world, history| kept.check_kept(world, history),
         )
         .always_at_end(
             "records-worked-on",
             "The group skips no acknowledged record.",
-            move |world, history| {
-                let first_offsets = first_processed_offsets(world);
-                let report = processed_reports.polls_report(world, history);
-                check_findings(history, report, is_lost_write, |finding| {
-                    describe_skipped_record(history, finding, &first_offsets)
-                })
-            },
+            move |world, history| processed.check_processed(world, history),
         )
         .always_at_end("records-once", "No record is written twice.", move |world, history| {
-            check_anomalies(duplicate_reports.combined_report(world, history), history, |kind| {
-                kind == KafkaAnomaly::Duplicate
-            })
+            once.check_anomalies(world, history, |kind| kind == KafkaAnomaly::Duplicate)
         })
         .always_at_end(
             "records-in-order",
             "A partition has one record at each offset, in the order in which they were sent, and \
              polls return them in that order.",
             move |world, history| {
-                check_anomalies(order_reports.combined_report(world, history), history, |kind| {
-                    kind != KafkaAnomaly::LostWrite
-                })
+                in_order.check_anomalies(world, history, |kind| kind != KafkaAnomaly::LostWrite)
             },
         )
         .sometimes(
@@ -75,12 +63,12 @@ pub(super) fn properties() -> Properties<Kafka> {
             has_refused_record,
         )
         .eventually("caught-up", "The group has processed every committed record.", |world, _| {
-            describe_group_lag(world).is_none()
+            find_group_lag(world).is_none()
         })
-        .explain_failure(|world| {
-            describe_group_lag(world).unwrap_or_else(|| "the group never caught up".to_string())
+        .explain_with_witnesses(move |world| explain_group_lag(world, &lagging.evidence.borrow()))
+        .measure_at_end(move |world, ops, gauge| {
+            record_measures(&checks.reports, world, ops, gauge)
         })
-        .measure_at_end(move |world, ops, gauge| record_measures(&reports, world, ops, gauge))
 }
 
 fn has_refused_record(world: Cluster<'_>, moment: Moment) -> bool {
@@ -88,20 +76,47 @@ fn has_refused_record(world: Cluster<'_>, moment: Moment) -> bool {
     matches!(node, Some((_, Member::Broker(broker))) if broker.has_refused_record)
 }
 
-/// Returns the reason code and the message for an acknowledged record that the group never polled.
-fn describe_skipped_record(
-    history: &SendHistory,
-    finding: &KafkaFinding,
-    first_offsets: &BTreeMap<u32, u64>,
-) -> (&'static str, String) {
-    let is_older = acknowledged_offset(history, finding)
-        .is_some_and(|(key, offset)| first_offsets.get(&key).is_none_or(|first| offset < *first));
-    let (reason, explanation) = if is_older {
-        ("older-than-the-group", "the group started at a later offset")
-    } else {
-        ("passed-over", "the group skipped it")
-    };
-    (reason, format!("{}, and {explanation}", describe_acknowledged_send(history, finding)))
+/// The state that the end-of-run checks share.
+#[derive(Default)]
+struct FinalChecks {
+    reports: ReportCache,
+    evidence: RefCell<Evidence>,
+}
+
+impl FinalChecks {
+    fn check_kept(&self, world: Cluster<'_>, history: &SendHistory) -> Result<(), PropertyFailure> {
+        check_findings(self.reports.partitions_report(world, history), is_lost_write, |finding| {
+            let sent = *SentRecord::in_finding(history, finding).first()?;
+            Some(("lost", self.evidence.borrow().explain_lost(world, sent)))
+        })
+    }
+
+    fn check_processed(
+        &self,
+        world: Cluster<'_>,
+        history: &SendHistory,
+    ) -> Result<(), PropertyFailure> {
+        check_findings(self.reports.polls_report(world, history), is_lost_write, |finding| {
+            let sent = *SentRecord::in_finding(history, finding).first()?;
+            let first = first_processed_offsets(world).get(&sent.key).copied();
+            let is_older = sent.offset.is_some_and(|it| first.is_none_or(|first| it < first));
+            let reason = if is_older { "older-than-the-group" } else { "passed-over" };
+            Some((reason, self.evidence.borrow().explain_skipped(world, sent)))
+        })
+    }
+
+    fn check_anomalies(
+        &self,
+        world: Cluster<'_>,
+        history: &SendHistory,
+        is_selected: impl Fn(KafkaAnomaly) -> bool,
+    ) -> Result<(), PropertyFailure> {
+        check_findings(self.reports.combined_report(world, history), is_selected, |finding| {
+            let (evidence, sightings) = (self.evidence.borrow(), sightings(world, history));
+            let explanation = evidence.explain_anomaly(world, history, (finding, &sightings));
+            Some((finding.kind.name(), explanation))
+        })
+    }
 }
 
 /// Checker reports for the end of a run. Each report is computed once and shared by several
@@ -223,22 +238,18 @@ fn is_lost_write(kind: KafkaAnomaly) -> bool {
     kind == KafkaAnomaly::LostWrite
 }
 
-/// Describes the acknowledged send that a finding refers to.
-fn describe_acknowledged_send(history: &SendHistory, finding: &KafkaFinding) -> String {
-    let call = &history.operations[finding.operations[0].get()];
-    let response = call.answer().map_or_else(String::new, ToString::to_string);
-    format!("{}'s `{}` was acknowledged {response}", call.process, call.operation)
-}
-
-/// Returns the key and offset of the send that a finding refers to, if the offset was acknowledged.
-fn acknowledged_offset(history: &SendHistory, finding: &KafkaFinding) -> Option<(u32, u64)> {
-    let call = &history.operations[finding.operations[0].get()];
-    match (call.operation.0.first()?, call.answer()?.0.first()?) {
-        (KafkaStep::Send { key, .. }, KafkaStepResult::Sent(offset)) => {
-            Some((key.number()? as u32, (*offset)?))
-        }
-        _ => None,
-    }
+/// Returns the offsets at which clients, consumers and the final logs have each record.
+fn sightings(world: Cluster<'_>, history: &SendHistory) -> Vec<Sighting> {
+    let acknowledged = SentRecord::all(history)
+        .filter_map(|it| Some(Sighting { key: it.key, offset: it.offset?, value: it.value }));
+    let processed = processed_records(world)
+        .map(|(_, ConsumedRecord { key, offset, value, .. })| Sighting { key, offset, value });
+    let stored = read_committed_records(world).into_iter().flat_map(|(key, log)| {
+        log.into_iter().filter_map(move |(offset, value)| {
+            Some(Sighting { key, offset, value: value.number()? })
+        })
+    });
+    acknowledged.chain(processed).chain(stored).collect()
 }
 
 /// Returns the lowest offset that the group has processed for each key.
@@ -253,35 +264,22 @@ fn first_processed_offsets(world: Cluster<'_>) -> BTreeMap<u32, u64> {
     first
 }
 
-/// Fails on the first finding of a selected kind, using the checker's own description.
-fn check_anomalies(
-    report: &KafkaReport,
-    history: &SendHistory,
-    is_selected: impl Fn(KafkaAnomaly) -> bool,
-) -> Result<(), PropertyFailure> {
-    check_findings(history, report, is_selected, |finding| {
-        (finding.kind.name(), finding.problem().to_string())
-    })
-}
-
-/// Fails on the first finding of a selected kind, with the client operations involved as witnesses.
+/// Fails on the first finding of a selected kind. `explain` returns the reason code and the
+/// explanation, or `None` to use those of the checker.
 fn check_findings(
-    history: &SendHistory,
     report: &KafkaReport,
     is_selected: impl Fn(KafkaAnomaly) -> bool,
-    describe: impl Fn(&KafkaFinding) -> (&'static str, String),
+    explain: impl Fn(&KafkaFinding) -> Option<(&'static str, Explanation)>,
 ) -> Result<(), PropertyFailure> {
     let mut found = report.findings.iter().filter(|finding| is_selected(finding.kind));
     let Some(first) = found.next() else { return Ok(()) };
     let more = match found.count() {
         0 => String::new(),
-        count => format!("; {count} more like it"),
+        count => format!(" {count} more like it."),
     };
-    let calls = first.operations.iter().filter_map(|index| history.operations.get(index.get()));
-    let events = calls.flat_map(|call| [Some(call.invoked), call.completed()]);
-    let (reason, message) = describe(first);
-    let failure = PropertyFailure::new(reason, format!("{message}{more}."));
-    Err(failure.with_witnesses(events.flatten().map(EventId)))
+    let (reason, (message, witnesses)) = explain(first)
+        .unwrap_or_else(|| (first.kind.name(), (first.problem().to_string(), Vec::new())));
+    Err(PropertyFailure::new(reason, format!("{message}.{more}")).with_witnesses(witnesses))
 }
 
 /// The epoch of each committed entry, and the event at which the commit was observed.
@@ -293,18 +291,23 @@ impl CommittedEntries {
         &mut self,
         world: Cluster<'_>,
         moment: Moment,
+        evidence: &RefCell<Evidence>,
     ) -> Result<(), PropertyFailure> {
         let Some((id, Member::Broker(broker))) = moment.node_at_rest(world) else { return Ok(()) };
         for (partition, first) in &broker.truncations {
             let known = self.0.get(partition).and_then(|log| log.get(first.offset as usize));
             if let Some((_, event)) = known.filter(|(epoch, _)| *epoch == first.epoch) {
-                let (name, offset) = (world.name(id), first.offset);
+                let (name, offset, now) = (world.name(id), first.offset, world.event());
+                let (details, mut witnesses) =
+                    evidence.borrow().logs.explain_truncation(world, (id, *partition), offset);
                 let message = format!(
-                    "{name} truncated offset {offset} of {partition}, committed at {event}."
+                    "Offset {offset} of {partition} was committed at {event}, but {name} truncated \
+                     it at {now}.{details}"
                 );
-                return Err(
-                    PropertyFailure::new("committed-cut-off", message).with_witnesses([*event])
-                );
+                witnesses.push(*event);
+                witnesses.sort();
+                let failure = PropertyFailure::new("committed-cut-off", message);
+                return Err(failure.with_witnesses(witnesses));
             }
         }
         for partition in broker.replicas.keys() {
@@ -317,26 +320,53 @@ impl CommittedEntries {
     }
 }
 
-/// Describes how the group is lagging, or returns `None` if it has processed every committed
-/// record.
-fn describe_group_lag(world: Cluster<'_>) -> Option<String> {
+/// The way in which the group is behind in a partition.
+enum Lag {
+    NoLeader,
+    /// `processed` is `None` if no consumer has processed all that it has polled.
+    Behind {
+        processed: Option<u64>,
+        total: u64,
+    },
+}
+
+/// Returns a partition with a committed record that the group has not processed.
+fn find_group_lag(world: Cluster<'_>) -> Option<(Partition, Lag)> {
     (0..world.config().partitions.get()).map(Partition).find_map(|partition| {
         let Some(committed) =
             brokers_at_rest(world).find_map(|broker| broker.committed_entries(partition))
         else {
-            return Some(format!("{partition} has no leader"));
+            return Some((partition, Lag::NoLeader));
         };
         let processed = at_rest(world).filter_map(|(_, member)| match member {
             Member::Consumer(consumer) => consumer.processed_offset(partition),
             _ => None,
         });
         let (processed, total) = (processed.max(), committed.len() as u64);
-        match processed {
-            Some(processed) if processed >= total => None,
-            Some(processed) => {
-                Some(format!("{processed} of {total} records of {partition} are processed"))
-            }
-            None => Some(format!("no consumer has processed its polls of {partition}")),
-        }
+        let is_behind = processed.is_none_or(|processed| processed < total);
+        is_behind.then_some((partition, Lag::Behind { processed, total }))
     })
+}
+
+fn explain_group_lag(world: Cluster<'_>, evidence: &Evidence) -> Explanation {
+    let Some((partition, lag)) = find_group_lag(world) else {
+        return ("the group never caught up".to_string(), Vec::new());
+    };
+    let (problem, cause) = match lag {
+        Lag::NoLeader => (
+            format!("{partition} has no leader"),
+            evidence.logs.explain_no_leader(world, partition),
+        ),
+        Lag::Behind { processed, total } => {
+            let problem = match processed {
+                Some(count) => format!("{count} of {total} records of {partition} are processed"),
+                None => format!("the group is behind on the {total} records of {partition}"),
+            };
+            (problem, evidence.group.explain_lag(world, partition))
+        }
+    };
+    match cause {
+        Some((cause, witnesses)) => (format!("{problem}. {cause}"), witnesses),
+        None => (problem, Vec::new()),
+    }
 }

@@ -125,6 +125,20 @@ impl Bank {
         &self.state.credited
     }
 
+    /// Returns true if the bank has stored the idempotency key of a payment.
+    pub(super) fn has_key(&self, number: u64) -> bool {
+        self.state.keys.contains(&number)
+    }
+
+    /// Returns the numbers of the outgoing payments that have not been acknowledged.
+    pub(super) fn unacknowledged_payments(&self) -> impl Iterator<Item = u64> {
+        self.state.outbox.keys().copied()
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.state.ledger
+    }
+
     /// Returns true if every outgoing payment has been acknowledged.
     pub(super) fn is_idle(&self) -> bool {
         self.state.outbox.is_empty()
@@ -316,5 +330,6 @@ impl Node for Bank {
         view.field("accounts", self.state.ledger.format_balances());
         view.field("outbox", self.state.outbox.len());
         view.field("given", self.state.credited.len());
+        view.field("keys", self.state.keys.len());
     }
 }

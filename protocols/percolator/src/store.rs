@@ -30,6 +30,22 @@ enum RowChange {
     RolledBack(Timestamp),
 }
 
+/// A summary of a change to a row, for views and monitors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct RowStep {
+    pub(super) key: Key,
+    /// The start timestamp of the transaction.
+    pub(super) start: Timestamp,
+    pub(super) action: RowAction,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RowAction {
+    Locked { is_primary: bool },
+    Committed(Timestamp),
+    RolledBack,
+}
+
 #[derive(Clone, Debug, PartialEq)]
 struct Lock {
     claim: Claim,
@@ -76,6 +92,8 @@ pub struct Store {
     /// boot.
     has_read_bound: bool,
     request_id: u64,
+    /// The latest change since the last boot.
+    pub(super) last_step: Option<RowStep>,
 }
 
 impl Store {
@@ -86,6 +104,7 @@ impl Store {
             max_read_ts: Timestamp::default(),
             has_read_bound: false,
             request_id: u64::from(boot.restarts),
+            last_step: None,
         }
     }
 
@@ -149,6 +168,17 @@ impl Store {
         let locks = self.table.rows.values().filter(|row| row.lock.is_some()).count();
         view.field("locks", locks);
         view.field("writes", self.table.rows.values().map(|row| row.writes.len()).sum::<usize>());
+        view.field("max-read", self.max_read_ts);
+        let Some(RowStep { key, start, action }) = self.last_step else {
+            return view.field("last", "none");
+        };
+        match action {
+            RowAction::Locked { .. } => view.field("last", format_args!("{start} locked {key}")),
+            RowAction::Committed(at) => {
+                view.field("last", format_args!("{start} committed {key} at {at}"));
+            }
+            RowAction::RolledBack => view.field("last", format_args!("{start} rolled back {key}")),
+        }
     }
 
     /// Responds with the latest value committed at or before `at`, unless the row is locked by a
@@ -281,6 +311,14 @@ impl Store {
     fn persist_change(&mut self, cx: &mut Cx<'_>, key: Key, change: RowChange) {
         cx.disk().log(LOG).append(&(key, change.clone()));
         cx.disk().sync();
+        let (start, action) = match &change {
+            RowChange::Locked(claim, ..) => {
+                (claim.start, RowAction::Locked { is_primary: claim.primary == key })
+            }
+            RowChange::Committed(start, commit) => (*start, RowAction::Committed(*commit)),
+            RowChange::RolledBack(start) => (*start, RowAction::RolledBack),
+        };
+        self.last_step = Some(RowStep { key, start, action });
         self.table.apply_change(key, change, cx.now());
     }
 }

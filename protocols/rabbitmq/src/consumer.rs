@@ -20,10 +20,10 @@ const REQUEST_TIMEOUT: Span = Span::secs(1);
 
 /// A message that was delivered to the consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Delivery {
-    channel: Channel,
-    tag: Tag,
-    message: queue::Message,
+pub(super) struct Delivery {
+    pub(super) channel: Channel,
+    pub(super) tag: Tag,
+    pub(super) message: queue::Message,
 }
 
 /// A RabbitMQ consumer.
@@ -33,7 +33,7 @@ pub struct Consumer {
     caller: Caller<Operation>,
     /// Index of the connected broker, modulo the number of brokers.
     broker_index: usize,
-    channel: Channel,
+    pub(super) channel: Channel,
     /// Tag of the last delivery on the current channel.
     last_tag: Tag,
     inbox: VecDeque<Delivery>,
@@ -43,6 +43,10 @@ pub struct Consumer {
     outbox: VecDeque<(Operation, u64)>,
     /// The most recent message whose acknowledgement the queue has confirmed.
     pub(super) last_acked: Option<u64>,
+    /// The most recent delivery. Used only by monitors.
+    pub(super) last_delivery: Option<Delivery>,
+    /// The most recent ack or nack, with the value of its message. Used only by monitors.
+    pub(super) last_response: Option<(Operation, u64)>,
 }
 
 impl Consumer {
@@ -57,6 +61,8 @@ impl Consumer {
             in_progress: None,
             outbox: VecDeque::new(),
             last_acked: None,
+            last_delivery: None,
+            last_response: None,
         }
     }
 
@@ -106,6 +112,7 @@ impl Consumer {
     }
 
     fn enqueue_request(&mut self, cx: &mut Cx<'_>, operation: Operation, message: u64) {
+        self.last_response = Some((operation.clone(), message));
         self.outbox.push_back((operation, message));
         if self.caller.pending().is_none() {
             self.send_request(cx);
@@ -117,6 +124,7 @@ impl Consumer {
             return;
         }
         self.last_tag = delivery.tag;
+        self.last_delivery = Some(delivery);
         if delivery.message.returns > 0 {
             cx.mark("redelivered");
         }
@@ -221,5 +229,14 @@ impl Consumer {
             view.field("message", message);
         }
         view.field("waiting", self.inbox.len());
+        // The upper half of the number is the restart count.
+        view.field("channel", self.channel.number as u32);
+        match &self.last_response {
+            Some((Operation::Ack(..), message)) => {
+                view.field("sent", format_args!("ack of {message}"))
+            }
+            Some((_, message)) => view.field("sent", format_args!("nack of {message}")),
+            None => view.field("sent", "nothing"),
+        }
     }
 }

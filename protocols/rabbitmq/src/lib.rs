@@ -9,6 +9,7 @@ mod consumer;
 mod monitors;
 mod operation;
 mod queue;
+mod timeline;
 
 pub use broker::Broker;
 pub use clients::Publishers;

@@ -3,40 +3,43 @@
 
 use super::consumer::PROCESSED_LOG;
 use super::operation::{Answer, Operation};
+use super::timeline::Timeline;
 use super::{Broker, Consumer, DEAD_LETTERS, Participant, REPROCESSED_MESSAGES, Rabbitmq};
 use squall::prelude::*;
 use squall_raft::Command;
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
 
-type Cluster<'a> = &'a dyn World<Rabbitmq>;
+pub(super) type Cluster<'a> = &'a dyn World<Rabbitmq>;
 type Verdict = Result<(), PropertyFailure>;
 
 pub(super) fn properties() -> Properties<Rabbitmq> {
     let (mut acked, mut started) = (AckHistory::default(), BTreeMap::new());
+    let timeline = Rc::new(RefCell::new(Timeline::default()));
+    let [observed, losses, acks, closes] = [(); 4].map(|()| Rc::clone(&timeline));
     Properties::none()
+        .observe(move |world, moment| observed.borrow_mut().observe(world, moment))
         .always_at_end(
             "messages-kept",
             "A confirmed message is in the queue, unless it was processed or is a dead letter.",
-            check_no_message_lost,
+            move |world, history| check_no_message_lost(world, history, &losses.borrow()),
         )
         .always(
             "acked-stays-gone",
             "An acknowledged message does not return to the queue.",
-            move |world, moment| acked.check_acked_not_requeued(world, moment),
+            move |world, moment| acked.check_acked_not_requeued(world, moment, &acks),
         )
         .always(
             "one-at-a-time",
             "No two consumers process the same message at once. RabbitMQ does not guarantee \
              this: a disconnected consumer may still be processing it.",
-            move |world, moment| check_exclusive_processing(&mut started, world, moment),
+            move |world, moment| check_exclusive_processing(&mut started, world, moment, &closes),
         )
         .eventually("queue-drains", "In the calm the queue is empty.", |world, _| {
             queue_depth(world) == Some(0)
         })
-        .explain_failure(|world| match queue_depth(world) {
-            Some(messages) => format!("{messages} messages are not acknowledged"),
-            None => "the queue has no leader".to_string(),
-        })
+        .explain_with_witnesses(move |world| explain_backlog(world, &timeline.borrow()))
         .measure_at_end(record_measures)
 }
 
@@ -61,13 +64,34 @@ fn queue_depth(world: Cluster<'_>) -> Option<usize> {
     Some(leader.queue().pending_messages().count())
 }
 
+fn explain_backlog(world: Cluster<'_>, timeline: &Timeline) -> (String, Vec<EventId>) {
+    let (problem, cause) = match brokers_at_rest(world).find(|broker| broker.raft.is_leader()) {
+        Some(leader) => {
+            let problem = match leader.queue().pending_messages().count() {
+                1 => "1 message is not acknowledged".to_string(),
+                count => format!("{count} messages are not acknowledged"),
+            };
+            (problem, timeline.explain_backlog(world, leader))
+        }
+        None => ("the queue has no leader".to_string(), timeline.explain_no_leader(world)),
+    };
+    match cause {
+        Some((cause, witnesses)) => (format!("{problem}. {cause}"), witnesses),
+        None => (problem, Vec::new()),
+    }
+}
+
 /// Returns the values of all messages that consumers have processed, in no particular order.
 fn processed_messages(world: Cluster<'_>) -> impl Iterator<Item = u64> {
     (0..world.size())
         .flat_map(|index| world.disk(NodeId::node(index)).durable_log::<u64>(PROCESSED_LOG))
 }
 
-fn check_no_message_lost(world: Cluster<'_>, published: &HistoryOf<Rabbitmq>) -> Verdict {
+fn check_no_message_lost(
+    world: Cluster<'_>,
+    published: &HistoryOf<Rabbitmq>,
+    timeline: &Timeline,
+) -> Verdict {
     let mut accounted_for: BTreeSet<u64> = processed_messages(world).collect();
     accounted_for
         .extend(consumers_at_rest(world).flat_map(|(_, consumer)| consumer.unprocessed_messages()));
@@ -90,11 +114,13 @@ fn check_no_message_lost(world: Cluster<'_>, published: &HistoryOf<Rabbitmq>) ->
         _ => None,
     });
     let Some((value, call)) = lost else { return Ok(()) };
-    let description =
-        format!("message {value} was confirmed, but was lost without being processed.");
-    let events = [Some(call.invoked), call.completed()];
+    let confirmed = EventId(call.completed().unwrap_or(call.invoked));
+    let (cause, events) = timeline.explain_loss(world, value, EventId(call.invoked));
+    let description = format!(
+        "Message {value} was confirmed at {confirmed}, but left the queue unprocessed. {cause}."
+    );
     Err(PropertyFailure::new("lost", description)
-        .with_witnesses(events.into_iter().flatten().map(EventId)))
+        .with_witnesses([confirmed].into_iter().chain(events)))
 }
 
 /// Tracks the messages whose acknowledgement was confirmed to a consumer, with the event of each
@@ -107,7 +133,12 @@ struct AckHistory {
 }
 
 impl AckHistory {
-    fn check_acked_not_requeued(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
+    fn check_acked_not_requeued(
+        &mut self,
+        world: Cluster<'_>,
+        moment: Moment,
+        timeline: &RefCell<Timeline>,
+    ) -> Verdict {
         match moment.node_at_rest(world) {
             Some((_, Participant::Consumer(consumer))) => {
                 if let Some(message) = consumer.last_acked {
@@ -126,11 +157,16 @@ impl AckHistory {
                     self.confirmed_at.get(&message.value).map(|event| (message.value, *event))
                 });
                 let Some((value, event)) = requeued else { return Ok(()) };
-                let description = format!(
-                    "message {value} is in the queue, although its acknowledgement was confirmed \
+                let mut description = format!(
+                    "Message {value} is in the queue, although its acknowledgement was confirmed \
                      at {event}."
                 );
-                Err(PropertyFailure::new("back", description).with_witnesses([event]))
+                let mut witnesses = vec![event];
+                if let Some((ack, events)) = timeline.borrow().explain_ack(world, value, event) {
+                    description += &format!(" {ack}.");
+                    witnesses.extend(events);
+                }
+                Err(PropertyFailure::new("back", description).with_witnesses(witnesses))
             }
             None => Ok(()),
         }
@@ -143,6 +179,7 @@ fn check_exclusive_processing(
     started: &mut BTreeMap<NodeId, (u64, EventId)>,
     world: Cluster<'_>,
     moment: Moment,
+    timeline: &RefCell<Timeline>,
 ) -> Verdict {
     let Some((id, Participant::Consumer(consumer))) = moment.node_at_rest(world) else {
         return Ok(());
@@ -156,9 +193,19 @@ fn check_exclusive_processing(
         None => Ok(()),
         Some((other, _)) => {
             let since = started.get(&other).map(|(_, event)| *event);
-            let (one, other) = (world.name(id), world.name(other));
-            let description = format!("{one} and {other} are both processing message {message}.");
-            Err(PropertyFailure::new("two-at-work", description).with_witnesses(since))
+            let close = timeline.borrow().find_close(other, message);
+            let (one, other, now) = (world.name(id), world.name(other), world.event());
+            let began = since.map(|since| format!(" since {since}")).unwrap_or_default();
+            let mut description = format!(
+                "{other} has been processing message {message}{began}, and {one} began to process \
+                 it too at {now}."
+            );
+            if let Some(close) = close {
+                description +=
+                    &format!(" The queue had closed {other}'s channel and requeued it at {close}.");
+            }
+            let witnesses = since.into_iter().chain(close);
+            Err(PropertyFailure::new("two-at-work", description).with_witnesses(witnesses))
         }
     }
 }

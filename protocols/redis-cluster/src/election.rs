@@ -92,6 +92,7 @@ impl Server {
         self.save_conf(cx);
         cx.mark("voted");
         self.last_actions.voted = Some((candidate, epoch));
+        self.last_vote = Some((candidate, epoch));
         cx.send(candidate, Message::Vote(epoch));
     }
 

@@ -12,6 +12,7 @@ mod monitors;
 mod node;
 mod nodes_conf;
 mod slots;
+mod timeline;
 
 pub use config::{Bug, Config};
 pub use data::{Change, Data, Offset};

@@ -2,36 +2,38 @@
 
 use super::data::Offset;
 use super::slots::{Epoch, Slot};
+use super::timeline::SlotTimeline;
 use super::{LOST_WRITES, RedisCluster, Server};
 use squall::prelude::*;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
-type Cluster<'a> = &'a dyn World<RedisCluster>;
+pub(super) type Cluster<'a> = &'a dyn World<RedisCluster>;
 
 pub(super) fn properties() -> Properties<RedisCluster> {
     let (mut votes, mut writes) = (OneVotePerEpoch::default(), LostWrites::default());
+    let timeline = Rc::new(RefCell::new(SlotTimeline::default()));
+    let [observed, owners] = [(); 2].map(|()| Rc::clone(&timeline));
     Properties::none()
+        .observe(move |world, moment| observed.borrow_mut().observe(world, moment))
         .always(
             "one-vote-per-epoch",
             "A master votes for at most one replica in an epoch.",
             move |world, moment| votes.observe(world, moment),
         )
         .eventually("owners-agree", "All nodes agree on the owner of each slot.", |world, _| {
-            find_owner_disagreement(world).is_none()
+            running_nodes(world).is_ok_and(|nodes| find_owner_disagreement(&nodes).is_none())
         })
-        .explain_failure(|world| {
-            find_owner_disagreement(world)
-                .unwrap_or_else(|| "a slot migration was always in progress".to_string())
-        })
+        .explain_with_witnesses(move |world| explain_owner_disagreement(world, &owners.borrow()))
         .eventually(
             "slots-whole",
             "No key exists only on a master that does not own its slot.",
-            |world, _| find_stray_key(world).is_none(),
+            |world, _| {
+                running_nodes(world).is_ok_and(|nodes| find_stray_key(world, &nodes).is_none())
+            },
         )
-        .explain_failure(|world| {
-            find_stray_key(world)
-                .unwrap_or_else(|| "a slot migration was always in progress".to_string())
-        })
+        .explain_with_witnesses(move |world| explain_stray_key(world, &timeline.borrow()))
         .measure(move |world, moment, gauge| {
             gauge.count(LOST_WRITES, writes.observe(world, moment))
         })
@@ -50,64 +52,98 @@ impl OneVotePerEpoch {
             return Ok(());
         }
         let (voter, first, second) = (world.name(id), world.name(first), world.name(candidate));
-        let message =
-            format!("{voter} voted for {second} in epoch {}, and for {first} at {event}.", epoch.0);
+        let message = format!(
+            "In epoch {}, {voter} voted for {first} at {event} and for {second} at {}.",
+            epoch.0,
+            world.event()
+        );
         Err(PropertyFailure::new("voted-twice", message).with_witnesses([event]))
     }
 }
 
-/// Returns all running nodes, or a message that names a busy node if they are not all idle.
-fn running_nodes(world: Cluster<'_>) -> Result<Vec<(NodeId, &Server)>, String> {
+/// Returns all running nodes, or a busy node if they are not all idle.
+fn running_nodes(world: Cluster<'_>) -> Result<Vec<(NodeId, &Server)>, NodeId> {
     let up = (0..world.size()).map(NodeId::node).filter(|id| world.is_up(*id));
-    let busy_message = |id| format!("{} is busy", world.name(id));
-    up.map(|id| world.node(id).map(|node| (id, node)).ok_or_else(|| busy_message(id))).collect()
+    up.map(|id| world.node(id).map(|node| (id, node)).ok_or(id)).collect()
 }
 
-/// Describes a slot whose owner two nodes disagree on, if there is such a slot.
-fn find_owner_disagreement(world: Cluster<'_>) -> Option<String> {
-    let nodes = match running_nodes(world) {
-        Ok(nodes) => nodes,
-        Err(busy) => return Some(busy),
-    };
-    let (first, reference) = nodes.first()?;
+/// Returns a slot and two nodes that disagree on its owner.
+fn find_owner_disagreement<'a>(
+    nodes: &[(NodeId, &'a Server)],
+) -> Option<(Slot, [(NodeId, &'a Server); 2])> {
+    let first = *nodes.first()?;
     Slot::all().find_map(|slot| {
-        let owner = reference.conf.slots.owner(slot);
-        let (other, server) =
-            nodes.iter().find(|(_, server)| server.conf.slots.owner(slot) != owner)?;
-        let owner_name =
-            |owner: Option<NodeId>| owner.map_or("no node".to_string(), |it| world.name(it));
-        Some(format!(
-            "{slot} belongs to {} according to {}, but to {} according to {}",
-            owner_name(owner),
-            world.name(*first),
-            owner_name(server.conf.slots.owner(slot)),
-            world.name(*other)
-        ))
+        let owner = first.1.conf.slots.owner(slot);
+        let other = nodes.iter().find(|(_, server)| server.conf.slots.owner(slot) != owner)?;
+        Some((slot, [first, *other]))
     })
 }
 
-/// Describes a key that is stored on a master but missing from its slot's owner, if there is one.
-fn find_stray_key(world: Cluster<'_>) -> Option<String> {
-    let nodes = match running_nodes(world) {
-        Ok(nodes) => nodes,
-        Err(busy) => return Some(busy),
-    };
+/// Returns a master, a key that it stores, and the owner of the key's slot, which lacks the key.
+fn find_stray_key(
+    world: Cluster<'_>,
+    nodes: &[(NodeId, &Server)],
+) -> Option<(NodeId, Key, NodeId)> {
     let is_master = |(_, server): &&(NodeId, &Server)| server.conf.master.is_none();
     nodes.iter().filter(is_master).find_map(|&(id, server)| {
-        let lacks = |key: &Key| {
-            let owner = server.conf.slots.owner(Slot::for_key(*key)).filter(|owner| *owner != id);
-            let owner = owner.and_then(|owner| world.node(owner));
-            owner.is_some_and(|owner| owner.data.get(*key).is_none())
-        };
-        let key = server.data.iter().map(|(key, _)| key).find(lacks)?;
-        let slot = Slot::for_key(key);
-        let owner =
-            server.conf.slots.owner(slot).map_or("no node".to_string(), |it| world.name(it));
-        Some(format!(
-            "{} has {key} of {slot}, but the slot's owner ({owner}) does not",
-            world.name(id)
-        ))
+        server.data.iter().find_map(|(key, _)| {
+            let owner = server.conf.slots.owner(Slot::for_key(key)).filter(|owner| *owner != id)?;
+            world.node(owner)?.data.get(key).is_none().then_some((id, key, owner))
+        })
     })
+}
+
+/// Explains a failure of which the idle nodes show no trace at the end of the run.
+fn explain_transient(world: Cluster<'_>) -> (String, Vec<EventId>) {
+    let reason = match running_nodes(world) {
+        Ok(_) => "a slot migration was always in progress".to_string(),
+        Err(busy) => format!("{} is busy", world.name(busy)),
+    };
+    (reason, Vec::new())
+}
+
+fn explain_owner_disagreement(
+    world: Cluster<'_>,
+    timeline: &SlotTimeline,
+) -> (String, Vec<EventId>) {
+    let nodes: Vec<(NodeId, &Server)> = at_rest(world).collect();
+    let Some((slot, pair)) = find_owner_disagreement(&nodes) else {
+        return explain_transient(world);
+    };
+    let mut witnesses = Vec::new();
+    let [one, other] = pair.map(|(id, server)| {
+        let owner = server.conf.slots.owner(slot);
+        let owner = owner.map_or("no node".to_string(), |owner| world.name(owner));
+        let changed = timeline.last_owner_change(id, slot);
+        witnesses.extend(changed);
+        let since = changed.map_or("the start".to_string(), |event| event.to_string());
+        format!("to {owner} according to {} (since {since})", world.name(id))
+    });
+    let mut reason = format!("{slot} belongs {one}, but {other}");
+    witnesses.sort();
+    if let Some((claim, event)) = timeline.describe_claim(world, slot) {
+        reason += &format!("; {claim}");
+        witnesses.retain(|witness| *witness != event);
+        witnesses.push(event);
+    }
+    (reason, witnesses)
+}
+
+fn explain_stray_key(world: Cluster<'_>, timeline: &SlotTimeline) -> (String, Vec<EventId>) {
+    let nodes: Vec<(NodeId, &Server)> = at_rest(world).collect();
+    let Some((id, key, owner)) = find_stray_key(world, &nodes) else {
+        return explain_transient(world);
+    };
+    let slot = Slot::for_key(key);
+    let (name, owner) = (world.name(id), world.name(owner));
+    let mut reason = format!("{name} has {key} of {slot}, but the slot's owner ({owner}) does not");
+    let mut steps = timeline.describe_migration(world, slot, id);
+    steps.extend(timeline.describe_claim(world, slot));
+    steps.sort_by_key(|(_, event)| *event);
+    for (step, _) in &steps {
+        reason += &format!("; {step}");
+    }
+    (reason, steps.into_iter().map(|(_, event)| event).collect())
 }
 
 /// Counts lost writes. Stores the offsets that each master acknowledged and, for each replaced

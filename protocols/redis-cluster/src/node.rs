@@ -48,6 +48,8 @@ pub struct Server {
     pub(super) ready_at: LocalTime,
     pub(super) cron_count: u64,
     pub(super) last_actions: HandlerActions,
+    /// The candidate and epoch of the latest vote since the last boot. Used only by the view.
+    pub(super) last_vote: Option<(NodeId, Epoch)>,
 }
 
 /// The actions of the last handler, recorded for the monitors.
@@ -78,6 +80,7 @@ impl Server {
             ready_at: LocalTime::ZERO,
             cron_count: 0,
             last_actions: HandlerActions::default(),
+            last_vote: None,
         }
     }
 
@@ -371,5 +374,15 @@ impl Node for Server {
         view.field("epoch", self.conf.current.0);
         view.field("keys", self.data.iter().count());
         view.field("offset", self.offset.0);
+        if let Some((candidate, epoch)) = self.last_vote {
+            view.field("vote", format_args!("{candidate} in {}", epoch.0));
+        }
+        let moves = self.conf.moves.iter().map(|(slot, direction)| match direction {
+            Move::To(_) => format!("{slot} out"),
+            Move::From(_) => format!("{slot} in"),
+        });
+        if !self.conf.moves.is_empty() {
+            view.field("migrating", moves.collect::<Vec<_>>().join(", "));
+        }
     }
 }

@@ -3,6 +3,7 @@
 
 mod compat;
 mod config;
+mod convergence;
 mod data;
 mod disk;
 mod message;

@@ -1,15 +1,16 @@
 //! Monitors for the cluster-wide properties of Redis with Sentinel, and the measure of lost writes.
 
+use super::convergence::Standings;
 use super::data::{Position, ReplicationId};
-use super::message::Epoch;
+use super::message::{Epoch, Vote};
 use super::{LOST_WRITES, Member, Redis, Sentinel, Server};
 use squall::prelude::*;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
-type Cluster<'a> = &'a dyn World<Redis>;
+pub(super) type Cluster<'a> = &'a dyn World<Redis>;
 
 pub(super) fn properties() -> Properties<Redis> {
     let (mut leaders, mut primaries) =
@@ -17,7 +18,10 @@ pub(super) fn properties() -> Properties<Redis> {
     let (mut links, mut checksums) = (ReplicaFreshness::default(), SameHistorySameData::default());
     let mut writes = LostWrites::default();
     let has_lost = Rc::clone(&writes.has_lost);
+    let standings = Rc::new(RefCell::new(Standings::default()));
+    let observed = Rc::clone(&standings);
     Properties::none()
+        .observe(move |world, moment| observed.borrow_mut().observe(world, moment))
         .always(
             "one-leader-per-epoch",
             "At most one Sentinel leads a failover in an epoch.",
@@ -45,6 +49,7 @@ pub(super) fn properties() -> Properties<Redis> {
              know it.",
             has_converged,
         )
+        .explain_with_witnesses(move |world| standings.borrow().explain(world))
         .sometimes("write-lost", "An acknowledged write is lost.", move |_, _| has_lost.get())
         .measure(move |world, moment, gauge| writes.observe(world, moment, gauge))
 }
@@ -63,21 +68,45 @@ fn idle_sentinel<'a>(world: Cluster<'a>, moment: Moment) -> Option<(NodeId, &'a 
     }
 }
 
-/// Checks that each epoch has one failover leader. Stores the first leader observed and its event.
+/// Checks that each epoch has one failover leader. Votes are recorded to explain a violation.
 #[derive(Default)]
-struct OneLeaderPerEpoch(BTreeMap<Epoch, (NodeId, EventId)>);
+struct OneLeaderPerEpoch {
+    /// The first leader of each epoch, and the event at which it was observed.
+    leaders: BTreeMap<Epoch, (NodeId, EventId)>,
+    votes: BTreeMap<NodeId, Vec<(Vote, EventId)>>,
+}
 
 impl OneLeaderPerEpoch {
     fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
         let Some((id, sentinel)) = idle_sentinel(world, moment) else { return Ok(()) };
+        if let Some(vote) = sentinel.vote() {
+            let votes = self.votes.entry(id).or_default();
+            if votes.last().is_none_or(|(last, _)| *last != vote) {
+                votes.push((vote, world.event()));
+            }
+        }
         let Some((epoch, ..)) = sentinel.leader_state() else { return Ok(()) };
-        let (first, event) = *self.0.entry(epoch).or_insert((id, world.event()));
+        let (first, event) = *self.leaders.entry(epoch).or_insert((id, world.event()));
         if first == id {
             return Ok(());
         }
-        let (first, second) = (world.name(first), world.name(id));
-        let message = format!("{first} and {second} both led the failover of epoch {epoch}.");
-        Err(PropertyFailure::new("two-leaders", message).with_witnesses([event]))
+        let (one, other, now) = (world.name(first), world.name(id), world.event());
+        let mut message = format!(
+            "{one} (from {event}) and {other} (from {now}) both led the failover of epoch {epoch}."
+        );
+        let mut witnesses = vec![event];
+        let double_vote = self.votes.iter().find_map(|(voter, votes)| {
+            let find = |leader| votes.iter().find(|(vote, _)| *vote == Vote { leader, epoch });
+            Some((*voter, find(first)?.1, find(id)?.1))
+        });
+        if let Some((voter, for_one, for_other)) = double_vote {
+            message += &format!(
+                " In that epoch, {} voted for {one} at {for_one} and for {other} at {for_other}.",
+                world.name(voter)
+            );
+            witnesses.extend([for_one.min(for_other), for_one.max(for_other)]);
+        }
+        Err(PropertyFailure::new("two-leaders", message).with_witnesses(witnesses))
     }
 }
 
@@ -96,8 +125,11 @@ impl OnePrimaryPerEpoch {
         }
         let (one, other) = (world.name(by), world.name(id));
         let (first, second) = (world.name(first), world.name(primary));
-        let message =
-            format!("In epoch {epoch}, {one} has {first} as primary, but {other} has {second}.");
+        let message = format!(
+            "In epoch {epoch}, {one} took {first} as the primary at {event}, but {other} took \
+             {second} at {}.",
+            world.event()
+        );
         Err(PropertyFailure::new("two-primaries", message).with_witnesses([event]))
     }
 }
@@ -149,30 +181,63 @@ impl ReplicaFreshness {
         }
         let (name, replica) = (world.name(id), world.name(chosen));
         let message = format!(
-            "{name} chose {replica} in epoch {epoch}, whose link to the primary had been down for \
-             {down}; the limit was {limit}."
+            "{name} chose {replica} for promotion at {}, in epoch {epoch}. {replica}'s link to the \
+             primary had been down since {event}, for {down}; the limit was {limit}.",
+            world.event()
         );
         Err(PropertyFailure::new("stale-replica", message).with_witnesses([*event]))
     }
 }
 
-/// Checks that servers at the same position have applied the same commands. Stores the first
-/// command hash observed at each position, with its server and event.
+/// Checks that servers at the same position have applied the same commands.
 #[derive(Default)]
-struct SameHistorySameData(BTreeMap<Position, (u64, NodeId, EventId)>);
+struct SameHistorySameData {
+    /// The first command hash observed at each position, with its server and event.
+    checksums: BTreeMap<Position, (u64, NodeId, EventId)>,
+    /// How each server came to its current replication id.
+    adoptions: BTreeMap<NodeId, Adoption>,
+    /// The first adoption of each replication id.
+    origins: BTreeMap<ReplicationId, Adoption>,
+}
+
+#[derive(Clone, Copy)]
+struct Adoption {
+    server: NodeId,
+    id: ReplicationId,
+    /// The position up to which the server kept the data of its previous history.
+    kept: Option<Position>,
+    event: EventId,
+}
 
 impl SameHistorySameData {
     fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
         let Some((id, server)) = idle_server(world, moment) else { return Ok(()) };
         let (position, checksum) = (server.history.position(), server.history.checksum);
-        let now = (checksum, id, world.event());
-        let (first, other, event) = *self.0.entry(position).or_insert(now);
+        let now = world.event();
+        if self.adoptions.get(&id).is_none_or(|adoption| adoption.id != position.id) {
+            let kept = server.history.previous;
+            let adoption = Adoption { server: id, id: position.id, kept, event: now };
+            self.adoptions.insert(id, adoption);
+            self.origins.entry(position.id).or_insert(adoption);
+        }
+        let (first, other, event) = *self.checksums.entry(position).or_insert((checksum, id, now));
         if first == checksum {
             return Ok(());
         }
         let (one, two) = (world.name(other), world.name(id));
-        let message = format!("{one} and {two} have different data at {position}.");
-        Err(PropertyFailure::new("diverged", message).with_witnesses([event]))
+        let mut message =
+            format!("{one} (at {event}) and {two} (at {now}) have different data at {position}.");
+        let mut witnesses = vec![event];
+        let (origin, own) = (self.origins[&position.id], self.adoptions[&id]);
+        let adoptions = [(origin, "began"), (own, "joined")];
+        for (adoption, verb) in &adoptions[..if own.event == origin.event { 1 } else { 2 }] {
+            let Adoption { server, kept, event, .. } = *adoption;
+            let kept = kept.map(|kept| format!(", keeping its data up to {kept}"));
+            let (name, kept) = (world.name(server), kept.unwrap_or_default());
+            message += &format!(" {name} {verb} that history at {event}{kept}.");
+            witnesses.push(event);
+        }
+        Err(PropertyFailure::new("diverged", message).with_witnesses(witnesses))
     }
 }
 

@@ -2,27 +2,15 @@
 
 use super::{Member, Proxy, Relay};
 use squall::prelude::*;
+use std::collections::BTreeMap;
 
 pub(super) fn properties() -> Properties<Relay> {
+    let mut arrivals = Arrivals::default();
     Properties::none()
         .always(
             "answered-once",
             "Each request to a proxy is either answered once or still waiting for its backend.",
-            |world, moment| match idle_proxy(world, moment) {
-                Some((id, proxy))
-                    if proxy.requests_received != proxy.replies_sent + proxy.pending_count() =>
-                {
-                    let (received, replied, pending) =
-                        (proxy.requests_received, proxy.replies_sent, proxy.pending_count());
-                    let name = world.name(id);
-                    let message = format!(
-                        "{name} received {received} requests and sent {replied} responses, but \
-                         {pending} are pending."
-                    );
-                    Err(PropertyFailure::new("out-of-balance", message))
-                }
-                Some(_) | None => Ok(()),
-            },
+            move |world, moment| arrivals.check_answered_once(world, moment),
         )
         .sometimes(
             "uneven",
@@ -31,6 +19,39 @@ pub(super) fn properties() -> Properties<Relay> {
                 idle_proxy(world, moment).is_some_and(|(_, proxy)| proxy.load_spread() >= 3)
             },
         )
+}
+
+/// The event at which each proxy received each request since its last boot.
+#[derive(Default)]
+struct Arrivals(BTreeMap<NodeId, Vec<EventId>>);
+
+impl Arrivals {
+    fn check_answered_once(
+        &mut self,
+        world: &dyn World<Relay>,
+        moment: Moment,
+    ) -> Result<(), PropertyFailure> {
+        let Some((id, proxy)) = idle_proxy(world, moment) else { return Ok(()) };
+        let (received, replied, pending) =
+            (proxy.requests_received, proxy.replies_sent, proxy.pending_count());
+        let arrivals = self.0.entry(id).or_default();
+        arrivals.resize(received as usize, world.event());
+        if received == replied + pending {
+            return Ok(());
+        }
+        let (name, now) = (world.name(id), world.event());
+        let mut message = format!(
+            "{name} received {received} requests and sent {replied} responses, but {pending} are \
+             pending."
+        );
+        let arrival = proxy.answered_but_pending().map(|number| arrivals[number as usize]);
+        if let Some(arrival) = arrival {
+            message += &format!(
+                " The request that arrived at {arrival} was answered at {now}, and is still pending."
+            );
+        }
+        Err(PropertyFailure::new("out-of-balance", message).with_witnesses(arrival))
+    }
 }
 
 /// Returns the node that has just become idle, if that node is a proxy.

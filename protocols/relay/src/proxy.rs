@@ -31,6 +31,8 @@ pub struct Proxy {
     pending: BTreeMap<Ticket, PendingRequest>,
     /// Number of outstanding jobs at each backend.
     jobs: Vec<u64>,
+    /// The request whose result was forwarded last. Used only by monitors.
+    last_answered: Option<Ticket>,
 }
 
 impl Node for Proxy {
@@ -56,6 +58,7 @@ impl Node for Proxy {
 
     fn view(&self, view: &mut View) {
         view.field("asked", self.requests_received);
+        view.field("answered", self.replies_sent);
         view.field("waiting", self.pending_count());
     }
 }
@@ -70,11 +73,18 @@ impl Proxy {
             replies_sent: 0,
             pending: BTreeMap::new(),
             jobs: vec![0; boot.members("backend").len()],
+            last_answered: None,
         }
     }
 
     pub(super) fn pending_count(&self) -> u64 {
         self.pending.len() as u64
+    }
+
+    /// Returns the number of the request that was answered last, if it is still pending.
+    pub(super) fn answered_but_pending(&self) -> Option<u64> {
+        let ticket = self.last_answered?;
+        self.pending.contains_key(&ticket).then_some(ticket.number)
     }
 
     /// Returns the difference in outstanding jobs between the busiest and the least busy backend.
@@ -107,6 +117,7 @@ impl Proxy {
             (Some(Bug::AnswersInOrder), Some((first, _))) => *first,
             (Some(Bug::AnswersInOrder | Bug::AnswersTwice) | None, _) => ticket,
         };
+        self.last_answered = Some(ticket);
         if self.bug == Some(Bug::AnswersTwice) {
             let Some(PendingRequest { client, request, .. }) = self.pending.get(&ticket) else {
                 return;

@@ -7,6 +7,7 @@ mod message;
 mod monitors;
 mod orchestrator;
 mod service;
+mod timeline;
 
 pub use config::{Bug, Config};
 pub use message::{Deed, Message, Step};

@@ -2,21 +2,27 @@
 
 use super::message::{Deed, Step};
 use super::service::StepAction;
+use super::timeline::SagaTimeline;
 use super::{Member, Saga};
 use squall::prelude::*;
-use squall_shared::accounts::{TOTAL, describe_imbalance};
+use squall_shared::accounts::TOTAL;
 use squall_shared::list_cursors::{ListCursors, RecoverableLists};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
-type Cluster<'a> = &'a dyn World<Saga>;
+pub(super) type Cluster<'a> = &'a dyn World<Saga>;
 
 pub(super) fn properties() -> Properties<Saga> {
     let (mut atomicity, mut effects) = (AtomicityMonitor::default(), EffectsOnceMonitor::default());
+    let timeline = Rc::new(RefCell::new(SagaTimeline::default()));
+    let [observed, cited] = [(); 2].map(|()| Rc::clone(&timeline));
     Properties::none()
+        .observe(move |world, moment| observed.borrow_mut().observe(world, moment))
         .always(
             "all-or-nothing",
             "All steps of a completed saga stay applied, and no step of a rolled-back saga does.",
-            move |world, moment| atomicity.observe(world, moment),
+            move |world, moment| atomicity.observe(world, moment, &cited.borrow()),
         )
         .always(
             "effects-once",
@@ -28,12 +34,7 @@ pub(super) fn properties() -> Properties<Saga> {
             "With no saga in progress, the balances at all services add up to the initial total.",
             |world, _| is_money_conserved(world),
         )
-        .explain_failure(|world| {
-            describe_imbalance(at_rest(world).filter_map(|(_, node)| match node {
-                Member::Service(service) => Some(service.total_balance()),
-                Member::Orchestrator(_) => None,
-            }))
-        })
+        .explain_with_witnesses(move |world| timeline.borrow().explain_imbalance(world))
 }
 
 /// Checks `all-or-nothing` by tracking the outcome of each saga and the latest action on each step,
@@ -48,7 +49,12 @@ struct AtomicityMonitor {
 }
 
 impl AtomicityMonitor {
-    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
+    fn observe(
+        &mut self,
+        world: Cluster<'_>,
+        moment: Moment,
+        timeline: &SagaTimeline,
+    ) -> Result<(), PropertyFailure> {
         if let Moment::Down(id) = moment {
             self.outcome_lists.note_crash(id);
             self.action_lists.note_crash(id);
@@ -77,10 +83,15 @@ impl AtomicityMonitor {
                 }
             }
         }
-        changed.into_iter().try_for_each(|saga| self.check_saga(saga))
+        changed.into_iter().try_for_each(|saga| self.check_saga(world, saga, timeline))
     }
 
-    fn check_saga(&self, saga: u64) -> Result<(), PropertyFailure> {
+    fn check_saga(
+        &self,
+        world: Cluster<'_>,
+        saga: u64,
+        timeline: &SagaTimeline,
+    ) -> Result<(), PropertyFailure> {
         let Some((completed, ended)) = self.completed.get(&saga) else { return Ok(()) };
         for (step, step_name) in [(Step::Withdraw, "withdrawal"), (Step::Deposit, "deposit")] {
             let last = self.steps.get(&(saga, step));
@@ -88,19 +99,36 @@ impl AtomicityMonitor {
             if done == *completed {
                 continue;
             }
-            let (reason, message) = if *completed {
-                (
-                    "step-missing",
-                    format!("Saga {saga} completed at {ended} without its {step_name}."),
-                )
+            let (reason, outcome) = if *completed {
+                ("step-missing", "completed")
             } else {
-                (
-                    "step-left",
-                    format!("Saga {saga} was undone at {ended}, but its {step_name} remains."),
-                )
+                ("step-left", "was undone")
             };
-            let events = [*ended].into_iter().chain(last.map(|(_, event)| *event));
-            return Err(PropertyFailure::new(reason, message).with_witnesses(events));
+            let state = match last {
+                Some((StepAction::Done, at)) => format!("was executed at {at} and remains"),
+                Some((StepAction::Undone, at)) => format!("was compensated at {at}"),
+                Some((StepAction::Refused | StepAction::Barred, at)) => {
+                    format!("was refused at {at}")
+                }
+                None => "was never executed".to_string(),
+            };
+            let mut message =
+                format!("Saga {saga} {outcome} at {ended}, but its {step_name} {state}.");
+            let mut witnesses: Vec<EventId> = last.map(|(_, at)| *at).into_iter().collect();
+            if let Some((id, at)) = timeline.rollbacks.get(&saga) {
+                message += &format!(" {} began the rollback at {at}.", world.name(*id));
+                witnesses.push(*at);
+            }
+            if let Some((id, at)) = timeline.early_compensations.get(&(saga, step)) {
+                let name = world.name(*id);
+                message += &format!(
+                    " {name} confirmed the compensation at {at}, before it had seen the {step_name}."
+                );
+                witnesses.push(*at);
+            }
+            witnesses.push(*ended);
+            witnesses.sort();
+            return Err(PropertyFailure::new(reason, message).with_witnesses(witnesses));
         }
         Ok(())
     }
@@ -152,9 +180,16 @@ fn repeated_step_failure(
     counts: StepCounts,
 ) -> PropertyFailure {
     let StepCounts { done, undone, first } = counts;
-    let name = world.name(id);
-    let message =
-        format!("The {request} was done {done} times and undone {undone} times at {name}.");
+    let (name, now) = (world.name(id), world.event());
+    let message = if done > 1 {
+        format!("{name} executed the {request} at {first}, and again at {now}.")
+    } else if undone > 1 {
+        format!(
+            "{name} executed the {request} at {first}, and compensated it twice, last at {now}."
+        )
+    } else {
+        format!("{name} compensated the {request} at {now}, but had never executed it.")
+    };
     PropertyFailure::new("again", message).with_witnesses([first])
 }
 

@@ -71,6 +71,17 @@ enum Phase {
     Refunding,
 }
 
+impl Phase {
+    fn description(self) -> &'static str {
+        match self {
+            Phase::Withdrawing => "withdrawing",
+            Phase::Depositing => "depositing",
+            Phase::BarringDeposit => "cancelling the deposit",
+            Phase::Refunding => "refunding",
+        }
+    }
+}
+
 #[derive(Debug)]
 struct ActiveSaga {
     /// The client and its request, or `None` if the saga was recovered after a restart.
@@ -94,6 +105,10 @@ pub struct Orchestrator {
     audits: Audits,
     /// Finished sagas in order, each with `true` if it completed and `false` if it was rolled back.
     outcomes: Vec<(u64, bool)>,
+    /// The saga that was started last. Used only by monitors.
+    pub(super) last_begun: Option<u64>,
+    /// The saga whose rollback was started last. Used only by monitors.
+    pub(super) last_rollback: Option<u64>,
 }
 
 impl Orchestrator {
@@ -104,12 +119,23 @@ impl Orchestrator {
             active: BTreeMap::new(),
             audits: Audits::default(),
             outcomes: Vec::new(),
+            last_begun: None,
+            last_rollback: None,
         }
     }
 
     /// Returns the finished sagas in order, each with `true` if it completed.
     pub(super) fn outcomes(&self) -> &[(u64, bool)] {
         &self.outcomes
+    }
+
+    pub(super) fn active_sagas(&self) -> impl Iterator<Item = u64> {
+        self.active.keys().copied()
+    }
+
+    /// Describes the phase of a saga that is in progress.
+    pub(super) fn phase_of(&self, saga: u64) -> Option<&'static str> {
+        self.active.get(&saga).map(|open| open.phase.description())
     }
 
     /// Returns true if no saga is in progress.
@@ -184,6 +210,12 @@ impl Orchestrator {
         });
         view.field("sagas", self.active.len());
         view.field("ended", self.outcomes.len());
+        match self.active.iter().min_by_key(|(_, open)| open.started_at) {
+            Some((saga, open)) => {
+                view.field("oldest", format_args!("{saga} {}", open.phase.description()));
+            }
+            None => view.field("oldest", "none"),
+        }
     }
 
     fn start_request(&mut self, cx: &mut Cx<'_>, client: NodeId, request: Request<Accounts>) {
@@ -201,6 +233,7 @@ impl Orchestrator {
             cx.disk().log(LOG).append(&Record::Begun(transfer));
             cx.disk().sync();
         }
+        self.last_begun = Some(saga);
         self.active.insert(saga, ActiveSaga::new(transfer, Some((client, request)), cx.now()));
         self.send_step_request(cx, saga);
     }
@@ -287,6 +320,7 @@ impl Orchestrator {
 
     fn start_rollback(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
         cx.mark("timed-out");
+        self.last_rollback = Some(saga);
         cx.disk().log(LOG).append(&Record::TurnedBack(saga));
         cx.disk().sync();
         self.enter_phase(cx, saga, phase);

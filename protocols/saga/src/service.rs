@@ -38,6 +38,8 @@ type Record = (Deed, StepAction, Balance);
 pub struct Service {
     config: Config,
     state: ServiceState,
+    /// The latest step whose compensation arrived before the step. Used only by monitors.
+    pub(super) last_early_compensation: Option<(u64, Step)>,
 }
 
 /// The service state that is rebuilt by replaying the log.
@@ -54,12 +56,16 @@ impl Service {
     pub(super) fn new(config: &Config, boot: &Boot) -> Service {
         let state =
             ServiceState { ledger: Ledger::new(boot), steps: BTreeMap::new(), actions: Vec::new() };
-        Service { config: config.clone(), state }
+        Service { config: config.clone(), state, last_early_compensation: None }
     }
 
     /// Returns all actions that the service has taken, in order.
     pub(super) fn actions(&self) -> &[(Deed, StepAction)] {
         &self.state.actions
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.state.ledger
     }
 
     /// Returns the sum of the service's account balances.
@@ -89,6 +95,12 @@ impl Service {
     pub(super) fn view(&self, view: &mut View) {
         view.field("accounts", self.state.ledger.format_balances());
         view.field("acts", self.state.actions.len());
+        match self.state.actions.last() {
+            Some((Deed { saga, step, .. }, action)) => {
+                view.field("last", format_args!("{step:?} {saga} {action:?}"));
+            }
+            None => view.field("last", "none"),
+        }
     }
 
     fn execute_step(&mut self, cx: &mut Cx<'_>, from: NodeId, request: Deed) {
@@ -127,6 +139,7 @@ impl Service {
             Some((StepAction::Refused | StepAction::Undone | StepAction::Barred, _)) => None,
             None => {
                 cx.mark("compensation-first");
+                self.last_early_compensation = Some((request.saga, request.step));
                 (self.config.bug != Bug::CompensationBeforeAction).then_some(StepAction::Barred)
             }
         };

@@ -65,7 +65,11 @@ impl Ledger {
     /// Returns every account in the ledger with its balance.
     #[must_use]
     pub fn balances(&self) -> Balances {
-        self.0.iter().map(|(account, balance)| (*account, *balance)).collect()
+        self.iter().collect()
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, Balance)> {
+        self.0.iter().map(|(account, balance)| (*account, *balance))
     }
 
     /// Returns the sum of all balances.

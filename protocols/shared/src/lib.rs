@@ -3,6 +3,7 @@
 //! transaction outcomes.
 
 pub mod accounts;
+pub mod balance_timeline;
 pub mod caller;
 mod compat;
 pub mod deadlines;

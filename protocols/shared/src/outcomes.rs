@@ -10,6 +10,7 @@ use std::fmt::Display;
 pub struct Outcomes<T> {
     first: BTreeMap<T, Outcome>,
     lists: RecoverableLists<(T, bool)>,
+    conflict: Option<(T, NodeId)>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -27,7 +28,7 @@ impl Outcome {
 
 impl<T> Default for Outcomes<T> {
     fn default() -> Self {
-        Outcomes { first: BTreeMap::new(), lists: RecoverableLists::default() }
+        Outcomes { first: BTreeMap::new(), lists: RecoverableLists::default(), conflict: None }
     }
 }
 
@@ -56,6 +57,11 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
         self.first.get(txn).is_some_and(|outcome| outcome.committed)
     }
 
+    /// Returns the transaction of the latest violation, and the node that aborted it.
+    pub fn conflict(&self) -> Option<(T, NodeId)> {
+        self.conflict
+    }
+
     /// Compares a node's transaction outcomes with those of the other nodes. `outcomes` yields each
     /// transaction and whether it committed, in the order in which the node learnt the outcomes.
     ///
@@ -71,13 +77,15 @@ impl<T: Copy + Ord + Display> Outcomes<T> {
             let outcome = Outcome { committed, by: id, event: world.event() };
             let first = *self.first.entry(txn).or_insert(outcome);
             if first.committed != committed {
+                self.conflict = Some((txn, if committed { first.by } else { id }));
                 let message = format!(
-                    "{} {} {txn} at {}, but {} {} it.",
+                    "{} {} {txn} at {}, but {} {} it at {}.",
                     world.name(first.by),
                     Outcome::outcome_verb(first.committed),
                     first.event,
                     world.name(id),
-                    Outcome::outcome_verb(committed)
+                    Outcome::outcome_verb(committed),
+                    outcome.event
                 );
                 return Err(
                     PropertyFailure::new("split-decision", message).with_witnesses([first.event])

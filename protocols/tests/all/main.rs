@@ -9,6 +9,7 @@ mod balancing;
 mod cache;
 mod cassandra;
 mod consul;
+mod damaging_events;
 mod etcd;
 mod eureka;
 mod evidence;

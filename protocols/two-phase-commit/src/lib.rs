@@ -10,6 +10,7 @@ mod message;
 mod monitors;
 mod recovery;
 mod termination;
+mod timeline;
 
 pub use config::{Bug, CommitMode, Config};
 pub use coordinator::Coordinator;

@@ -59,6 +59,8 @@ pub struct Manager {
     outcomes: BTreeMap<TxnId, bool>,
     /// The numbers of the transfers that have been applied.
     transfers: BTreeSet<u64>,
+    /// The transaction that was prepared last. Used only by monitors.
+    pub(super) last_yes_vote: Option<TxnId>,
 }
 
 impl Manager {
@@ -76,6 +78,7 @@ impl Manager {
             outcome_history: Vec::new(),
             outcomes: BTreeMap::new(),
             transfers: BTreeSet::new(),
+            last_yes_vote: None,
         }
     }
 
@@ -86,6 +89,23 @@ impl Manager {
 
     pub(super) fn lock_holders(&self) -> impl Iterator<Item = TxnId> {
         self.locks.holders()
+    }
+
+    /// Returns the prepared transaction that performs a transfer.
+    pub(super) fn prepared_for(&self, transfer: u64) -> Option<TxnId> {
+        self.active.iter().find_map(|(txn, state)| match state {
+            TxnState::Prepared(prepared, _) if prepared.transfer == Some(transfer) => Some(*txn),
+            _ => None,
+        })
+    }
+
+    /// Returns true if the manager has accepted an outcome for `txn` in any ballot.
+    pub(super) fn has_accepted_proposal(&self, txn: TxnId) -> bool {
+        self.ballots.get(&txn).is_some_and(|acceptor| acceptor.accepted.is_some())
+    }
+
+    pub(super) fn ledger(&self) -> &Ledger {
+        &self.ledger
     }
 
     /// Returns the sum of the manager's account balances.
@@ -180,6 +200,12 @@ impl Manager {
         view.field("accounts", self.ledger.format_balances());
         view.field("work", self.active.len());
         view.field("in-doubt", in_doubt);
+        view.field("lock-holders", self.lock_holders().collect::<BTreeSet<_>>().len());
+        match self.outcome_history.last() {
+            Some((txn, true)) => view.field("last", format_args!("{txn} committed")),
+            Some((txn, false)) => view.field("last", format_args!("{txn} aborted")),
+            None => view.field("last", "none"),
+        }
     }
 
     fn on_execute(&mut self, cx: &mut Cx<'_>, txn: TxnId, task: ExecuteRequest) {
@@ -271,6 +297,7 @@ impl Manager {
                 cx.cancel_timer(Timer::Work(txn));
                 cx.set_timer(Timer::Decision(txn), self.config.doubt_timeout);
                 self.active.insert(txn, TxnState::Prepared(prepared, cx.now()));
+                self.last_yes_vote = Some(txn);
                 Vote::Yes
             }
             Some(TxnState::Prepared(..)) => Vote::Yes,

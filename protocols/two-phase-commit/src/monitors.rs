@@ -1,29 +1,42 @@
 //! The cluster-wide properties of two-phase commit.
 
 use super::message::TxnId;
+use super::timeline::TxnTimeline;
 use super::{Member, TwoPhaseCommit};
 use squall::prelude::*;
-use squall_shared::accounts::{TOTAL, describe_imbalance};
+use squall_shared::accounts::TOTAL;
 use squall_shared::outcomes::Outcomes;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
-type Cluster<'a> = &'a dyn World<TwoPhaseCommit>;
+pub(super) type Cluster<'a> = &'a dyn World<TwoPhaseCommit>;
 
 pub(super) fn properties() -> Properties<TwoPhaseCommit> {
     let (mut outcomes, mut locks) = (Outcomes::default(), LockDurationMonitor::default());
     let mut applied = Outcomes::default();
+    let timeline = Rc::new(RefCell::new(TxnTimeline::default()));
+    let [observed, votes, holders] = [(); 3].map(|()| Rc::clone(&timeline));
     Properties::none()
+        .observe(move |world, moment| observed.borrow_mut().observe(world, moment))
         .always(
             "atomicity",
             "If one node has committed a transaction, no other has aborted it (Bernstein, \
              Hadzilacos and Goodman 1987, §7.2, AC1).",
-            move |world, moment| check_atomicity(&mut outcomes, world, moment),
+            move |world, moment| {
+                check_atomicity(&mut outcomes, world, moment).map_err(|mut failure| {
+                    if let Some(conflict) = outcomes.conflict() {
+                        votes.borrow().add_vote(world, conflict, &mut failure);
+                    }
+                    failure
+                })
+            },
         )
         .always(
             "no-lock-forever",
             "No transaction holds a lock for longer than `lock_limit`, even if its manager \
              restarts.",
-            move |world, moment| locks.observe(world, moment),
+            move |world, moment| locks.observe(world, moment, &holders),
         )
         .eventually(
             "money-conserved",
@@ -31,12 +44,7 @@ pub(super) fn properties() -> Properties<TwoPhaseCommit> {
              initial total.",
             move |world, moment| is_money_conserved(&mut applied, world, moment),
         )
-        .explain_failure(|world| {
-            describe_imbalance(at_rest(world).filter_map(|(_, node)| match node {
-                Member::Manager(manager) => Some(manager.total_balance()),
-                Member::Coordinator(_) => None,
-            }))
-        })
+        .explain_with_witnesses(move |world| timeline.borrow().explain_imbalance(world))
 }
 
 /// Checks the commits and aborts of the node that has just become idle against those of other
@@ -62,7 +70,12 @@ fn check_atomicity(
 struct LockDurationMonitor(BTreeMap<NodeId, BTreeMap<TxnId, (Time, EventId)>>);
 
 impl LockDurationMonitor {
-    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
+    fn observe(
+        &mut self,
+        world: Cluster<'_>,
+        moment: Moment,
+        timeline: &RefCell<TxnTimeline>,
+    ) -> Result<(), PropertyFailure> {
         let Some((id, Member::Manager(manager))) = moment.node_at_rest(world) else {
             return Ok(());
         };
@@ -75,8 +88,15 @@ impl LockDurationMonitor {
             if held > world.config().lock_limit {
                 let name = world.name(id);
                 let held = Span::millis(held.as_nanos() / 1_000_000);
-                let message = format!("{txn} has held a lock at {name} for {held}.");
-                return Err(PropertyFailure::new("held-too-long", message).with_witnesses([event]));
+                let message = format!("{txn} has held a lock at {name} for {held}, since {event}.");
+                let mut failure =
+                    PropertyFailure::new("held-too-long", message).with_witnesses([event]);
+                timeline.borrow().add_vote(world, (txn, id), &mut failure);
+                // The vote or the coordinator's crash left the lock in place, so it stays last.
+                let damage = failure.witnesses.pop();
+                timeline.borrow().add_outcome(world, txn, &mut failure);
+                failure.witnesses.extend(damage);
+                return Err(failure);
             }
         }
         Ok(())

@@ -11,7 +11,9 @@ use entries::{CommitDurability, LeaderCompleteness, LogMatching};
 use squall::prelude::*;
 use states::StateMachineSafety;
 use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
 type Cluster<'a, P> = &'a dyn World<P>;
@@ -77,6 +79,7 @@ pub(super) fn properties<P: RaftProtocol>() -> Properties<P> {
     let (mut terms, mut commits) = (MonotonicTerm::default(), MonotonicCommit::default());
     let (mut disks, mut changes, mut all_applied) =
         (CommitDurability::default(), LeaderChange::default(), AllApplied::default());
+    let changed_at = Rc::clone(&all_applied.changed_at);
     Properties::none()
         .skip_unchanged(ServerSummary::new::<P>)
         .always(
@@ -126,7 +129,7 @@ pub(super) fn properties<P: RaftProtocol>() -> Properties<P> {
             "Every running server applies all entries that any server has applied (§3.6.3).",
             move |world, moment| all_applied.observe(world, moment),
         )
-        .explain_failure(|world| describe_lag(world))
+        .explain_with_witnesses(move |world| explain_lag(world, &changed_at.borrow()))
 }
 
 /// A table with one value per server, which grows on demand.
@@ -324,20 +327,35 @@ impl Members {
     }
 }
 
-/// Describes the gap between the lowest and the highest applied index.
-fn describe_lag<P: RaftProtocol>(world: Cluster<'_, P>) -> String {
+/// Describes the gap between the lowest and the highest applied index. The last witness is the last
+/// progress of the server that is behind.
+fn explain_lag<P: RaftProtocol>(
+    world: Cluster<'_, P>,
+    changed_at: &PerNode<EventId>,
+) -> (String, Vec<EventId>) {
     let furthest = at_rest(world).max_by_key(|(_, replica)| replica.applied());
-    let Some((ahead, leading)) = furthest else { return "no server is idle".to_string() };
+    let Some((ahead, leading)) = furthest else {
+        return ("no server is idle".to_string(), Vec::new());
+    };
     let members = leading.members();
     let members = at_rest(world).filter(|(id, _)| members.contains(id));
     let (behind, lagging) =
         members.min_by_key(|(_, replica)| replica.applied()).unwrap_or((ahead, leading));
-    let (most, least) = (leading.applied(), lagging.applied());
-    format!(
-        "{} has applied up to index {least}, {} up to {most}",
-        world.name(behind),
-        world.name(ahead)
-    )
+    let (stalled, advanced) = (changed_at.get(behind), changed_at.get(ahead));
+    let (name, base, last) = (world.name(behind), lagging.log().base(), lagging.log().last());
+    let mut reason = format!(
+        "{name} has been at applied index {} since {stalled}, while {} reached {} at {advanced}; \
+         {name}'s log ends at index {} of term {}",
+        lagging.applied(),
+        world.name(ahead),
+        leading.applied(),
+        last.index,
+        last.term
+    );
+    if base.index > Index::ZERO {
+        reason += &format!(", after a snapshot up to index {} of term {}", base.index, base.term);
+    }
+    (reason, vec![advanced, stalled])
 }
 
 /// Checks that every running member reaches a goal index, which then advances to the highest
@@ -351,6 +369,8 @@ struct AllApplied {
     applied: PerNode<Option<Index>>,
     /// The number of running members that have not reached the goal.
     behind: usize,
+    /// The event at which each server last started or changed its applied index.
+    changed_at: Rc<RefCell<PerNode<EventId>>>,
 }
 
 impl AllApplied {
@@ -366,6 +386,7 @@ impl AllApplied {
         let now = replica.map(ObservedServer::applied);
         let before = std::mem::replace(self.applied.get_mut(id), now);
         if now != before {
+            *self.changed_at.borrow_mut().get_mut(id) = world.event();
             self.furthest = self.furthest.max(now.unwrap_or_default());
             let member = self.members.nodes.contains(&id);
             let lags = |applied: &Option<Index>| member && applied.is_some_and(|at| at < self.goal);

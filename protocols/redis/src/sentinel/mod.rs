@@ -91,6 +91,11 @@ impl Sentinel {
         self.failover.as_ref().and_then(Failover::leader_state)
     }
 
+    /// Returns the latest vote that this Sentinel has cast.
+    pub(super) fn vote(&self) -> Option<Vote> {
+        self.durable.vote
+    }
+
     fn is_primary_down(&self) -> bool {
         self.instances
             .get(&self.durable.primary)
@@ -268,6 +273,10 @@ impl Node for Sentinel {
             (None, None) => "up",
         };
         view.field("state", state);
+        match self.durable.vote {
+            Some(Vote { leader, epoch }) => view.field("vote", format_args!("{leader} in {epoch}")),
+            None => view.field("vote", "none"),
+        }
     }
 
     fn kind(message: &Message) -> Cow<'static, str> {
