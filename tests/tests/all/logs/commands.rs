@@ -67,9 +67,11 @@ fn replay_shows_searches_and_filters_records_of_trace() {
     squall(&format!("run scripted/one --seed 1 --set cluster.nodes=2 --trace {path}"), &[]);
     let screen = |options: &str| squall(&format!("replay {path} --headless {options}"), &[]).out;
     for query in ["log:torn", "wal::segment"] {
-        let found = screen(&format!("--at 1 --keys /{query}<Enter><Enter>"));
+        let found = screen(&format!("--at 1 --keys /{query}<Enter>"));
         assert!(found.contains(TORN) && found.contains("#2 0.000 ms start n2"), "{found}");
     }
+    let cramped = screen("--at 1 --size 60x16 --keys <Enter>z");
+    assert!(cramped.contains("offset=512") && cramped.contains("hello"), "{cramped}");
     let filtered = screen("--at 1 --keys <Enter> --log net");
     assert!(filtered.contains("INFO net: hello") && !filtered.contains("torn"), "{filtered}");
 }

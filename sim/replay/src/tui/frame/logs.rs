@@ -1,5 +1,6 @@
 //! Renders the log records of an event.
 
+use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
 use squall_check::markup::format_count;
@@ -19,22 +20,23 @@ pub(super) fn summarize_logs(recording: &Recording, event: EventId) -> String {
     }
 }
 
-/// Renders the records of an event with their times, in at most `height` rows.
+/// Renders the latest records of an event with their times, in at most `height` rows.
 pub(super) fn render_logs(
-    recording: &Recording,
+    scene: &RenderContext<'_>,
     event: EventId,
     width: usize,
     height: usize,
 ) -> Vec<Row> {
-    let records = recording.logs(event);
+    let records = scene.recording.logs(event);
     let lines = records.iter().map(|record| format!("{} ms {record}", record.time));
     let lines = lines.flat_map(|line| wrap_words(&line, width));
     let mut rows: Vec<Row> = lines.map(|line| vec![plain_span(line)]).collect();
     if rows.len() > height {
-        let shown = height.saturating_sub(1);
-        let omitted = format_count((rows.len() - shown) as u64, "more line");
-        rows.truncate(shown);
-        rows.push(vec![(format!("{omitted} of logs; `run --events` prints all"), TextStyle::Dim)]);
+        let omitted = rows.len() - height.saturating_sub(1);
+        let count = format_count(omitted as u64, "earlier log line");
+        let hint =
+            if scene.view.alone { "`run --events` prints all" } else { "Enter z shows more" };
+        rows.splice(..omitted, [vec![(format!("{count}; {hint}"), TextStyle::Dim)]]);
     }
     rows
 }

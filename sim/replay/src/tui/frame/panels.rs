@@ -181,6 +181,7 @@ fn render_event_panel(scene: &RenderContext<'_>, width: usize, height: usize) ->
     let text = format!("{} {} ms {kind} {location}{sent}: {description}", event.id, event.at);
     let text = wrap_words(&text, width).into_iter().map(|line| vec![(line, TextStyle::Bold)]);
     let mut rows: Vec<Row> = text.collect();
+    rows.extend(logs::render_logs(scene, event.id, width, height.saturating_sub(rows.len())));
     if let Some(step) =
         scene.view.findings.as_ref().and_then(|findings| findings.find_step(event.id))
     {
@@ -207,7 +208,6 @@ fn render_event_panel(scene: &RenderContext<'_>, width: usize, height: usize) ->
         );
         rows.extend(wrap_words(&summary, width).into_iter().map(|line| vec![plain_span(line)]));
     }
-    rows.extend(logs::render_logs(recording, event.id, width, height.saturating_sub(rows.len())));
     // Use the remaining rows to describe each effect.
     let effects = recording.effects(event.id).filter_map(|id| recording.event(id));
     rows.extend(effects.take(height).map(|effect| {
