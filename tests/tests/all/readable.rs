@@ -213,7 +213,21 @@ fn events_and_views_show_names_and_rounded_times() {
     let faults = "[[faults]]\nname = 'dies'\nat = '20ms'\nnodes = 'leaf1'\n\
                   crash = { down = '1ms' }\n\
                   [[faults]]\nat = '30ms'\nfor = '1ms'\nnodes = 'leaf1'\npause = {}";
-    expect![[r#""#]].assert_eq(&observe(&plan(0, faults), true).1);
+    expect![[r#"
+        boots · leaf1 646ms 646ms 0.000ms key n1 ·  leaf1
+        boots
+        sends Lease to leaf1
+        timer leaf1 key=n2 peer=leaf1 peers=[hub1]
+        Lease(hub1, Some(1s), 467359.033ms, 00:00:00.001000, "n2")
+        crash leaf1 ("dies")
+        crashes
+        crash ends: leaf1 ("dies")
+        boots again (1)
+        pause leaf1
+        pauses
+        pause ends: leaf1
+        resumes
+    "#]].assert_eq(&observe(&plan(0, faults), true).1);
 }
 
 #[test]
