@@ -5,6 +5,7 @@
 use super::Shrinker;
 use squall_engine::ids::EventId;
 use squall_engine::plan::{Plan, PlannedOperation};
+use squall_engine::sim::Violation;
 use squall_engine::units::Span;
 use std::collections::BTreeSet;
 
@@ -17,8 +18,7 @@ impl Shrinker<'_, '_> {
     pub(super) fn keep_witness_operations(&mut self) {
         self.current_pass = "evidence";
         let Some(violation) = self.violation() else { return };
-        let witness_events: BTreeSet<EventId> =
-            violation.witnesses.iter().copied().chain([violation.event]).collect();
+        let witness_events = self.witness_events(violation);
         let history = &self.report.history;
         let witnesses = history.iter().enumerate().filter(|(_, operation)| {
             witness_events.contains(&operation.invoked)
@@ -49,8 +49,7 @@ impl Shrinker<'_, '_> {
     /// whose value appears in the violation message.
     pub(super) fn witness_operations(&self) -> Vec<(usize, Span)> {
         let Some(violation) = self.violation() else { return Vec::new() };
-        let witness_events: BTreeSet<EventId> =
-            violation.witnesses.iter().copied().chain([violation.event]).collect();
+        let witness_events = self.witness_events(violation);
         let positions = self.operation_positions();
         if positions.len() != self.report.history.len() {
             return Vec::new();
@@ -70,6 +69,15 @@ impl Shrinker<'_, '_> {
             Some((client, operation.at.or(operation.not_before)?))
         };
         witnesses.filter_map(|(_, position)| start_of(position)).collect()
+    }
+
+    /// Returns the violation's event and its witnesses. The witnesses of a violated bound are left
+    /// out: they are only examples of the many events that make up the measure.
+    fn witness_events(&self, violation: &Violation) -> BTreeSet<EventId> {
+        if self.report.outcome.bound_series.is_some() {
+            return BTreeSet::from([violation.event]);
+        }
+        violation.witnesses.iter().copied().chain([violation.event]).collect()
     }
 
     /// Maps each operation in the history to its client index and its position in that client's
