@@ -7,6 +7,9 @@ use std::ops::Deref;
 /// Implements `Hash` for a value by hashing its `Debug` output. Use this wrapper to put a
 /// third-party type without `Hash` into a message.
 ///
+/// The output must be the same in every run. That of a `HashMap` or `HashSet` is not, even if no
+/// node ever iterates over it, so convert it to a `BTreeMap` or `BTreeSet` first.
+///
 /// ```
 /// use squall::ByDebug;
 ///

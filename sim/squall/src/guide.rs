@@ -50,6 +50,7 @@ pages! {
     checks "checks"
     vacuity "vacuity"
     failures "failures"
+    debugging "debugging"
     determinism "determinism"
     tasks "tasks" + service
     hosting "hosting"

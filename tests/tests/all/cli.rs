@@ -21,6 +21,7 @@ mod mirror_protocol;
 mod multiple_runs;
 mod mutator;
 mod new;
+mod once;
 mod phases;
 mod pin;
 mod released;

@@ -6,6 +6,9 @@ use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
+use squall_explore::Executor;
+use squall_explore::repro::Repro;
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_scenarios::catalogue;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -70,6 +73,34 @@ fn expected_violation_disappears_when_bug_is_disabled() {
         let output = run_cli(&catalogue(), &format!("run {fixed}"));
         assert_eq!(output.exit, 1, "{}: {}", path.display(), output.out);
         assert!(output.out.contains("passed, but a violation was expected"), "{}", output.out);
+    }
+}
+
+/// Fixing a bug changes the run, but must not make its repro stale.
+#[test]
+fn repros_hold_as_tests_when_bug_is_disabled() {
+    let catalogue = catalogue();
+    let mut problems = Vec::new();
+    for path in repro_paths() {
+        let text = fs::read_to_string(&path).expect("path is readable");
+        let repro = Repro::parse(&disable_bug(&text, &path)).expect("the repro is valid");
+        let subject = catalogue.subject(&repro.plan.scenario.protocol).expect("protocol exists");
+        let mut executor = Executor::untimed(subject, Watchdog::new(DEFAULT_TIMEOUT, drop));
+        let test = executor.test_repro(&repro).expect("the plan is valid");
+        let failure = test.delayed_failure.and_then(|run| run.signature());
+        let messages = test.unexercised.into_iter().chain(failure);
+        problems.extend(messages.map(|message| format!("{}: {message}", path.display())));
+    }
+    assert!(problems.is_empty(), "{problems:#?}");
+}
+
+#[test]
+fn repros_of_released_versions_are_tests() {
+    use squall_protocols::{raft::Raft, two_phase_commit::TwoPhaseCommit};
+    for release in ["7ece5b9", "d686107"] {
+        let path = |file: &str| format!("released/{release}/{file}");
+        squall::check::<Raft>().repro(path("shrunk.json")).finds("linearizable/stale-read");
+        squall::check::<TwoPhaseCommit>().repro(path("pinned.json")).finds("atomicity");
     }
 }
 

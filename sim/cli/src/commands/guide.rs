@@ -47,6 +47,7 @@ const PAGES: &[GuidePage] = pages! {
     "checks": "models and properties"
     "vacuity": "runs that pass without testing anything"
     "failures": "read a failing test"
+    "debugging": "print, use a debugger, keep a repro as a test"
     "determinism": "keep runs reproducible"
     "tasks" + service: "nodes as async tasks"
     "hosting": "an existing Rust library as a node"

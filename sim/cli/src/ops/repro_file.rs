@@ -7,13 +7,16 @@ use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::{self, SelectedScenario, UNKNOWN_PROTOCOL_HINT};
 use squall_engine::plan::Plan;
-use squall_engine::run::{Ending, Outcome};
-use squall_engine::scenario::Document;
-use squall_engine::subject::{PlanError, Planner, Report, Subject};
+use squall_engine::run::Outcome;
+use squall_engine::subject::{PlanError, Report, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError};
 use squall_explore::{FinishedRun, files};
 use std::path::Path;
+
+pub(crate) use squall_explore::repro::{
+    is_stale, original_plan, planner_from_origin, regenerate_plan,
+};
 
 pub(crate) const EXTENSION: &str = ".json";
 
@@ -52,48 +55,6 @@ pub(crate) fn build_origin(selected: &SelectedScenario<'_>, seed: u64, sets: &[S
         sets: sets.to_vec(),
         text: selected.planner.document().text().to_string(),
     }
-}
-
-/// Rebuilds the planner from the scenario text stored in `origin`. Returns `None` if the text is
-/// missing or no longer valid.
-pub(crate) fn planner_from_origin<'a>(
-    subject: &'a dyn Subject,
-    origin: &Origin,
-) -> Option<Planner<'a>> {
-    let Origin { scenario, sets, text, .. } = origin;
-    if text.is_empty() {
-        return None;
-    }
-    let build = |mut document: Document| {
-        sets.iter().try_for_each(|set| document.set(set)).ok()?;
-        Planner::new(subject, document).ok()
-    };
-    // Scenarios embedded in tests may omit keys that a scenario file requires.
-    let in_test = || Document::parse_in_test(scenario, text, subject.facts().protocol).ok();
-    let planner = Document::parse(scenario, text).ok().and_then(build);
-    planner.or_else(|| in_test().and_then(build))
-}
-
-/// Regenerates the plan from the scenario and seed in `origin`.
-pub(crate) fn regenerate_plan(subject: &dyn Subject, origin: &Origin) -> Option<Plan> {
-    planner_from_origin(subject, origin)?.plan(origin.seed.parse().ok()?).ok()
-}
-
-/// Returns true if the repro passes but its run differs from the recorded failing run. This means
-/// that a code change altered the run, so the pass does not show that the bug is fixed.
-pub(crate) fn is_stale(repro: &Repro, outcome: &Outcome) -> bool {
-    let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
-    repro.signature.is_some() && matches!(outcome.ending, Ending::Passed) && !is_recorded
-}
-
-/// Returns the plan of the run that the repro was created from, if it can be regenerated.
-pub(crate) fn original_plan(subject: &dyn Subject, repro: &Repro) -> Option<Plan> {
-    let plan = regenerate_plan(subject, &repro.origin)?;
-    // A sweep may have added faults that the scenario does not generate. In that case the original
-    // plan cannot be regenerated.
-    let mut faults = repro.plan.faults.iter();
-    let is_generated = |name: &str| plan.faults.iter().any(|fault| fault.name == name);
-    faults.all(|fault| is_generated(&fault.name)).then_some(plan)
 }
 
 /// Returns the original plan if `outcome` shows that the repro is stale.

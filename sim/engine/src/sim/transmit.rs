@@ -91,6 +91,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let mut decision = self.decide_delivery(envelope, random);
         self.apply_plan_override((from, to), &message, event, &mut decision);
         self.core.warnings.message_replaced |= decision.replace.is_some();
+        self.core.warnings.message_duplicated |= decision.copy.is_some();
         if let Some(after) = decision.copy {
             self.schedule_arrival_slow((from, to), message.clone(), event, after);
         }

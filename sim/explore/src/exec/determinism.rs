@@ -15,6 +15,10 @@ use squall_engine::subject::PlanError;
 use squall_engine::trace::{Reader, RunState};
 use std::hash::Hasher;
 
+/// Maximum number of extra runs to find a second description of an event that differs from the
+/// first. Two runs can agree by chance, for example on the order of a small `HashMap`.
+const DESCRIPTION_RETRIES: usize = 8;
+
 /// A reader that builds an [`Observation`] of a run.
 #[derive(Debug, Default)]
 pub struct Observer {
@@ -145,7 +149,14 @@ impl Executor<'_> {
         let third = self.observe(plan, None)?;
         if let Some(id) = third.first_different_event(&self.observe(plan, None)?) {
             let mut describe = || self.observe(plan, Some(id)).map(|run| run.description);
-            difference.event = Some((id, [describe()?, describe()?]));
+            let (one, mut another) = (describe()?, describe()?);
+            for _ in 0..DESCRIPTION_RETRIES {
+                if one != another {
+                    break;
+                }
+                another = describe()?;
+            }
+            difference.event = Some((id, [one, another]));
         }
         Ok(Some(difference))
     }

@@ -1,6 +1,7 @@
 //! Runs plans of one protocol. Every command and the test harness use an [`Executor`], so they all
 //! share the same watchdog, panic handling and verdicts.
 
+use crate::exec::breakpoint::Breakpoint;
 use crate::exec::finished_run::FinishedRun;
 use crate::exec::log_filter;
 use crate::exec::panics::{self, CaughtPanic};
@@ -9,6 +10,7 @@ use crate::results::verdict::RunVerdict;
 use crate::store::repro::{Origin, Repro};
 use crate::store::trace_file::{TraceError, TraceFile};
 use squall_engine::event::Event;
+use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
@@ -17,6 +19,7 @@ use std::borrow::BorrowMut;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
+use std::rc::Rc;
 use std::time::Duration;
 
 /// A function that runs a plan, with an optional reader. See [`Executor::runner`].
@@ -33,6 +36,8 @@ pub struct Executor<'a> {
     clock: &'a dyn Fn() -> Duration,
     watchdog: Box<dyn BorrowMut<Watchdog> + 'a>,
     keep_next: bool,
+    /// The tracker that replaces the watchdog in the next run.
+    breakpoint: Option<Rc<dyn HandlerTracker>>,
 }
 
 impl<'a> Executor<'a> {
@@ -43,7 +48,13 @@ impl<'a> Executor<'a> {
         clock: &'a dyn Fn() -> Duration,
         watchdog: impl BorrowMut<Watchdog> + 'a,
     ) -> Executor<'a> {
-        Executor { subject, clock, watchdog: Box::new(watchdog), keep_next: false }
+        Executor {
+            subject,
+            clock,
+            watchdog: Box::new(watchdog),
+            keep_next: false,
+            breakpoint: None,
+        }
     }
 
     /// Creates an executor that reports a wall time of zero for every run.
@@ -65,6 +76,12 @@ impl<'a> Executor<'a> {
     /// cannot overwrite the saved files.
     pub fn keep_next_run(&mut self) {
         self.keep_next = true;
+    }
+
+    /// Makes the next run stop at `breakpoint`, which must also be a reader of that run. The
+    /// watchdog does not watch that run.
+    pub fn break_in_next_run(&mut self, breakpoint: &Breakpoint) {
+        self.breakpoint = Some(breakpoint.tracker());
     }
 
     /// Runs a plan, ignoring `config.keep` unless `keep_next_run` was called. The plan in the
@@ -169,7 +186,8 @@ impl<'a> Executor<'a> {
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
-        options.tracker = Some(watchdog.begin_run(&name, nodes));
+        options.tracker =
+            Some(self.breakpoint.take().unwrap_or_else(|| watchdog.begin_run(&name, nodes)));
         if options.reader.is_some() && options.log_filter.is_none() {
             options.log_filter = log_filter::active();
         }

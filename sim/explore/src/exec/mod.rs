@@ -1,6 +1,7 @@
 //! Executes plans on the calling thread, on a worker pool or in a child process, and contains
 //! panics and handlers that never return.
 
+pub mod breakpoint;
 pub mod capture;
 pub mod determinism;
 pub(crate) mod executor;

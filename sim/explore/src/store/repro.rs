@@ -1,7 +1,10 @@
 //! Repro files. A repro stores a plan and the violation that it produced, so that anyone can rerun
 //! it, even after the code has changed.
 
+mod origin;
 mod validate;
+
+pub use origin::{is_stale, original_plan, planner_from_origin, regenerate_plan};
 
 use crate::store::json::JsonPath;
 use schemars::JsonSchema;

@@ -18,6 +18,9 @@ use squall_explore::{Executor, FinishedRun, files, panics};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+const KEEP_ADVICE: &str =
+    "copy the repro into the crate, and test it with `squall::check::<P>().repro(PATH).holds()`";
+
 /// The diagnostics that are printed for a failing run.
 #[derive(Debug, Default)]
 pub(super) struct Diagnostics {
@@ -45,13 +48,48 @@ pub(super) fn collect_diagnostics(
     run: &FinishedRun,
     origin: Origin,
 ) -> Diagnostics {
-    panics::with_context(&run.plan, || shrink_and_write_diagnostics(subject, run, origin))
+    panics::with_context(&run.plan, || shrink_and_write_diagnostics(subject, run, origin, true))
+}
+
+/// Like [`collect_diagnostics`], for a proptest case, whose seed does not determine its run.
+#[cfg(feature = "proptest")]
+pub(super) fn collect_case_diagnostics(
+    subject: &dyn Subject,
+    run: &FinishedRun,
+    origin: Origin,
+) -> Diagnostics {
+    panics::with_context(&run.plan, || shrink_and_write_diagnostics(subject, run, origin, false))
+}
+
+/// Formats the failure excerpt and writes the trace for a run of the repro at `path`.
+pub(super) fn collect_repro_diagnostics(
+    subject: &dyn Subject,
+    run: &FinishedRun,
+    path: &Path,
+) -> Diagnostics {
+    let mut collector = DiagnosticsCollector {
+        executor: runs::new_executor(subject),
+        diagnostics: Diagnostics::default(),
+    };
+    collector.add_row("once", environment::once_command(&path.to_string_lossy()));
+    collector.add_row("repro", path.display().to_string());
+    let trace = prepare_output_stem(&run.plan).map(|stem| stem.with_added_extension("trace"));
+    collector.rerun_with_story(&run.plan, &run.report, trace.ok().as_deref());
+    if find_violation(&run.report).is_some() {
+        collector.add_row("why", explain_command(path));
+    }
+    let story = &mut collector.diagnostics.story;
+    if story.first().is_some_and(String::is_empty) {
+        story.remove(0);
+    }
+    collector.diagnostics
 }
 
 fn shrink_and_write_diagnostics(
     subject: &dyn Subject,
     run: &FinishedRun,
     origin: Origin,
+    is_run_of_seed: bool,
 ) -> Diagnostics {
     let mut collector = DiagnosticsCollector {
         executor: runs::new_executor(subject),
@@ -65,6 +103,9 @@ fn shrink_and_write_diagnostics(
         Some((plan, report)) => (plan, report),
         None => (&run.plan, &run.report),
     };
+    if is_run_of_seed && find_violation(first).is_none() {
+        collector.add_row("once", environment::once_command(&run.plan.seed.to_string()));
+    }
     match prepare_output_stem(&run.plan) {
         Ok(stem) => collector.write_files(plan, first, origin, &stem),
         Err(error) => {
@@ -120,24 +161,22 @@ impl DiagnosticsCollector<'_> {
     /// Writes the repro and the trace to the same directory and adds the failure excerpt to the
     /// diagnostics.
     fn write_files(&mut self, plan: &Plan, first: &Report, origin: Origin, stem: &Path) {
-        let mut explain_command = None;
+        let mut repro_path = None;
         if find_violation(first).is_some() {
             let path = stem.with_added_extension("json");
             match self.write_repro(plan, origin, &path) {
                 Ok(()) => {
-                    explain_command = Some(format!(
-                        "{} explain {}",
-                        environment::cli_command(),
-                        path_argument(&path)
-                    ));
+                    self.add_row("once", environment::once_command(&path.to_string_lossy()));
                     self.add_row("repro", path.display().to_string());
+                    repro_path = Some(path);
                 }
                 Err(error) => self.add_row("repro", format!("not written: {error}")),
             }
         }
         self.rerun_with_story(plan, first, Some(&stem.with_added_extension("trace")));
-        if let Some(explain_command) = explain_command {
-            self.add_row("why", explain_command);
+        if let Some(path) = repro_path {
+            self.add_row("why", explain_command(&path));
+            self.add_row("keep", KEEP_ADVICE);
         }
     }
 
@@ -189,6 +228,10 @@ impl DiagnosticsCollector<'_> {
     }
 }
 
+fn explain_command(repro: &Path) -> String {
+    format!("{} explain {}", environment::cli_command(), path_argument(repro))
+}
+
 fn path_argument(path: &Path) -> String {
     shell_quote_path(&path.to_string_lossy())
 }
@@ -214,4 +257,11 @@ fn prepare_output_stem(plan: &Plan) -> Result<PathBuf, String> {
     fs::create_dir_all(&dir).map_err(|error| format!("{}: {error}", dir.display()))?;
     let name = environment::test_name().unwrap_or_else(|| plan.name.clone());
     Ok(dir.join(format!("{}-{}", regressions::sanitize_file_name(&name), plan.seed)))
+}
+
+/// Returns true if `path` has the name that this test gives to its repros.
+pub(super) fn is_written_by_this_test(path: &Path) -> bool {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    let test = environment::test_name().map(|name| regressions::sanitize_file_name(&name));
+    stem.rsplit_once('-').is_some_and(|(name, _seed)| Some(name) == test.as_deref())
 }

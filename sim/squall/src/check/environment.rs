@@ -1,7 +1,8 @@
 //! Reads a test's environment: variables, the test's name and Cargo's directories. The environment
-//! can select the seeds, but has no other effect on a run.
+//! can select the runs, but has no other effect on a run.
 
 use super::failure::Failure;
+use squall_explore::text::shell_quote;
 use squall_explore::{log_filter, seeds};
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,10 @@ use std::path::{Path, PathBuf};
 pub(super) const SEED_VAR: &str = "SQUALL_SEED";
 /// Environment variable that makes every check run the given range of seeds.
 const SEEDS_VAR: &str = "SQUALL_SEEDS";
+/// Environment variable that makes a test execute one seed or one repro exactly once.
+pub(super) const ONCE_VAR: &str = "SQUALL_ONCE";
+/// Environment variable that stops that run in the debugger at the given event.
+pub(super) const BREAK_VAR: &str = "SQUALL_BREAK";
 /// Environment variable that sets how many seeds run in parallel.
 const JOBS_VAR: &str = "SQUALL_JOBS";
 
@@ -51,6 +56,18 @@ pub(super) fn manifest_dir() -> PathBuf {
     read_var("CARGO_MANIFEST_DIR").map(PathBuf::from).unwrap_or_default()
 }
 
+/// Resolves a path from an environment variable. Cargo runs a test in its crate's root, so the path
+/// may instead be relative to the directory of the user's shell.
+pub(super) fn resolve_typed_path(path: &str) -> PathBuf {
+    let in_shell = read_var("PWD").map(|dir| Path::new(&dir).join(path));
+    in_shell.filter(|path| path.is_file()).unwrap_or_else(|| manifest_dir().join(path))
+}
+
+/// Returns true if the test runs in continuous integration, where by convention `CI` is set.
+pub(super) fn is_ci() -> bool {
+    read_var("CI").is_some_and(|value| !["", "0", "false"].contains(&value.as_str()))
+}
+
 /// Returns the name of the Cargo package under test.
 pub(super) fn package_name() -> Option<String> {
     read_var("CARGO_PKG_NAME")
@@ -78,12 +95,27 @@ pub(super) fn target_dir() -> PathBuf {
     marked.map_or_else(|| manifest_dir().join("target"), Path::to_path_buf)
 }
 
-/// Returns the command that reruns this test with the given environment variable assignment.
-pub(super) fn rerun_command(assignment: &str) -> String {
+/// Returns the command that reruns this test.
+pub(super) fn rerun_command() -> String {
     let runner = if read_var("NEXTEST").is_some() { "nextest run" } else { "test" };
     let package = package_name().map(|name| format!(" -p {name}")).unwrap_or_default();
     let test = test_name().map(|name| format!(" {name}")).unwrap_or_default();
-    format!("{assignment} cargo {runner}{package}{test}")
+    format!("cargo {runner}{package}{test}")
+}
+
+/// Returns the command that makes only this test execute `target`, a seed or the path of a repro,
+/// exactly once.
+pub(super) fn once_command(target: &str) -> String {
+    let is_nextest = read_var("NEXTEST").is_some();
+    let mut command = format!("{ONCE_VAR}={} {}", shell_quote(target), rerun_command());
+    command += if is_nextest { " --no-capture --" } else { " -- --nocapture" };
+    if test_name().is_some() {
+        command += " --exact";
+    }
+    if std::env::args().any(|argument| argument == "--ignored" || argument == "--include-ignored") {
+        command += " --include-ignored";
+    }
+    command
 }
 
 /// Returns the command that starts a CLI for this crate's protocols. This is the crate's own binary

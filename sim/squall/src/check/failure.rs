@@ -167,6 +167,26 @@ impl Failure {
         self
     }
 
+    pub(super) fn with_lines(mut self, lines: impl IntoIterator<Item = String>) -> Failure {
+        self.lines.extend(lines);
+        self
+    }
+
+    /// Replaces the rows with the plain command that reruns the test, for a run that no seed of the
+    /// test selects.
+    pub(super) fn without_seed_in_rerun_command(mut self) -> Failure {
+        self.rows = vec![LabelledRow::new("again", environment::rerun_command())];
+        self
+    }
+
+    /// Completes the failure of a run that was executed only once, and therefore has no files.
+    pub(super) fn for_single_run(mut self, excerpt: Vec<String>, note: Option<String>) -> Failure {
+        self.lines.extend(note);
+        self.story = excerpt;
+        self.rows.clear();
+        self
+    }
+
     /// Adds a row that states whether and where the failing seed was saved.
     pub(super) fn with_save_status(mut self, status: String) -> Failure {
         self.rows.push(LabelledRow::new("saved", status));
@@ -175,10 +195,8 @@ impl Failure {
 }
 
 fn rerun_row(seed: u64) -> LabelledRow {
-    LabelledRow::new(
-        "again",
-        environment::rerun_command(&format!("{}={seed}", environment::SEED_VAR)),
-    )
+    let command = format!("{}={seed} {}", environment::SEED_VAR, environment::rerun_command());
+    LabelledRow::new("again", command)
 }
 
 /// Formats a protocol warning on one line, with its first event and repeat count.

@@ -4,14 +4,19 @@ mod diagnostics;
 mod environment;
 mod failure;
 mod isolated;
+mod once;
 mod regressions;
+mod repro;
 mod runs;
 #[cfg(feature = "proptest")]
 pub mod strategies;
 mod vacuity;
+mod verdict;
 
 use failure::{Failure, SearchStats};
+use once::SingleRun;
 use regressions::RegressionFile;
+use repro::ReproCheck;
 use squall_check::markup::format_count;
 use squall_engine::protocol::Protocol;
 use squall_engine::run::{Ending, Outcome};
@@ -35,8 +40,12 @@ use std::path::{Path, PathBuf};
 /// ```
 pub fn check<P: Protocol>() -> Check {
     crate::logs::init();
+    let subject: &'static dyn Subject = const { &ProtocolSubject::<P>::new() };
     Check {
-        subject: const { &ProtocolSubject::<P>::new() },
+        subject,
+        in_process_subject: subject,
+        type_name: std::any::type_name::<P>(),
+        repros: Vec::new(),
         source: None,
         name: None,
         settings: Vec::new(),
@@ -55,11 +64,18 @@ const DEFAULT_RERUN_INTERVAL: u32 = 32;
 ///
 /// Environment variables can override the seeds. `SQUALL_SEED=7` runs only seed 7, and
 /// `SQUALL_SEEDS=0..10000` runs that range after the saved regression seeds. `SQUALL_JOBS=4` runs
-/// four seeds in parallel.
+/// four seeds in parallel. `SQUALL_ONCE` executes one seed or repro exactly once, and
+/// `SQUALL_BREAK` stops it in a debugger: see [Debugging](crate::guide::debugging).
 #[derive(Clone)]
 #[must_use = "nothing runs before `holds`, `finds` or `outcomes`"]
 pub struct Check {
     subject: &'static dyn Subject,
+    /// The protocol without the wrapper that [`Check::isolate`] adds.
+    in_process_subject: &'static dyn Subject,
+    /// Distinguishes protocol types that have the same name.
+    type_name: &'static str,
+    /// The paths passed to [`Check::repro`]. More than one is an error.
+    repros: Vec<PathBuf>,
     source: Option<String>,
     name: Option<String>,
     settings: Vec<String>,
@@ -121,8 +137,8 @@ impl Check {
     }
 
     /// Allows a protocol warning that would otherwise fail the test: `message-to-nobody`,
-    /// `timer-unhandled` or `answers-unheard`. Like `checks.allow`, this method can also waive a
-    /// vacuity rule such as `no-faults`.
+    /// `timer-unhandled`, `answers-unheard` or `answers-conflict`. Like `checks.allow`, this method
+    /// can also waive a vacuity rule such as `no-faults`. For `stale-repro`, see [`Check::repro`].
     pub fn allow(mut self, warning: &str) -> Check {
         self.allowed.push(warning.to_string());
         self
@@ -208,19 +224,37 @@ impl Check {
     /// Panics if the scenario is invalid or there are no seeds.
     #[track_caller]
     pub fn outcomes(self) -> impl Iterator<Item = (u64, Outcome)> {
-        let prepared = match self.prepare() {
-            Ok(prepared) => prepared,
+        match self.try_outcomes() {
+            Ok(outcomes) => outcomes,
+            Err(failure) => panic!("{failure}"),
+        }
+    }
+
+    fn try_outcomes(self) -> Result<Box<dyn Iterator<Item = (u64, Outcome)>>, Failure> {
+        let with_seed = |run: FinishedRun| (run.plan.seed, run.report.outcome);
+        if let Some(single) = SingleRun::from_environment()? {
+            return Ok(Box::new(single.run(&self)?.map(with_seed).into_iter()));
+        }
+        if let Some(repro) = self.load_repro()? {
+            let run = ReproCheck { check: &self, repro }.run_stored_plan()?;
+            return Ok(Box::new(std::iter::once(with_seed(run))));
+        }
+        let PreparedCheck { planner, seeds, .. } = self.prepare()?;
+        let mut executor = runs::new_executor(planner.subject());
+        let run = move |seed| match runs::run_seed(&planner, seed, &mut executor) {
+            Ok(run) => with_seed(run),
             Err(failure) => panic!("{failure}"),
         };
-        let PreparedCheck { planner, seeds, .. } = prepared;
-        let mut executor = runs::new_executor(planner.subject());
-        seeds.into_iter().map(move |seed| match runs::run_seed(&planner, seed, &mut executor) {
-            Ok(run) => (seed, run.report.outcome),
-            Err(failure) => panic!("{failure}"),
-        })
+        Ok(Box::new(seeds.into_iter().map(run)))
     }
 
     fn try_holds(self) -> Result<(), Failure> {
+        if let Some(single) = SingleRun::from_environment()? {
+            return single.assert(&self, None).map(drop);
+        }
+        if let Some(repro) = self.load_repro()? {
+            return ReproCheck { check: &self, repro }.holds();
+        }
         let prepared = self.prepare()?;
         let seeds = prepared.seeds_with_regressions_first()?;
         let mut coverage = vacuity::empty_coverage(&prepared.planner, &prepared.allowed);
@@ -261,6 +295,12 @@ impl Check {
     }
 
     fn try_finds(self, property: &str) -> Result<Vec<u64>, Failure> {
+        if let Some(single) = SingleRun::from_environment()? {
+            return single.assert(&self, Some(property));
+        }
+        if let Some(repro) = self.load_repro()? {
+            return ReproCheck { check: &self, repro }.finds(property);
+        }
         let prepared = self.prepare()?;
         let (mut found, mut other_reason) = (Vec::new(), None);
         let mut is_property_name = false;
@@ -377,6 +417,11 @@ impl<'a> ScenarioSource<'a> {
         if source.ends_with(".toml") {
             return Ok(ScenarioSource::File(source));
         }
+        if source.ends_with(repro::EXTENSION) {
+            return Err(Failure::from_message(format!(
+                "{source} is not a scenario: to run a repro, use `.repro(\"{source}\")` without seeds"
+            )));
+        }
         Err(Failure::from_message(format!(
             "`{source}` is neither the text of a scenario nor the path of a .toml file"
         )))
@@ -447,27 +492,13 @@ impl PreparedCheck {
 
     /// Returns an error if the run did not pass or raised a protocol warning that is not allowed.
     fn check_passed(&self, run: &FinishedRun) -> Result<(), Failure> {
-        match &run.report.outcome.ending {
-            Ending::Passed => {}
-            Ending::Undecided(_) | Ending::OutOfSteps(_) => {
-                return Err(self.attach_diagnostics(run, Failure::from_failed_run(run)));
-            }
-            Ending::Violated(violation) => {
-                let reason = format!("{}: {}", violation.signature(), violation.sentence);
-                let saved = self.regressions.save_seed(run.plan.seed, &reason);
-                return Err(self
-                    .attach_diagnostics(run, Failure::from_failed_run(run))
-                    .with_save_status(saved));
-            }
-        }
-        for warning in &run.report.outcome.oversights {
-            if !warning.is_advisory() && !self.allowed.contains(&warning.reason) {
-                return Err(
-                    self.attach_diagnostics(run, Failure::from_protocol_warning(run, warning))
-                );
-            }
-        }
-        Ok(())
+        let Err(failure) = verdict::check_holds(run, &self.allowed) else { return Ok(()) };
+        let Some(violation) = run.report.outcome.violation() else {
+            return Err(self.attach_diagnostics(run, failure));
+        };
+        let reason = format!("{}: {}", violation.signature(), violation.sentence);
+        let saved = self.regressions.save_seed(run.plan.seed, &reason);
+        Err(self.attach_diagnostics(run, failure).with_save_status(saved))
     }
 
     /// Builds the failure, with diagnostics, for a run that violated an unexpected property.

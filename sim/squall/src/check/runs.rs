@@ -50,7 +50,7 @@ pub(super) fn check_determinism(subject: &dyn Subject, run: &FinishedRun) -> Res
     }
 }
 
-fn plan_failure(seed: u64, error: &PlanError) -> Failure {
+pub(super) fn plan_failure(seed: u64, error: &PlanError) -> Failure {
     Failure::from_message(format!("seed {seed}: {error}"))
 }
 

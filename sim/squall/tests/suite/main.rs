@@ -7,6 +7,9 @@ mod file_names;
 mod harness;
 mod isolate;
 mod mistakes;
+mod once;
+mod printing;
+mod repro;
 #[path = "../../guide/service.rs"]
 mod service;
 #[cfg(feature = "proptest")]

@@ -39,6 +39,10 @@ enum Mistake {
     Panic,
     /// Sends messages in an infinite loop within one handler.
     Endless,
+    /// Answers a request with `ok`, and later with `failed`.
+    Contradiction,
+    /// Sends a message that contains a `HashSet`.
+    Carried,
 }
 
 #[derive(Clone, Debug, Hash)]
@@ -46,6 +50,7 @@ enum Message {
     Ask(Request<Register>),
     Tell(Reply<Register>),
     Hello(u64),
+    Numbers(squall::ByDebug<HashSet<u64>>),
 }
 
 impl Node for BuggyNode {
@@ -68,6 +73,9 @@ impl Node for BuggyNode {
                     cx.send(NodeId::node(0), Message::Hello(number));
                 }
             }
+            Mistake::Carried => {
+                cx.send(NodeId::node(0), Message::Numbers(squall::ByDebug((0..8).collect())));
+            }
             _ => {}
         }
     }
@@ -80,6 +88,10 @@ impl Node for BuggyNode {
                 let RegisterOp::Read = request.operation() else {
                     panic!("writes are not supported")
                 };
+            }
+            Mistake::Contradiction if *request.operation() == RegisterOp::Read => {
+                cx.send(from, Message::Tell(request.reply(RegisterAnswer::Value(0))));
+                cx.work(Span::millis(30));
             }
             Mistake::Endless => loop {
                 cx.send(from, Message::Hello(1));
@@ -173,6 +185,21 @@ fn unrecognised_reply_is_reported() {
             " sends c1 Hello, but `answer` never returns a reply (#",
         ],
     );
+}
+
+#[test]
+fn failure_after_success_is_reported() {
+    let want = ["mistakes: answers-conflict at #", "with `failed`, but it was answered `ok` at #"];
+    assert_failure_contains("contradiction", &want);
+}
+
+#[test]
+fn nondeterministic_message_is_shown_for_both_runs() {
+    let message = failure_message(check_with_mistake("carried"));
+    let event = |label| message.lines().find_map(|line| line.trim_start().strip_prefix(label));
+    let events = [event("one run"), event("another")];
+    let is_shown = |line: &Option<&str>| line.is_some_and(|line| line.contains("Numbers({"));
+    assert!(events.iter().all(is_shown) && events[0] != events[1], "{message}");
 }
 
 #[test]

@@ -1,11 +1,14 @@
 //! Tests of the proptest strategies that generate and shrink plans, faults and workloads. The test
 //! runner uses a fixed seed.
 
-use proptest::strategy::Strategy;
+use crate::printing::{FIXED, FORGETS, Printing, assert_contains, crash_check, panic_message, row};
+use proptest::strategy::{Just, Strategy};
 use proptest::test_runner::{Config, RngAlgorithm, TestCaseError, TestError, TestRng, TestRunner};
 use squall::Check;
 use squall::example::Copies;
 use squall::prelude::*;
+use squall::strategies::Case;
+use std::collections::BTreeMap;
 
 /// A scenario with crashes and pauses. The register's bug also occurs without these faults.
 const STORM: &str = scenario! {
@@ -22,7 +25,7 @@ fn chaos_check() -> Check {
     squall::check::<Copies>().scenario(STORM)
 }
 
-fn deterministic_runner() -> TestRunner {
+pub(crate) fn deterministic_runner() -> TestRunner {
     let config = Config { cases: 20, failure_persistence: None, ..Config::default() };
     let generator = TestRng::deterministic_rng(RngAlgorithm::ChaCha);
     TestRunner::new_with_rng(config, generator)
@@ -82,4 +85,54 @@ fn invalid_plan_is_rejected() {
     case = case.with_faults(faults);
     let rejected = case.holds().expect_err("`after` names a fault that does not exist");
     assert!(matches!(rejected, TestCaseError::Reject(_)), "{rejected}");
+}
+
+/// Returns the message that proptest prints for a failing strategy.
+fn failure_report(strategy: &impl Strategy<Value = Case>) -> String {
+    let result = deterministic_runner().run(strategy, |case| case.holds());
+    result.expect_err("a case fails").to_string()
+}
+
+/// Returns a check whose bug needs a `config.level` of 5 or more.
+fn level_check() -> Check {
+    crash_check::<FORGETS>().set("config.needs_level=5").set("network.loss=0%")
+}
+
+#[test]
+fn failing_case_prints_settings_and_ordinary_report() {
+    let strategy = (3..12_u32, 1..4_u32).prop_flat_map(|(level, clients)| {
+        let check = level_check().set(&format!("config.level={level}"));
+        check.set(&format!("cluster.clients={clients}")).plans()
+    });
+    let report = failure_report(&strategy);
+    let settings = "    [cluster]\n    clients = 1\n    [config]\n    needs_level = 5\n    \
+                    level = 5\n    [network]\n    loss = \"0%\"\n";
+    assert_contains(&report, &[settings, "shrunk from", "  > #", "  trace   "]);
+    assert!(report.lines().count() < 60, "{report}");
+    squall::check::<Printing<FORGETS>>().repro(row(&report, "repro")).finds("linearizable");
+    squall::check::<Printing<FIXED>>().repro(row(&report, "repro")).holds();
+}
+
+#[test]
+fn varied_settings_shrink() {
+    let strategy = level_check()
+        .plans()
+        .vary("config.level", 0..1_000_000_u32)
+        .vary("cluster.clients", 1..6_u32)
+        .vary("config.label", Just("7"))
+        .vary("cluster.nodes", Just(None::<u32>))
+        .vary("workload.mix", Just(BTreeMap::from([("read", 1), ("write", 1)])));
+    let want = ["level = 5\n", "clients = 1\n", "label = \"7\"", "mix = { read = 1, write = 1 }"];
+    assert_contains(&failure_report(&strategy), &want);
+
+    let misspelt = level_check().plans().vary("cluster.nods", 1..3_u32);
+    assert_contains(&panic_message(|| drop(failure_report(&misspelt))), &["nods"]);
+}
+
+#[test]
+fn settings_shrink_for_assertions_of_the_test() {
+    let strategy = crash_check::<FIXED>().plans().vary("config.level", 1..9_u32);
+    let result = deterministic_runner()
+        .run(&strategy, |case| to_test_result(case.plan().config["level"].as_u64() < Some(3)));
+    assert_contains(&result.expect_err("a case fails").to_string(), &["level = 3\n"]);
 }

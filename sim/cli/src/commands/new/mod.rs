@@ -40,6 +40,7 @@ const BUILD_CHECKOUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
 const TEMPLATE_FILES: &[(&str, &str)] = &[
     ("Cargo.toml", include_str!("../../../template/Cargo.toml.txt")),
     ("clippy.toml", include_str!("../../../template/clippy.toml.txt")),
+    (".cargo/debug.toml", include_str!("../../../template/debug.toml.txt")),
     (".gitignore", include_str!("../../../template/gitignore.txt")),
     (".github/workflows/storms.yml", include_str!("../../../template/workflow.yml.txt")),
     ("src/lib.rs", include_str!("../../../template/lib.rs.txt")),

@@ -2,6 +2,8 @@
 
 use crate::host::exit::CliError;
 use crate::options::{LimitArgs, LogArgs};
+use squall_engine::ids::EventId;
+use squall_explore::breakpoint::parse_event;
 use std::time::Duration;
 
 /// Arguments of `squall run`.
@@ -32,6 +34,13 @@ pub(crate) struct RunArgs {
     /// Repeat the run in a second process and compare the two event by event.
     #[arg(long, conflicts_with_all = ["json", "seeds"])]
     pub(super) check_determinism: bool,
+    /// Execute the run exactly once, so that the protocol's own output appears once.
+    #[arg(long, conflicts_with_all = ["check_determinism", "seeds"])]
+    pub(super) once: bool,
+    /// Stop in the attached debugger before the handler of this event. Implies --once.
+    #[arg(long = "break", value_name = "EVENT", value_parser = parse_event)]
+    #[arg(conflicts_with_all = ["check_determinism", "seeds", "isolate"])]
+    pub(super) break_at: Option<EventId>,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Print every event as it happens.
@@ -45,6 +54,10 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    pub(super) fn runs_once(&self) -> bool {
+        self.once || self.break_at.is_some()
+    }
+
     pub(super) fn handler_timeout(&self) -> Result<Duration, CliError> {
         self.limit.parse_handler_timeout()
     }

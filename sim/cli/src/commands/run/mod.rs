@@ -25,6 +25,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::{PlanError, Report, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::breakpoint::Breakpoint;
 use squall_explore::capture::Capture;
 use squall_explore::determinism::Observer;
 use squall_explore::repro::{Origin, Repro};
@@ -122,6 +123,8 @@ fn reject_single_run_options(options: &RunArgs) -> Result<(), CliError> {
         ("--pin", options.pin.is_some()),
         ("--check-determinism", options.check_determinism),
         ("--events", options.events),
+        ("--once", options.once),
+        ("--break", options.break_at.is_some()),
     ];
     match flags.into_iter().find(|(_, is_set)| *is_set) {
         None => Ok(()),
@@ -271,19 +274,21 @@ fn run_plan(
 ) -> Result<Exit, CliError> {
     let executor = &mut Executor::new(case.subject, console.clock, watchdog);
     let kinds = case.subject.facts().kinds;
+    let mut breakpoint = set_breakpoint(executor, &plan, options)?;
     let mut trace =
         options.trace.as_ref().map(|path| TraceFile::create(path, &plan, &kinds)).transpose()?;
     print_heading(&format_heading(case.name, &plan), options, console)?;
 
-    let mut capture = case.subject.starts_programs().then(Capture::new);
+    let mut capture = (case.subject.starts_programs() || options.runs_once()).then(Capture::new);
     let mut observer = options.check_determinism.then(Observer::default);
-    let (paint, flush) = (console.paint, case.subject.starts_programs());
+    let (paint, flush) = (console.paint, capture.is_some());
     let (out, json) = (&mut *console.out, options.json);
     let mut log = options.events.then_some(EventLog { out, paint, json, flush, error: None });
     let mut readers = Readers::default()
         .and(log.as_mut().map(|log| log as _))
         .and(trace.as_mut().map(|trace| trace as _))
         .and(capture.as_mut().map(|capture| capture as _))
+        .and(breakpoint.as_mut().map(|breakpoint| breakpoint as _))
         .and(observer.as_mut().map(|observer| observer as _));
     executor.keep_next_run();
     // The history of a passing run is needed only for a trace or a determinism check.
@@ -321,12 +326,29 @@ fn run_plan(
         console.flush()?;
         console.eprint_line(&format!("trace written to {path}"));
     }
+    let stopped = breakpoint.map_or(Ok(()), Breakpoint::finish);
+    stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;
     Ok(exit)
 }
 
+/// Sets the breakpoint that `--break` requests for the executor's next run.
+fn set_breakpoint(
+    executor: &mut Executor<'_>,
+    plan: &Plan,
+    options: &RunArgs,
+) -> Result<Option<Breakpoint>, CliError> {
+    let Some(event) = options.break_at else { return Ok(None) };
+    if executor.subject().starts_programs() {
+        return Err(CliError::Usage("--break is for Rust nodes, not for real programs".into()));
+    }
+    let breakpoint = Breakpoint::new(event, executor.subject(), plan);
+    executor.break_in_next_run(&breakpoint);
+    Ok(Some(breakpoint))
+}
+
 /// A finished run whose events can be replayed. For real programs the events are captured, so the
-/// programs need not be started again. Rust nodes are rerun instead, which is cheaper than
-/// capturing.
+/// programs need not be started again, and likewise with `--once`. Otherwise Rust nodes are rerun,
+/// which is cheaper than capturing.
 #[derive(Clone, Copy)]
 struct ReplayableRun<'a> {
     run: &'a FinishedRun,
@@ -397,6 +419,9 @@ fn check_stale_repro<'a>(
     executor: &mut Executor<'_>,
 ) -> Result<Option<StaleRepro<'a>>, CliError> {
     let Some(repro) = case.repro else { return Ok(None) };
+    if options.runs_once() {
+        return Ok(StaleRepro::detect_without_running(repro, run));
+    }
     let mut begin = |plan: &Plan| {
         let line = "the repro runs differently with this code, so the original run is checked:";
         print_heading(line, options, console)?;
@@ -458,7 +483,7 @@ fn print_verdict(
             console.print_line(&line)?;
         }
     }
-    let slow = find_slow_property(executor, run)?;
+    let slow = if options.runs_once() { None } else { find_slow_property(executor, run)? };
     if let Some(warning) = story_error.or(slow) {
         console.flush()?;
         console.eprint_line(&format!("squall: {warning}"));

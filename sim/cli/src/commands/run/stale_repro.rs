@@ -39,6 +39,15 @@ impl<'a> StaleRepro<'a> {
         Ok(Some(StaleRepro { repro, original }))
     }
 
+    /// Like [`StaleRepro::detect`], but does not run the original plan.
+    pub(super) fn detect_without_running(
+        repro: &'a Repro,
+        run: &FinishedRun,
+    ) -> Option<StaleRepro<'a>> {
+        let is_stale = repro_file::is_stale(repro, &run.report.outcome);
+        is_stale.then_some(StaleRepro { repro, original: None })
+    }
+
     /// Returns the run that the repro was created from, if its plan could be regenerated.
     pub(super) fn original_run(&self) -> Option<&FinishedRun> {
         self.original.as_ref()

@@ -7,6 +7,7 @@ use crate::base::warning_reasons::ADVISORY;
 use crate::config::scenario::roster::Roster;
 use crate::sim::core::Core;
 use serde::{Deserialize, Serialize};
+use squall_check::Process;
 use std::borrow::Cow;
 
 /// Maximum number of distinct warnings recorded per run.
@@ -47,6 +48,8 @@ pub(in crate::sim) struct Warnings {
     /// Whether any message has been replaced, for example by corruption. An invalid destination may
     /// then come from the replacement and not from a protocol bug.
     pub(in crate::sim) message_replaced: bool,
+    /// Whether any message has been duplicated. A request may then have been executed twice.
+    pub(in crate::sim) message_duplicated: bool,
     /// Number of messages that clients have recognised as responses.
     responses: u64,
 }
@@ -135,6 +138,26 @@ impl Core {
         let name = self.roster.name(node);
         let message = format!("{name}'s timer {timer} fires, but its node has no `on_timer`");
         self.warnings.record(kind, (event, self.now), ("timer-unhandled", message));
+    }
+
+    /// Warns if a late `failed` reply contradicts an `ok` reply to the same request. Had the two
+    /// arrived in the other order, the history would deny an operation that took effect.
+    #[cold]
+    pub(in crate::sim) fn warn_if_failure_contradicts_success(
+        &mut self,
+        from: NodeId,
+        (process, number): (Process, u64),
+        event: EventId,
+    ) {
+        if self.warnings.message_replaced || self.warnings.message_duplicated {
+            return;
+        }
+        let Some(settled) = self.clients.first_try_success(process, number) else { return };
+        let node = self.roster.name(from);
+        let message = format!(
+            "{node} answers {process}#{number} with `failed`, but it was answered `ok` at {settled}"
+        );
+        self.warnings.record(String::new(), (event, self.now), ("answers-conflict", message));
     }
 
     /// Returns true until a client first recognises a message as a response.

@@ -126,6 +126,8 @@ pub(in crate::sim) struct CallRecord {
     pub(in crate::sim) ended_at: Time,
     /// Whether the operation was invoked independently of the completion of earlier operations.
     is_open_loop: bool,
+    /// Whether the operation succeeded without a retry or a redirect.
+    is_first_try_success: bool,
     /// Index of the operation's kind in the model, if the operation was generated rather than
     /// listed.
     kind: Option<u16>,
@@ -276,6 +278,20 @@ impl Clients {
         (current && process.client as usize == id.index() + 1).then_some(lane)
     }
 
+    /// Returns the event at which an operation succeeded, if its request was sent only once.
+    pub(in crate::sim) fn first_try_success(
+        &self,
+        process: Process,
+        number: u64,
+    ) -> Option<EventId> {
+        let client = self.clients.get((process.client as usize).checked_sub(1)?)?;
+        let lane = client.lanes.get((process.lane as usize).checked_sub(1)?)?;
+        let later_operations = usize::try_from(lane.number.checked_sub(number)?).ok()?;
+        let mut calls = self.calls.iter().rev().filter(|call| call.process == process);
+        let call = calls.nth(later_operations)?;
+        call.is_first_try_success.then_some(call.settled)
+    }
+
     fn lane(&mut self, client: u32, lane: u32) -> &mut Lane {
         let lanes = &mut self.clients[client as usize].lanes;
         while lanes.len() <= lane as usize {
@@ -406,6 +422,7 @@ impl Core {
             settled: event,
             ended_at: now,
             is_open_loop: false,
+            is_first_try_success: false,
             kind: None,
         });
         self.stats.called += 1;
@@ -551,6 +568,7 @@ impl Core {
         match outcome {
             OperationOutcome::Ok(_) => {
                 call.settled = event;
+                call.is_first_try_success = pending.attempt == 1 && pending.tries == 1;
                 let latency = self.now.since(pending.invoked_at);
                 self.stats.ok += 1;
                 self.stats.first_success.get_or_insert(self.now);

@@ -195,6 +195,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Applies a reply to the matching in-flight operation, if there is one.
     fn handle_reply(&mut self, from: NodeId, to: NodeId, reply: Reply<P::Model>, event: EventId) {
         let Some(lane) = self.core.clients.lane_for_reply(to, reply.process, reply.number) else {
+            if matches!(reply.status, ReplyStatus::Failed) {
+                let request = (reply.process, reply.number);
+                self.core.warn_if_failure_contradicts_success(from, request, event);
+            }
             return;
         };
         let client = to.index() as u32;

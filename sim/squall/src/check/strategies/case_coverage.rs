@@ -41,6 +41,12 @@ pub(super) fn record_assertion(site: CallSite, holds: bool) {
     });
 }
 
+/// Discards the counts of a test that has failed. The cases that proptest generates while it
+/// shrinks are not counted, since they may well be vacuous.
+pub(super) fn forget_cases(site: CallSite) {
+    STATS_BY_SITE.with_borrow_mut(|all| all.remove(site));
+}
+
 /// Adds the coverage of a generated test case. Once all `cases` have been generated, returns an
 /// error if together they are vacuous.
 pub(super) fn record_case(

@@ -24,25 +24,35 @@
 //! # fn main() { it_survives_any_storm(); }
 //! ```
 //!
-//! [`Check::faults`] and [`Check::workloads`] generate only one part of a plan, for use with
-//! [`Case::with_faults`] and [`Case::with_workload`].
+//! A failing case prints its settings and the report of an ordinary failing test. [`Plans::vary`]
+//! also draws settings. [`Check::faults`] and [`Check::workloads`] generate only one part of a
+//! plan, for use with [`Case::with_faults`] and [`Case::with_workload`].
 
 mod case_coverage;
+mod report;
+mod settings;
+mod single_run;
+mod varied;
 
+pub use varied::{VariedPlanTree, VariedPlans};
+
+use super::failure::Failure;
 use super::{Check, runs, vacuity};
 use case_coverage::CallSite;
 use proptest::strategy::{NewTree, Strategy, ValueTree};
 use proptest::test_runner::{TestCaseError, TestRunner};
+use report::Shrinking;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::fault::Fault;
-use squall_engine::subject::{Planner, Subject};
+use squall_engine::subject::Planner;
 use squall_engine::units::{Span, SpanRange};
-use squall_explore::Coverage;
+use squall_explore::{Coverage, FinishedRun};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::Location;
 use std::rc::Rc;
+use std::sync::Arc;
 
 #[doc(hidden)]
 pub use crate::compat::strategies::*;
@@ -90,33 +100,24 @@ impl Check {
     #[must_use]
     #[track_caller]
     pub fn case(self, seed: u64) -> Case {
-        let planner = self.planner_or_panic();
-        plan_case(&planner, seed).unwrap_or_else(|message| panic!("{message}"))
+        let plans = self.build_strategy(ShrinkTargets { faults: false, operations: false });
+        plans.plan_case(seed).unwrap_or_else(|message| panic!("{message}"))
     }
 
     #[track_caller]
     fn build_strategy(self, parts: ShrinkTargets) -> Plans {
-        let allowed = self.allowed.clone();
-        let planner = Rc::new(self.planner_or_panic());
-        let coverage = Rc::new(vacuity::empty_coverage(&planner, &allowed));
-        Plans { planner, parts, coverage, site: Location::caller() }
+        match Plans::new(self, parts, Location::caller()) {
+            Ok(plans) => plans,
+            Err(failure) => panic!("{failure}"),
+        }
     }
-
-    #[track_caller]
-    fn planner_or_panic(self) -> Planner<'static> {
-        self.build_planner().unwrap_or_else(|failure| panic!("{failure}"))
-    }
-}
-
-fn plan_case(planner: &Planner<'static>, seed: u64) -> Result<Case, String> {
-    let plan = planner.plan(seed).map_err(|error| error.to_string())?;
-    Ok(Case { subject: planner.subject(), plan, site: None })
 }
 
 /// A test case, consisting of a plan and the protocol that runs it.
 #[derive(Clone)]
 pub struct Case {
-    subject: &'static dyn Subject,
+    check: Arc<Check>,
+    scenario_text: Arc<str>,
     plan: Plan,
     /// The call site of the strategy that generated this case, or `None` if the test has modified
     /// the case.
@@ -152,11 +153,15 @@ impl Case {
     /// Rejects the case, like `prop_assume!`, if the plan is invalid, for example because a fault
     /// depends on another fault that is missing.
     pub fn outcome(&self) -> Result<Outcome, TestCaseError> {
+        self.run().map(|run| run.report.outcome)
+    }
+
+    fn run(&self) -> Result<FinishedRun, TestCaseError> {
         let rejected = |message: String| TestCaseError::reject(message);
-        let checked = self.subject.check(&self.plan.name, &self.plan);
-        checked.map_err(|error| rejected(error.to_string()))?;
-        let run = runs::new_executor(self.subject).run_without_history(self.plan.clone(), None);
-        run.map(|run| run.report.outcome).map_err(|error| rejected(error.to_string()))
+        let subject = self.check.subject;
+        subject.check(&self.plan.name, &self.plan).map_err(|error| rejected(error.to_string()))?;
+        let run = runs::new_executor(subject).run_without_history(self.plan.clone(), None);
+        run.map_err(|error| rejected(error.to_string()))
     }
 
     /// Runs the plan and fails the test case unless every property held.
@@ -165,7 +170,13 @@ impl Case {
     /// Returns an error if a property was violated, a limit was reached or the run was undecided.
     /// An invalid plan rejects the case.
     pub fn holds(&self) -> Result<(), TestCaseError> {
+        if let Some(verdict) = single_run::verdict(&self.check) {
+            return verdict.map_err(TestCaseError::fail);
+        }
         let ending = self.outcome()?.ending;
+        if ending != Ending::Passed {
+            report::record_failure(self);
+        }
         if let Some(site) = self.site {
             case_coverage::record_assertion(site, ending == Ending::Passed);
         }
@@ -182,26 +193,6 @@ impl Case {
     }
 }
 
-impl fmt::Debug for Case {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Plan { name, seed, .. } = &self.plan;
-        writeln!(f, "{name}, seed {seed}")?;
-        for fault in &self.plan.faults {
-            writeln!(f, "  fault {}", to_json(fault))?;
-        }
-        for (client, list) in self.plan.operations.iter().flatten().enumerate() {
-            for planned in list {
-                writeln!(f, "  c{} {}", client + 1, to_json(planned))?;
-            }
-        }
-        Ok(())
-    }
-}
-
-fn to_json(value: &impl serde::Serialize) -> String {
-    serde_json::to_string(value).unwrap_or_default()
-}
-
 /// Selects the parts of a plan that shrinking may remove.
 #[derive(Clone, Copy, Debug)]
 struct ShrinkTargets {
@@ -212,11 +203,47 @@ struct ShrinkTargets {
 /// A `proptest` strategy that generates plans. Created by [`Check::plans`].
 #[derive(Clone)]
 pub struct Plans {
+    check: Arc<Check>,
     planner: Rc<Planner<'static>>,
     parts: ShrinkTargets,
     /// Empty coverage for the scenario, cloned for each case.
     coverage: Rc<Coverage>,
     site: CallSite,
+}
+
+impl Plans {
+    fn new(check: Check, parts: ShrinkTargets, site: CallSite) -> Result<Plans, Failure> {
+        if !check.repros.is_empty() {
+            return Err(Failure::from_message("proptest needs a scenario, not `.repro`"));
+        }
+        let planner = Rc::new(check.build_planner()?);
+        let coverage = Rc::new(vacuity::empty_coverage(&planner, &check.allowed));
+        Ok(Plans { check: Arc::new(check), planner, parts, coverage, site })
+    }
+
+    /// Returns the same strategy with further `KEY=VALUE` settings.
+    fn with_settings<'a>(&self, more: impl Iterator<Item = &'a String>) -> Result<Plans, Failure> {
+        let mut check = Check::clone(&self.check);
+        check.settings.extend(more.cloned());
+        Plans::new(check, self.parts, self.site)
+    }
+
+    fn plan_case(&self, seed: u64) -> Result<Case, String> {
+        let plan = self.planner.plan(seed).map_err(|error| error.to_string())?;
+        let scenario_text = self.planner.document().text().into();
+        Ok(Case { check: self.check.clone(), scenario_text, plan, site: None })
+    }
+
+    /// Returns the case for a seed with its operations listed. Clients choose their operations
+    /// during the run, so this runs the plan once and also returns that run.
+    fn record_case(&self, seed: u64) -> Result<(Case, FinishedRun), String> {
+        let mut case = self.plan_case(seed)?;
+        let recorded = runs::new_executor(self.check.subject).run_with_decisions(case.plan.clone());
+        let (run, decisions) = recorded.map_err(|error| error.to_string())?;
+        case.plan.operations = decisions.map(|decisions| decisions.operations);
+        case.site = Some(self.site);
+        Ok((case, run))
+    }
 }
 
 impl fmt::Debug for Plans {
@@ -231,25 +258,28 @@ impl Strategy for Plans {
 
     fn new_tree(&self, runner: &mut TestRunner) -> NewTree<Self> {
         let seed = proptest::num::u64::ANY.new_tree(runner)?.current();
-        let mut case = plan_case(&self.planner, seed)?;
-        if self.parts.operations {
-            // Clients choose their operations during the run, so run the plan once to record them.
-            let recorded = runs::new_executor(case.subject).run_with_decisions(case.plan.clone());
-            let (run, decisions) = recorded.map_err(|error| error.to_string())?;
-            case.plan.operations = decisions.map(|decisions| decisions.operations);
-            case.site = Some(self.site);
-            let mut coverage = Coverage::clone(&self.coverage);
-            coverage.add_run(&run);
-            let case_result = (&coverage, run.report.outcome.ending == Ending::Passed);
-            // Panic, because returning an error would only make proptest generate another case.
-            if let Err(failure) = case_coverage::record_case(
-                self.site,
-                &run.plan.name,
-                case_result,
-                runner.config().cases,
-            ) {
-                panic!("{failure}");
-            }
+        // In this method, errors panic, because returning one would only make proptest generate
+        // another case.
+        let single_run = single_run::verdict(&self.check);
+        if let Some(Err(message)) = single_run {
+            panic!("{message}");
+        }
+        if single_run.is_some() || !self.parts.operations {
+            return Ok(PlanTree::new(self.plan_case(seed)?, self.parts));
+        }
+        let (case, run) = self.record_case(seed)?;
+        if Shrinking::is_active() {
+            case_coverage::forget_cases(self.site);
+            return Ok(PlanTree::new(case, self.parts));
+        }
+        let mut coverage = Coverage::clone(&self.coverage);
+        coverage.add_run(&run);
+        let case_result = (&coverage, run.report.outcome.ending == Ending::Passed);
+        let cases = runner.config().cases;
+        if let Err(failure) =
+            case_coverage::record_case(self.site, &run.plan.name, case_result, cases)
+        {
+            panic!("{failure}");
         }
         Ok(PlanTree::new(case, self.parts))
     }
@@ -268,6 +298,8 @@ pub struct PlanTree {
     /// Whether a removal has been accepted since the current pass started.
     made_progress: bool,
     last_step: ShrinkStep,
+    /// Set by the first shrinking step.
+    shrinking: Option<Arc<Shrinking>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -281,8 +313,16 @@ enum PlanItem {
 enum ShrinkStep {
     None,
     Removed(Vec<PlanItem>),
-    Shortened { fault: usize, from: SpanRange },
+    Shortened {
+        fault: usize,
+        from: SpanRange,
+    },
+    /// All steps at once. Holds the tree as it was before.
+    Minimized(Box<PlanTree>),
 }
+
+/// Maximum number of plans that [`PlanTree::minimize`] runs.
+const MINIMIZE_RUNS_MAX: usize = 400;
 
 /// Shrinking never makes a fault shorter than this duration.
 const MIN_FAULT_DURATION: Span = Span::millis(1);
@@ -307,7 +347,35 @@ impl PlanTree {
             cursor: 0,
             made_progress: false,
             last_step: ShrinkStep::None,
+            shrinking: None,
         }
+    }
+
+    /// Shrinks a case that failed [`Case::holds`] in a single step, by running the candidates
+    /// itself. proptest allows only four steps per configured case, and `prop_flat_map` needs them
+    /// to shrink the settings.
+    fn minimize(&mut self) {
+        let before = self.clone();
+        let failure = |tree: &PlanTree| tree.current().run().ok()?.signature();
+        let expected = failure(self);
+        for _ in 0..MINIMIZE_RUNS_MAX {
+            if !self.take_step() {
+                break;
+            }
+            if failure(self) != expected {
+                self.complicate();
+            }
+        }
+        // Leave no steps to try.
+        (self.chunk_size, self.cursor) = (0, usize::MAX);
+        self.last_step = ShrinkStep::Minimized(Box::new(before));
+    }
+
+    fn take_step(&mut self) -> bool {
+        if let ShrinkStep::Removed(_) = self.last_step {
+            self.made_progress = true;
+        }
+        self.remove_next_chunk() || self.shorten_next_fault()
     }
 
     /// Removes the next chunk of items. Returns false if no chunks are left to try.
@@ -367,15 +435,18 @@ impl ValueTree for PlanTree {
     }
 
     fn simplify(&mut self) -> bool {
-        if let ShrinkStep::Removed(_) = self.last_step {
-            self.made_progress = true;
+        let is_first_step = self.shrinking.replace(Shrinking::join()).is_none();
+        if is_first_step && report::is_last_failure(&self.current().plan) {
+            self.minimize();
+            return true;
         }
-        self.remove_next_chunk() || self.shorten_next_fault()
+        self.take_step()
     }
 
     fn complicate(&mut self) -> bool {
         match std::mem::replace(&mut self.last_step, ShrinkStep::None) {
             ShrinkStep::None => return false,
+            ShrinkStep::Minimized(before) => *self = *before,
             ShrinkStep::Removed(parts) => {
                 for part in parts {
                     self.removed.remove(&part);

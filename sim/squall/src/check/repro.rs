@@ -1,0 +1,187 @@
+//! Runs a repro file as a test.
+
+use super::failure::Failure;
+use super::{Check, diagnostics, environment, runs, verdict};
+use squall_engine::subject::Subject;
+use squall_explore::FinishedRun;
+use squall_explore::repro::Repro;
+use squall_explore::repro_test::ReproTest;
+use std::path::{Path, PathBuf};
+
+pub(super) const EXTENSION: &str = ".json";
+/// The name with which [`Check::allow`] accepts a repro that no longer applies in full.
+const STALE_REPRO: &str = "stale-repro";
+
+/// A parsed repro file that has not yet been validated against a protocol.
+pub(super) struct ReproFile {
+    name: String,
+    text: String,
+    repro: Repro,
+}
+
+impl ReproFile {
+    /// Reads the file at `path`. `name` identifies it in error messages.
+    pub(super) fn read(path: &Path, name: &str) -> Result<ReproFile, Failure> {
+        let text = std::fs::read_to_string(path)
+            .map_err(|error| Failure::from_message(format!("{}: {error}", path.display())))?;
+        let repro = Repro::parse(&text)
+            .map_err(|error| Failure::from_message(error.format_with_file(name)))?;
+        Ok(ReproFile { name: name.to_string(), text, repro })
+    }
+
+    pub(super) fn is_for(&self, subject: &dyn Subject) -> bool {
+        self.repro.plan.scenario.protocol == subject.facts().protocol
+    }
+
+    pub(super) fn validate(self, subject: &dyn Subject) -> Result<Repro, Failure> {
+        if !self.is_for(subject) {
+            return Err(Failure::from_message(format!(
+                "{} is a repro of the protocol `{}`, but this test checks `{}`",
+                self.name,
+                self.repro.plan.scenario.protocol,
+                subject.facts().protocol
+            )));
+        }
+        self.repro.check(subject, &self.name, &self.text).map_err(Failure::invalid_scenario)?;
+        Ok(self.repro)
+    }
+}
+
+impl Check {
+    /// Runs the repro file at `path`, relative to the crate root, instead of a scenario and seeds.
+    /// A failing test prints the path of its repro.
+    ///
+    /// ```no_run
+    /// # use squall::example::Copies;
+    /// squall::check::<Copies>().repro("regressions/stale-read.json").holds();
+    /// ```
+    ///
+    /// Once the protocol has changed, the repro may pass although the bug is still present. So
+    /// [`holds`](Check::holds) then also runs it with more time, and runs the seed that it was
+    /// shrunk from. The test fails if a fault, message or operation of the repro no longer occurs,
+    /// unless you add `.allow("stale-repro")`.
+    ///
+    /// The file determines the whole run, so the test fails if it also sets a scenario, a name,
+    /// settings, seeds or a regressions directory. `SQUALL_SEED` and `SQUALL_SEEDS` are ignored.
+    pub fn repro(mut self, path: impl Into<PathBuf>) -> Check {
+        self.repros.push(path.into());
+        self
+    }
+
+    /// Reads and validates the check's repro, if it has one.
+    pub(super) fn load_repro(&self) -> Result<Option<Repro>, Failure> {
+        let Some(path) = self.repros.first() else { return Ok(None) };
+        let name = path.to_string_lossy();
+        let calls = [
+            ("a second `.repro`", self.repros.len() > 1),
+            ("`.scenario`", self.source.is_some()),
+            ("`.set`", !self.settings.is_empty()),
+            ("`.seeds` and `.seed`", !self.seeds.is_empty()),
+            ("`.named`", self.name.is_some()),
+            ("`.regressions`", self.regressions.is_some()),
+        ];
+        if let Some((call, _)) = calls.into_iter().find(|(_, is_called)| *is_called) {
+            return Err(Failure::from_message(format!(
+                "{name} is a repro, which already determines the run: omit {call}"
+            )));
+        }
+        if name.ends_with(".toml") {
+            let message = format!("{name} is not a repro: use `.scenario(\"{name}\")`");
+            return Err(Failure::from_message(message));
+        }
+        let file = ReproFile::read(&environment::manifest_dir().join(path), &name)?;
+        file.validate(self.subject).map(Some)
+    }
+}
+
+/// A check together with its validated repro.
+pub(super) struct ReproCheck<'a> {
+    pub(super) check: &'a Check,
+    pub(super) repro: Repro,
+}
+
+impl ReproCheck<'_> {
+    pub(super) fn holds(&self) -> Result<(), Failure> {
+        let test = self.run()?;
+        let allowed = &self.check.allowed;
+        // Shrinking can cause protocol warnings, for example by removing a node. If the original
+        // run is available, its warnings count instead.
+        if test.original.is_none() {
+            verdict::check_holds(&test.run, allowed)
+                .map_err(|failure| self.report_stored_run(&test.run, failure))?;
+        }
+        if let Some(run) = &test.delayed_failure {
+            let note = "the repro ends too early for this code: the violation now comes later";
+            return Err(self.report_related_run(run, Failure::from_failed_run(run), note));
+        }
+        // A violation of another property in the original run is not this repro's bug.
+        if let Some(run) = &test.original
+            && (self.repro.is_reproduced_by(run) || run.signature().is_none())
+            && let Err(failure) = verdict::check_holds(run, allowed)
+        {
+            let note = "the repro has changed and passes, but the run it was shrunk from fails";
+            return Err(self.report_related_run(run, failure, note));
+        }
+        if test.unexercised.is_empty() || allowed.iter().any(|name| name == STALE_REPRO) {
+            return Ok(());
+        }
+        let headline =
+            format!("{}: the repro passes, but no longer tests what it recorded", self.name());
+        let advice = format!(
+            "record a new repro, delete this one, or add `.allow(\"{STALE_REPRO}\")` if your fix \
+             is meant to have this effect"
+        );
+        let failure = Failure::from_message(headline).with_lines(test.unexercised.clone());
+        Err(self.report_stored_run(&test.run, failure.with_lines([advice])))
+    }
+
+    pub(super) fn finds(&self, property: &str) -> Result<Vec<u64>, Failure> {
+        let test = self.run()?;
+        let run = test.delayed_failure.as_ref().unwrap_or(&test.run);
+        let Err(mut failure) = verdict::check_violates(run, property) else {
+            return Ok(vec![run.plan.seed]);
+        };
+        if test.original.as_ref().is_some_and(|run| self.repro.is_reproduced_by(run)) {
+            let note = "the run that it was shrunk from still fails: record a new repro";
+            failure = failure.with_lines([note.to_string()]);
+        }
+        Err(self.report_stored_run(run, failure.with_lines(test.unexercised.clone())))
+    }
+
+    /// Runs the stored plan without asserting anything.
+    pub(super) fn run_stored_plan(&self) -> Result<FinishedRun, Failure> {
+        let plan = self.repro.plan.clone();
+        let run = runs::new_executor(self.check.subject).run_without_history(plan, None);
+        run.map_err(|error| Failure::from_message(format!("{}: {error}", self.name())))
+    }
+
+    fn run(&self) -> Result<ReproTest, Failure> {
+        let test = runs::new_executor(self.check.subject).test_repro(&self.repro);
+        let test =
+            test.map_err(|error| Failure::from_message(format!("{}: {error}", self.name())))?;
+        if self.check.rerun_every > 0 {
+            runs::check_determinism(self.check.subject, &test.run)
+                .map_err(Failure::without_seed_in_rerun_command)?;
+        }
+        Ok(test)
+    }
+
+    fn name(&self) -> std::path::Display<'_> {
+        self.check.repros[0].display()
+    }
+
+    /// Adds the excerpt and the trace of the repro's own run to a failure.
+    fn report_stored_run(&self, run: &FinishedRun, failure: Failure) -> Failure {
+        let path = environment::manifest_dir().join(&self.check.repros[0]);
+        let diagnostics = diagnostics::collect_repro_diagnostics(self.check.subject, run, &path);
+        failure.without_seed_in_rerun_command().with_diagnostics(diagnostics)
+    }
+
+    /// Shrinks a failing run that was derived from the repro, and adds the result to a failure.
+    fn report_related_run(&self, run: &FinishedRun, failure: Failure, note: &str) -> Failure {
+        let origin = self.repro.origin.clone();
+        let diagnostics = diagnostics::collect_diagnostics(self.check.subject, run, origin);
+        let failure = failure.with_lines([format!("{}: {note}", self.name())]);
+        failure.without_seed_in_rerun_command().with_diagnostics(diagnostics)
+    }
+}
