@@ -28,6 +28,7 @@ pub(super) fn properties() -> Properties<Alerting> {
                 in_time.check_paged_in_time(world, moment)
             },
         )
+        .checks_deadline()
         .always(
             "for-survives-restarts",
             "If `for` is at least `for_grace_period`, a restart delays a page by at most that \
@@ -37,6 +38,7 @@ pub(super) fn properties() -> Properties<Alerting> {
                 restarted.check_paged_after_restarts(world, moment)
             },
         )
+        .checks_deadline()
         .always(
             "paged-for-a-reason",
             "The pager is notified only of targets that were failing for at least `for`, minus \

@@ -37,6 +37,7 @@ pub(super) fn properties() -> Properties<Swim> {
              Does not apply to scenarios that partition the network.",
             move |world, moment| crashes.observe(world, moment),
         )
+        .checks_deadline()
         .eventually(
             "membership-converges",
             "All members agree that the membership is exactly the set of running nodes.",

@@ -38,6 +38,7 @@ pub(super) fn properties() -> Properties<TwoPhaseCommit> {
              restarts.",
             move |world, moment| locks.observe(world, moment, &holders),
         )
+        .checks_deadline()
         .eventually(
             "money-conserved",
             "With no transaction partly committed, the balances at all managers add up to the \

@@ -86,9 +86,10 @@ pub struct Outcome {
     pub oversights: Vec<ProtocolWarning>,
     /// Whether rerunning the plan produces the same result.
     pub reproducible: bool,
-    /// Whether the violation is that of an `always_at_end` property.
+    /// Whether the violation is that of an `always_at_end` property or of a deadline. Read it
+    /// through [`Outcome::is_detected_late`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub failed_at_end: bool,
+    pub detected_late: bool,
 }
 
 impl Outcome {
@@ -107,7 +108,7 @@ impl Outcome {
     pub fn is_detected_late(&self) -> bool {
         let deadlines = [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
         self.violation().is_some_and(|violation| {
-            self.failed_at_end
+            self.detected_late
                 || ["never", "out-of-bounds"].contains(&violation.reason.as_str())
                 || deadlines.contains(&violation.property.as_str())
         })

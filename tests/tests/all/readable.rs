@@ -227,7 +227,8 @@ fn events_and_views_show_names_and_rounded_times() {
         pauses
         pause ends: leaf1
         resumes
-    "#]].assert_eq(&observe(&plan(0, faults), true).1);
+    "#]]
+    .assert_eq(&observe(&plan(0, faults), true).1);
 }
 
 #[test]

@@ -114,6 +114,7 @@ pub(crate) struct Property<P: Protocol> {
     pub(crate) monitor: PropertyMonitor<P>,
     /// Explains why an `eventually` property never held.
     pub(crate) explain: Option<Box<ExplainFn<P>>>,
+    pub(crate) is_deadline: bool,
 }
 
 impl<P: Protocol> PropertyMonitor<P> {
@@ -337,6 +338,18 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
+    /// Declares that the most recently added `always` property checks a deadline. Such a property
+    /// fails at whichever event follows the deadline, so its failure opens at its last witness.
+    ///
+    /// # Panics
+    /// Panics if no property has been added.
+    #[must_use]
+    pub fn checks_deadline(mut self) -> Properties<P> {
+        let last = self.list.last_mut();
+        blame_protocol(|| last.expect("a property must be added first")).is_deadline = true;
+        self
+    }
+
     /// Adds a monitor that checks nothing, and is called for every [`Moment`]. Use it to record
     /// events in a [`WitnessLog`] for a later check.
     #[must_use]
@@ -377,7 +390,7 @@ impl<P: Protocol> Properties<P> {
         monitor: PropertyMonitor<P>,
     ) -> Properties<P> {
         let info = PropertyInfo { name, form: monitor.kind(), about };
-        self.list.push(Property { info, monitor, explain: None });
+        self.list.push(Property { info, monitor, explain: None, is_deadline: false });
         self
     }
 

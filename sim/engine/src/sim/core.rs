@@ -70,8 +70,8 @@ pub(super) struct Core {
     pub(super) overflow: Option<Overflow>,
     pub(super) watch: PropertyTracker,
     pub(super) violation: Option<Violation>,
-    /// Whether the violation is that of an end-of-run property.
-    pub(super) failed_at_end: bool,
+    /// Whether the violation is that of an end-of-run property or of a deadline.
+    pub(super) detected_late: bool,
     pub(super) progress: ProgressCheck,
     pub(super) service: ServiceCheck,
     pub(super) roles: RoleCheck,
@@ -117,7 +117,7 @@ impl Core {
             overflow: None,
             watch: PropertyTracker::new(declared.marks),
             violation: None,
-            failed_at_end: false,
+            detected_late: false,
             progress: ProgressCheck::new(plan.checks.progress_within, roster.client_count()),
             service: ServiceCheck::new(plan.checks.served_within),
             roles: RoleCheck::new(&plan.checks, roster.node_count() as usize),

@@ -167,7 +167,7 @@ impl Core {
             bound_series,
             oversights: self.collect_warnings(),
             reproducible,
-            failed_at_end: self.failed_at_end,
+            detected_late: self.detected_late,
         }
     }
 

@@ -43,7 +43,7 @@ impl FinishedRun {
             bound_series: None,
             oversights: Vec::new(),
             reproducible: false,
-            failed_at_end: false,
+            detected_late: false,
         };
         let verdict = RunVerdict::from_outcome(&outcome, &plan);
         let (history, faults, unapplied) = (Vec::new(), Vec::new(), Vec::new());

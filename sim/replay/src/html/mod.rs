@@ -8,9 +8,9 @@ mod bound;
 mod charts;
 mod drawing;
 mod findings;
+mod logs;
 pub(crate) mod sweep_index;
 mod table;
-mod logs;
 
 use crate::findings::{Findings, Necessity};
 use crate::recording::Recording;

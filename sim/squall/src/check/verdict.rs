@@ -12,7 +12,7 @@ pub(super) fn check_holds(run: &FinishedRun, allowed: &[String]) -> Result<(), F
         return Err(Failure::from_failed_run(run));
     }
     let mut warnings = run.report.outcome.oversights.iter();
-    match warnings.find(|warning| !allowed.contains(&warning.reason)) {
+    match warnings.find(|warning| !warning.is_advisory() && !allowed.contains(&warning.reason)) {
         Some(warning) => Err(Failure::from_protocol_warning(run, warning)),
         None => Ok(()),
     }

@@ -458,7 +458,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 if changed && let Err(property_failure) = monitor(&world, moment) {
                     let property_failure = Core::readable_failure(world.roster, property_failure);
                     tracked.failed = true;
-                    failure.get_or_insert_with(|| Box::new((tracked.name, property_failure)));
+                    failure.get_or_insert_with(|| {
+                        Box::new((tracked.name, property_failure, property.is_deadline))
+                    });
                 }
             } else if tracked.reached.is_none() {
                 let reached = match &mut property.monitor {
@@ -476,7 +478,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
         }
         if let Some(failure) = failure {
-            self.core.record_violation(failure.0, failure.1, event);
+            let (name, failure, is_deadline) = *failure;
+            self.core.detected_late |= is_deadline && self.core.violation.is_none();
+            self.core.record_violation(name, failure, event);
         }
     }
 
@@ -523,7 +527,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             if let Err(property_failure) = check(&world, &self.operations.history) {
                 tracked.failed = true;
                 let name = tracked.name;
-                self.core.failed_at_end = true;
+                self.core.detected_late = true;
                 return self.core.record_violation(name, property_failure, event);
             }
         }

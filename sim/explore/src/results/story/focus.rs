@@ -67,7 +67,11 @@ pub(super) fn find_mentions(index: &EventIndex<'_>) -> Vec<Vec<EventId>> {
             difference(&change.after, &change.before)
                 .chain(difference(&change.before, &change.after))
         });
-        let notes = event.notes.iter().chain(event.logs.iter().map(|log| &log.message)).flat_map(|note| tokens(note));
+        let notes = event
+            .notes
+            .iter()
+            .chain(event.logs.iter().map(|log| &log.message))
+            .flat_map(|note| tokens(note));
         for word in tokens(&event.text).chain(notes).chain(changes) {
             if let Some(events) = mentions.get_mut(word).filter(|events| events.last() != Some(&id))
             {

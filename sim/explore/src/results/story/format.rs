@@ -109,7 +109,8 @@ pub(super) fn format_remarks(index: &EventIndex<'_>, id: EventId) -> Vec<String>
 }
 
 fn latest_logs(event: &BufferedEvent) -> Vec<String> {
-    let mut logs: Vec<String> = event.logs.iter().rev().take(DETAILS_MAX).rev().map(ToString::to_string).collect();
+    let mut logs: Vec<String> =
+        event.logs.iter().rev().take(DETAILS_MAX).rev().map(ToString::to_string).collect();
     if event.logs.len() > logs.len() {
         logs.insert(0, format!("({} earlier log records)", event.logs.len() - logs.len()));
     }
