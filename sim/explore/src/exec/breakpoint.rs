@@ -18,8 +18,8 @@ use std::io::Write;
 use std::rc::Rc;
 
 /// A breakpoint at one event of one run. Pass it to
-/// [`Executor::break_in_next_run`](crate::Executor::break_in_next_run), and attach it to that run as
-/// a reader.
+/// [`Executor::break_in_next_run`](crate::Executor::break_in_next_run), and attach it to that run
+/// as a reader.
 ///
 /// The process stops just before the event's handler. If the event runs no handler, the process
 /// stops just after the event.

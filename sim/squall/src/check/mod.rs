@@ -419,7 +419,7 @@ impl<'a> ScenarioSource<'a> {
         }
         if source.ends_with(repro::EXTENSION) {
             return Err(Failure::from_message(format!(
-                "{source} is not a scenario: to run a repro, use `.repro(\"{source}\")` without seeds"
+                "{source} is not a scenario: for a repro, use `.repro(\"{source}\")` and no seeds"
             )));
         }
         Err(Failure::from_message(format!(

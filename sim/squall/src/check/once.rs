@@ -37,7 +37,8 @@ enum Target {
 thread_local! {
     /// The protocol types that have run the requested repro in this test without failing the test,
     /// and whether that run was free of violations.
-    static FINISHED: RefCell<BTreeMap<&'static str, bool>> = const { RefCell::new(BTreeMap::new()) };
+    static FINISHED: RefCell<BTreeMap<&'static str, bool>> =
+        const { RefCell::new(BTreeMap::new()) };
 }
 
 impl SingleRun {
@@ -232,7 +233,7 @@ fn report_pass(what: &str) -> Result<(), Failure> {
     let variable = if is_set(ONCE_VAR) { ONCE_VAR } else { BREAK_VAR };
     if environment::is_ci() {
         return Err(Failure::from_message(format!(
-            "{variable} is set: {what}\n  this fails the test because CI is set too; unset one of them"
+            "{variable} is set: {what}\n  the test fails because CI is set too: unset one"
         )));
     }
     let test = environment::test_name().map(|name| format!("{name}: ")).unwrap_or_default();
