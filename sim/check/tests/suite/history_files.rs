@@ -81,6 +81,7 @@ fn violation_report_lists_conflicting_operations() {
         expect![[r#"
             read as Jepsen EDN: 3 operations, 0 pending, ordered by line
             not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
+            offending operation: c0  lines 5–6  Read → 5
             possible states before: 7
             operations with no valid order (minimal set):
               c0  lines 1–2  Write 5 → ok
@@ -118,6 +119,7 @@ fn report_uses_line_numbers_and_indices_from_file() {
         expect![[r#"
             read as Jepsen EDN: 1 operation, 0 pending, ordered by line
             not linearizable as kv: unwritten-value: c0 read 9, but nothing ever wrote 9.
+            offending operation: c0  lines 2–4, index 8–9  Read → 9
             possible states before: empty
             operations with no valid order (minimal set):
               c0  lines 2–4, index 8–9  Read → 9

@@ -16,19 +16,19 @@ fn fault_over_budget_is_skipped_with_reason() {
            fault { name = "c", at = "9ms..10ms", nodes = ["n1", "n2"], crash = { down = "9ms" } }
            fault { name = "d", at = "20ms", nodes = ["n4", "n5"], crash = { down = "1ms" } }"#,
         expect![[r#"
-            5.755 + a crash n1
+            5.755 + crash n1 ("a")
             5.755 n1 crashes
-            7.192 / b skipped: 3 nodes would be down, but the budget allows 2
-            9.736 + c crash n1, n2
+            7.192 / crash skipped: 3 nodes would be down, but the budget allows 2 ("b")
+            9.736 + crash n1, n2 ("c")
             9.736 n2 crashes
-            15.755 - a ends
-            18.736 - c ends
+            15.755 - crash ends: n1 ("a")
+            18.736 - crash ends: n1, n2 ("c")
             18.736 n1 restarts
             18.736 n2 restarts
-            20 + d crash n4, n5
+            20 + crash n4, n5 ("d")
             20 n4 crashes
             20 n5 crashes
-            21 - d ends
+            21 - crash ends: n4, n5 ("d")
             21 n4 restarts
             21 n5 restarts
         "#]],
@@ -44,18 +44,18 @@ fn fault_over_budget_is_skipped_with_reason() {
            fault { name = "f", at = "40ms..41ms", for = "1ms",
            + partition = { groups = [["n1"], ["n2"], ["n3"], ["n4", "n5"]] } }"#,
         expect![[r#"
-            5.755 + a wipe n1
+            5.755 + wipe n1 ("a")
             5.755 n1 crashes
-            6.755 - a ends
+            6.755 - wipe ends: n1 ("a")
             6.755 n1 restarts
-            9.192 / b skipped: 2 nodes would be wiped, but the budget allows 1
-            11.736 + c wipe n1
+            9.192 / wipe skipped: 2 nodes would be wiped, but the budget allows 1 ("b")
+            11.736 + wipe n1 ("c")
             11.736 n1 crashes
-            12.736 - c ends
+            12.736 - wipe ends: n1 ("c")
             12.736 n1 restarts
-            20.988 + d partition n2, n5 | n1, n3, n4
-            29.988 - d ends
-            40.379 / f skipped: 3 nodes would be cut off, but the budget allows 2
+            20.988 + partition n2, n5 | n1, n3, n4 ("d")
+            29.988 - partition ends: n2, n5 | n1, n3, n4 ("d")
+            40.379 / partition skipped: 3 nodes would be cut off, but the budget allows 2 ("f")
         "#]],
     );
 }

@@ -16,11 +16,11 @@ fn clock_is_continuous_when_drift_changes() {
         expect![[r#"
             100 n1 timer "t" · now 100ms
             100 n2 timer "t" · now 100ms
-            150 + slow clock n1
+            150 + clock n1 ("slow")
             200 n2 timer "t" · now 200ms
             250 n1 timer "t" · now 200ms
             300 n2 timer "t" · now 300ms
-            350 - slow ends
+            350 - clock ends: n1 ("slow")
             400 n1 timer "t" · now 300ms
             400 n2 timer "t" · now 400ms
         "#]],
@@ -37,7 +37,7 @@ fn fast_clock_fires_timers_early() {
            set scenario.duration=320ms"#,
         expect![[r#"
             30 n1 timer "u" · now 30ms
-            40 + fast clock n1, n2, n3
+            40 + clock n1, n2, n3 ("fast")
             55 n1 timer "t" · now 100ms
             287.5 n1 timer "u" · now 1030ms
         "#]],
@@ -53,12 +53,12 @@ fn overlapping_drifts_are_summed_and_clamped() {
            fault { name = "b", at = "0s", for = "20ms", nodes = "n1", clock = { drift = "-90%" } }
            fault { name = "c", at = "0s", for = "10ms", nodes = "n1", clock = { drift = "80%" } }"#,
         expect![[r#"
-            0 + a clock n1
-            0 + b clock n1
-            0 + c clock n1
-            10 - a ends
-            10 - c ends
-            20 - b ends
+            0 + clock n1 ("a")
+            0 + clock n1 ("b")
+            0 + clock n1 ("c")
+            10 - clock ends: n1 ("a")
+            10 - clock ends: n1 ("c")
+            20 - clock ends: n1 ("b")
             118 n1 timer "t" · now 100ms
         "#]],
     );
@@ -76,7 +76,7 @@ fn clock_stays_monotonic_when_slowed_during_handler() {
            n1 timer v: note now
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-90%" } }"#,
         expect![[r#"
-            10 + slow clock n1
+            10 + clock n1 ("slow")
             50 n1 now 50ms
             50 n1 sends a to n1
             50 n1 timer "t" · now 50ms
@@ -94,7 +94,7 @@ fn timer_set_after_work_uses_current_clock_rate() {
            n1 timer t: note now
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-50%" } }"#,
         expect![[r#"
-            10 + slow clock n1
+            10 + clock n1 ("slow")
             50 n1 sets timer "t"
             110 n1 timer "t" · now 60ms
         "#]],
@@ -106,10 +106,10 @@ fn timer_set_after_work_uses_current_clock_rate() {
            fault { name = "still", at = "5ms", for = "100ms", nodes = "n1", pause = {} }
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-50%" } }"#,
         expect![[r#"
-            5 + still pause n1
+            5 + pause n1 ("still")
             5 n1 is paused
-            10 + slow clock n1
-            105 - still ends
+            10 + clock n1 ("slow")
+            105 - pause ends: n1 ("still")
             105 n1 goes on
             150 n1 sets timer "t"
             170 n1 timer "t" · now 90ms
@@ -130,15 +130,15 @@ fn clock_drifts_while_node_is_paused_or_down() {
            + clock = { drift = "100%" } }"#,
         expect![[r#"
             10 n2 timer "t"
-            20 + still pause n1
+            20 + pause n1 ("still")
             20 n1 is paused
-            20 + down crash n2
+            20 + crash n2 ("down")
             20 n2 crashes
-            30 + fast clock n1, n2
-            40 - fast ends
-            80 - still ends
+            30 + clock n1, n2 ("fast")
+            40 - clock ends: n1, n2 ("fast")
+            80 - pause ends: n1 ("still")
             80 n1 goes on
-            80 - down ends
+            80 - crash ends: n2 ("down")
             80 n1 timer "t" · now 90ms
             80 n2 restarts wall 90ms
         "#]],
@@ -152,7 +152,7 @@ fn clock_slowdown_does_not_delay_expired_timer() {
            n1 timer t: note now; send n2 a
            fault { name = "slow", at = "20ms", nodes = "n1", clock = { drift = "-90%" } }"#,
         expect![[r#"
-            20 + slow clock n1
+            20 + clock n1 ("slow")
             40 n1 is idle
             40 n1 timer "t" · now 40ms
             41 n2 gets a from n1
@@ -172,12 +172,12 @@ fn wall_clock_jumps_do_not_affect_monotonic_clock() {
            set scenario.duration=45ms"#,
         expect![[r#"
             10 n1 timer "t" · wall 10ms · now 10ms
-            15 + ahead clock n1
-            20 n1 timer "t" · wall 30020ms · now 20ms
-            25 - ahead ends
+            15 + clock n1 ("ahead")
+            20 n1 timer "t" · wall 30s · now 20ms
+            25 - clock ends: n1 ("ahead")
             30 n1 timer "t" · wall 30ms · now 30ms
-            35 + jump clock n1
-            36 - jump ends
+            35 + clock n1 ("jump")
+            36 - clock ends: n1 ("jump")
             40 n1 timer "t" · wall 0s · now 40ms
         "#]],
     );
@@ -194,14 +194,14 @@ fn strobe_fault_shifts_wall_clock_for_half_of_each_period() {
            set scenario.duration=29ms"#,
         expect![[r#"
             3 n1 timer "t" · wall 3ms
-            5 + strobe clock n1, n2, n3
+            5 + clock n1, n2, n3 ("strobe")
             8 n1 timer "t" · wall 2008ms
             13 n1 timer "t" · wall 13ms
             16 n2 wall 16ms
             18 n1 timer "t" · wall 2018ms
             21 n2 wall 21ms
             23 n1 timer "t" · wall 23ms
-            25 - strobe ends
+            25 - clock ends: n1, n2, n3 ("strobe")
             26 n2 wall 26ms
             28 n1 timer "t" · wall 28ms
         "#]],
@@ -219,9 +219,9 @@ fn clock_faults_end_with_fault_phase() {
            set scenario.duration=300ms
            set scenario.calm=200ms"#,
         expect![[r#"
-            50 + all clock n1, n2, n3
+            50 + clock n1, n2, n3 ("all")
             100 calm
-            100 - all ends
+            100 - clock ends: n1, n2, n3 ("all")
             115 n1 timer "t" · wall 90ms
             205 n1 timer "t" · wall 180ms
             295 n1 timer "t" · wall 270ms

@@ -27,7 +27,7 @@ fn role_resolves_to_node_with_highest_term() {
            n3 start: role leader 9
            fault { name = "die", at = "5ms", nodes = "leader", crash = {} }"#,
         expect![[r#"
-            5 + die crash n2
+            5 + crash n2 ("die")
             5 n2 crashes
         "#]],
     );
@@ -40,9 +40,9 @@ fn role_resolves_to_first_live_node_on_equal_terms() {
            fault { name = "first", at = "5ms", nodes = "leader", crash = {} }
            fault { name = "next", at = "6ms", nodes = "leader", crash = {} }"#,
         expect![[r#"
-            5 + first crash n1
+            5 + crash n1 ("first")
             5 n1 crashes
-            6 + next crash n2
+            6 + crash n2 ("next")
             6 n2 crashes
         "#]],
     );
@@ -56,9 +56,9 @@ fn fault_is_skipped_if_no_node_has_role() {
            fault { name = "split", at = "7ms",
            + partition = { groups = [["leader"], ["others"]] } }"#,
         expect![[r#"
-            5 / die skipped: no node is in that role
-            6 / cut skipped: no node is in that role
-            7 / split skipped: no node is in that role
+            5 / crash skipped: no node is in that role ("die")
+            6 / partition skipped: no node is in that role ("cut")
+            7 / partition skipped: no node is in that role ("split")
         "#]],
     );
 }
@@ -68,7 +68,7 @@ fn fault_is_skipped_if_any_target_is_unresolved() {
     assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = ["n2", "leader", "random 1"], crash = {} }"#,
         expect![[r#"
-            5 / die skipped: no node is in that role
+            5 / crash skipped: no node is in that role ("die")
         "#]],
     );
 }
@@ -81,8 +81,8 @@ fn fault_waits_for_role_until_deadline() {
            fault { name = "die", at = "5ms", within = "30ms", nodes = "leader", crash = {} }
            fault { name = "late", at = "5ms", within = "10ms", nodes = "leader", pause = {} }"#,
         expect![[r#"
-            15 / late skipped: no node took that role in time
-            20 + die crash n2
+            15 / pause skipped: no node took that role in time ("late")
+            20 + crash n2 ("die")
             20 n2 crashes
         "#]],
     );
@@ -97,9 +97,9 @@ fn waiting_fault_is_injected_before_handler_effects() {
            + crash = { down = "1ms" } }"#,
         expect![[r#"
             20 n2 timer "t"
-            20 + die crash n2
+            20 + crash n2 ("die")
             20 n2 crashes
-            21 - die ends
+            21 - crash ends: n2 ("die")
             21 n2 restarts
         "#]],
     );
@@ -110,9 +110,9 @@ fn waiting_fault_is_injected_before_handler_effects() {
            + pause = {} }"#,
         expect![[r#"
             20 n2 timer "t"
-            20 + hang pause n2
+            20 + pause n2 ("hang")
             20 n2 is paused
-            120 - hang ends
+            120 - pause ends: n2 ("hang")
             120 n2 goes on
             120 n2 sends a to n1
             121 n1 gets a from n2
@@ -134,13 +134,13 @@ fn bind_option_saves_targets_for_later_faults() {
            fault { name = "die", at = "20ms", for = "1ms", nodes = "$old", pause = {} }
            fault { name = "new", at = "20ms", nodes = "leader", crash = {} }"#,
         expect![[r#"
-            5 + cut partition n2 | n1, n3
-            6 - cut ends
-            20 + die pause n2
+            5 + partition n2 | n1, n3 ("cut")
+            6 - partition ends: n2 | n1, n3 ("cut")
+            20 + pause n2 ("die")
             20 n2 is paused
-            20 + new crash n3
+            20 + crash n3 ("new")
             20 n3 crashes
-            21 - die ends
+            21 - pause ends: n2 ("die")
             21 n2 goes on
         "#]],
     );
@@ -154,17 +154,17 @@ fn chained_fault_starts_after_predecessor_plus_delay() {
            + pause = {} }
            fault { name = "three", after = "two", nodes = "n3", for = "1ms", pause = {} }"#,
         expect![[r#"
-            5 + one pause n1
+            5 + pause n1 ("one")
             5 n1 is paused
-            15 - one ends
+            15 - pause ends: n1 ("one")
             15 n1 goes on
-            22 + two pause n2
+            22 + pause n2 ("two")
             22 n2 is paused
-            23 - two ends
+            23 - pause ends: n2 ("two")
             23 n2 goes on
-            23 + three pause n3
+            23 + pause n3 ("three")
             23 n3 is paused
-            24 - three ends
+            24 - pause ends: n3 ("three")
             24 n3 goes on
         "#]],
     );
@@ -177,13 +177,13 @@ fn node_stays_down_until_all_overlapping_crashes_end() {
            fault { name = "two", at = "9ms", nodes = "n1", crash = { down = "20ms" } }
            fault { name = "all", at = "11ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
-            5 + one crash n1
+            5 + crash n1 ("one")
             5 n1 crashes
-            9 + two crash n1
-            11 + all crash n1
-            12 - all ends
-            15 - one ends
-            29 - two ends
+            9 + crash n1 ("two")
+            11 + crash n1 ("all")
+            12 - crash ends: n1 ("all")
+            15 - crash ends: n1 ("one")
+            29 - crash ends: n1 ("two")
             29 n1 restarts
         "#]],
     );
@@ -195,12 +195,12 @@ fn node_stays_paused_until_all_overlapping_pauses_end() {
         r#"fault { name = "one", at = "5ms", for = "10ms", nodes = "n1", pause = {} }
            fault { name = "two", at = "9ms", for = "20ms", nodes = ["n1", "n2"], pause = {} }"#,
         expect![[r#"
-            5 + one pause n1
+            5 + pause n1 ("one")
             5 n1 is paused
-            9 + two pause n1, n2
+            9 + pause n1, n2 ("two")
             9 n2 is paused
-            15 - one ends
-            29 - two ends
+            15 - pause ends: n1 ("one")
+            29 - pause ends: n1, n2 ("two")
             29 n1 goes on
             29 n2 goes on
         "#]],
@@ -213,12 +213,12 @@ fn pausing_crashed_node_has_no_effect() {
         r#"fault { name = "die", at = "5ms", nodes = "n1", crash = { down = "10ms" } }
            fault { name = "hang", at = "9ms", for = "20ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            5 + die crash n1
+            5 + crash n1 ("die")
             5 n1 crashes
-            9 + hang pause n1
-            15 - die ends
+            9 + pause n1 ("hang")
+            15 - crash ends: n1 ("die")
             15 n1 restarts
-            29 - hang ends
+            29 - pause ends: n1 ("hang")
         "#]],
     );
 }
@@ -230,16 +230,16 @@ fn overlapping_partitions_block_union_of_their_links() {
            fault { name = "one", at = "2ms", for = "15ms", partition = { isolate = "n2" } }
            fault { name = "two", at = "5ms", for = "15ms", partition = { isolate = "n3" } }"#,
         expect![[r#"
-            2 + one partition n2 | n1, n3
+            2 + partition n2 | n1, n3 ("one")
             3 n1 sends a to all
             3 n1 a from n1 to n2 lost: cut off
             4 n3 gets a from n1
-            5 + two partition n3 | n1, n2
+            5 + partition n3 | n1, n2 ("two")
             13 n1 sends b to all
             13 n1 b from n1 to n2 lost: cut off
             13 n1 b from n1 to n3 lost: cut off
-            17 - one ends
-            20 - two ends
+            17 - partition ends: n2 | n1, n3 ("one")
+            20 - partition ends: n3 | n1, n2 ("two")
             23 n1 sends c to all
             24 n2 gets c from n1
             24 n3 gets c from n1
@@ -258,17 +258,17 @@ fn all_faults_end_when_final_phase_starts() {
            fault { name = "cut", at = "7ms", partition = { isolate = "n1" } }
            fault { name = "wait", at = "8ms", within = "500ms", nodes = "leader", pause = {} }"#,
         expect![[r#"
-            5 + die crash n2
+            5 + crash n2 ("die")
             5 n2 crashes
-            6 + hang pause n3
+            6 + pause n3 ("hang")
             6 n3 is paused
-            7 + cut partition n1 | n2, n3
+            7 + partition n1 | n2, n3 ("cut")
             100 calm
-            100 - die ends
-            100 - hang ends
+            100 - crash ends: n2 ("die")
+            100 - pause ends: n3 ("hang")
             100 n3 goes on
-            100 - cut ends
-            100 / wait skipped: no node took that role in time
+            100 - partition ends: n1 | n2, n3 ("cut")
+            100 / pause skipped: no node took that role in time ("wait")
             100 n2 restarts
             150 n1 timer "t"
             151 n2 gets a from n1
@@ -284,12 +284,12 @@ fn fault_ends_early_when_final_phase_starts() {
            fault { name = "die", at = "499999999ns", nodes = "n1", crash = { down = "2s" } }
            fault { name = "then", after = "die", nodes = "n2", crash = { down = "1ms" } }"#,
         expect![[r#"
-            499.999 + die crash n1
+            499.999 + crash n1 ("die")
             499.999 n1 crashes
             500 calm
-            500 - die ends, cut short by the calm
+            500 - crash ends, cut short by the calm: n1 ("die")
             500 n1 restarts
-            500 / then skipped: the storm is over
+            500 / crash skipped: the storm is over ("then")
         "#]],
     );
 }
@@ -299,9 +299,9 @@ fn unbounded_fault_lasts_whole_run_if_final_phase_is_disabled() {
     assert_fault_transcript(
         r#"fault { name = "die", at = "999ms", nodes = "n1", crash = {} }"#,
         expect![[r#"
-        999 + die crash n1
-        999 n1 crashes
-    "#]],
+            999 + crash n1 ("die")
+            999 n1 crashes
+        "#]],
     );
 }
 
@@ -315,12 +315,12 @@ fn step_triggered_fault_is_skipped_in_final_phase() {
            fault { name = "hit", step = 4, nodes = "n1", crash = { down = "1ms" } }
            n1 restart: set t 100ms"#,
         expect![[r#"
-            400 + hit crash n1
+            400 + crash n1 ("hit")
             400 n1 crashes
-            401 - hit ends
+            401 - crash ends: n1 ("hit")
             401 n1 restarts
             500 calm
-            801 / die skipped: the storm is over
+            801 / crash skipped: the storm is over ("die")
         "#]],
     );
 }
@@ -334,10 +334,10 @@ fn node_handles_messages_after_restart_for_final_phase() {
            n1 a: send n2 b
            fault { name = "die", at = "5ms", nodes = "n1", crash = {} }"#,
         expect![[r#"
-            5 + die crash n1
+            5 + crash n1 ("die")
             5 n1 crashes
             500 calm
-            500 - die ends
+            500 - crash ends: n1 ("die")
             500 n1 restarts
             600 n2 timer "t"
             601 n1 gets a from n2
@@ -373,14 +373,14 @@ fn through_calm_option_extends_fault_into_final_phase() {
            fault { name = "never-ends", at = "400ms", through_calm = true, nodes = "n3",
            + pause = {} }"#,
         expect![[r#"
-            400 + cut partition n1 | n2, n3
-            400 + stays pause n2
+            400 + partition n1 | n2, n3 ("cut")
+            400 + pause n2 ("stays")
             400 n2 is paused
-            400 + never-ends pause n3
+            400 + pause n3 ("never-ends")
             400 n3 is paused
             500 calm
-            500 - cut ends, cut short by the calm
-            600 - stays ends
+            500 - partition ends, cut short by the calm: n1 | n2, n3 ("cut")
+            600 - pause ends: n2 ("stays")
             600 n2 goes on
         "#]],
     );

@@ -178,12 +178,12 @@ fn link_is_degraded_only_while_fault_is_active() {
             5 n1 timer "t"
             6 n2 gets a from n1
             6 n3 gets a from n1
-            10 + bad degrade n1 -> n2
+            10 + degrade n1 -> n2 ("bad")
             15 n1 timer "t"
             16 n3 gets a from n1
             18 n2 gets a from n1
             18 n2 gets a from n1
-            20 - bad ends
+            20 - degrade ends: n1 -> n2 ("bad")
             25 n1 timer "t"
             26 n2 gets a from n1
             26 n3 gets a from n1
@@ -197,7 +197,7 @@ fn link_fault_on_node_affects_all_its_links() {
         r#"* start: all a
            fault { name = "bad", at = "0s", nodes = "n2", degrade = { loss = "100%" } }"#,
         expect![[r#"
-            0 + bad degrade n2 <-> all
+            0 + degrade n2 <-> all ("bad")
             0 n1 a from n1 to n2 lost
             0 n2 a from n2 to n1 lost
             0 n2 a from n2 to n3 lost
@@ -215,7 +215,7 @@ fn link_fault_between_nodes_affects_both_directions() {
            fault { name = "bad", at = "0s",
            + degrade = { between = ["n1", ["n2", "n3"]], loss = "100%" } }"#,
         expect![[r#"
-            0 + bad degrade n1 <-> n2, n3
+            0 + degrade n1 <-> n2, n3 ("bad")
             0 n1 a from n1 to n2 lost
             0 n1 a from n1 to n3 lost
             0 n2 a from n2 to n1 lost
@@ -232,9 +232,9 @@ fn lag_adds_to_latency() {
         r#"n1 start: send n2 a; send n3 a
            fault { name = "spike", at = "0s", for = "5ms", lag = { to = "n2", by = "20ms" } }"#,
         expect![[r#"
-            0 + spike lag all -> n2
+            0 + lag all -> n2 ("spike")
             1 n3 gets a from n1
-            5 - spike ends
+            5 - lag ends: all -> n2 ("spike")
             21 n2 gets a from n1
         "#]],
     );
@@ -252,17 +252,17 @@ fn clogged_link_sends_queued_messages_when_fault_ends() {
     assert_transcript(
         &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
-        5 n1 sends a to n2
-        5 n2 sends d to n1
-        6 + clog clog n1 <-> n2
-        9 n2 gets a from n1
-        10 n1 sends b to n2
-        18 - clog ends
-        20 n1 sends c to n2
-        20 n1 gets d from n2
-        22 n2 gets b from n1
-        24 n2 gets c from n1
-    "#]],
+            5 n1 sends a to n2
+            5 n2 sends d to n1
+            6 + clog n1 <-> n2
+            9 n2 gets a from n1
+            10 n1 sends b to n2
+            18 - clog ends: n1 <-> n2
+            20 n1 sends c to n2
+            20 n1 gets d from n2
+            22 n2 gets b from n1
+            24 n2 gets c from n1
+        "#]],
     );
 }
 
@@ -272,17 +272,17 @@ fn held_messages_arrive_in_burst_when_fault_ends() {
     assert_transcript(
         &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
-        1 + hold hold n1 -> all
-        5 n1 sends a to n2
-        5 n2 sends d to n1
-        10 n1 sends b to n2
-        20 n1 sends c to n2
-        20 n1 gets d from n2
-        31 - hold ends
-        31 n2 gets a from n1
-        31 n2 gets b from n1
-        31 n2 gets c from n1
-    "#]],
+            1 + hold n1 -> all
+            5 n1 sends a to n2
+            5 n2 sends d to n1
+            10 n1 sends b to n2
+            20 n1 sends c to n2
+            20 n1 gets d from n2
+            31 - hold ends: n1 -> all
+            31 n2 gets a from n1
+            31 n2 gets b from n1
+            31 n2 gets c from n1
+        "#]],
     );
 }
 
@@ -293,18 +293,18 @@ fn held_messages_are_released_when_fault_phase_ends() {
     assert_transcript(
         &format!("{TRAFFIC_SCRIPT}{fault}"),
         expect![[r#"
-        1 + hold hold n1 <-> all
-        5 n1 sends a to n2
-        5 n2 sends d to n1
-        10 n1 sends b to n2
-        15 calm
-        15 - hold ends
-        15 n2 gets a from n1
-        15 n2 gets b from n1
-        20 n1 sends c to n2
-        20 n1 gets d from n2
-        24 n2 gets c from n1
-    "#]],
+            1 + hold n1 <-> all
+            5 n1 sends a to n2
+            5 n2 sends d to n1
+            10 n1 sends b to n2
+            15 calm
+            15 - hold ends: n1 <-> all
+            15 n2 gets a from n1
+            15 n2 gets b from n1
+            20 n1 sends c to n2
+            20 n1 gets d from n2
+            24 n2 gets c from n1
+        "#]],
     );
 }
 

@@ -20,13 +20,13 @@ fn spare_node_is_down_until_it_joins() {
             6 n2 gets a from n1
             6 n3 gets a from n1
             6 n4 b from n1 to n4 lost: recipient is down
-            20 + help join n4
+            20 + join n4 ("help")
             20 n4 starts peers [n1, n2, n3] founder false
-            20 - help ends
+            20 - join ends: n4 ("help")
             21 n1 gets hello from n4
-            21 + more join n5
-            21 - more ends
-            30 / most skipped: no spare is left
+            21 + join n5 ("more")
+            21 - join ends: n5 ("more")
+            30 / join skipped: no spare is left ("most")
             35 n1 timer "t"
             36 n2 gets a from n1
             36 n3 gets a from n1
@@ -76,21 +76,21 @@ fn operator_boots_new_node_and_follows_redirect() {
            fault { name = "then", after = "grow", for = "1ms", nodes = "n1", pause = {} }
            fault { name = "again", at = "30ms", membership = { add = "spare" } }"#,
         expect![[r#"
-            10 + grow membership n4
+            10 + membership n4 ("grow")
             10 operator asks n1 to add n4
             10 n4 starts peers [n1, n2, n3] founder false
             11 n1 gets Add(n4) from c1
             12 c1 gets Ask(n2) from n1
             12 operator asks n2 to add n4
             13 n2 gets Add(n4) from c1
-            15 n2 sends Done to c1
+            15 n2 sends Done to operator
             16 c1 gets Done(Add(n4)) from n2
-            16 - grow ends
-            16 + then pause n1
+            16 - membership ends: n4 ("grow")
+            16 + pause n1 ("then")
             16 n1 is paused
-            17 - then ends
+            17 - pause ends: n1 ("then")
             17 n1 goes on
-            30 / again skipped: no spare is left
+            30 / membership skipped: no spare is left ("again")
         "#]],
     );
 }
@@ -104,18 +104,18 @@ fn operator_retries_other_nodes_until_fault_ends() {
            + membership = { remove = "n1", retry = "20ms" } }
            fault { name = "cut", at = "0s", for = "40ms", partition = "halves" }"#,
         expect![[r#"
-            0 + cut partition n1 | n2
-            10 + shrink membership n1
+            0 + partition n1 | n2 ("cut")
+            10 + membership n1 ("shrink")
             10 operator asks n1 to remove n1
             11 n1 gets Remove(n1) from c1
             12 c1 gets Refused(Remove(n1)) from n1
             30 operator asks n2 to remove n1
             31 n2 gets Remove(n1) from c1
-            40 - cut ends
+            40 - partition ends: n1 | n2 ("cut")
             50 operator asks n1 to remove n1
             51 n1 gets Remove(n1) from c1
             52 c1 gets Refused(Remove(n1)) from n1
-            60 - shrink ends
+            60 - membership ends: n1 ("shrink")
         "#]],
     );
 }
@@ -129,23 +129,23 @@ fn membership_changes_are_requested_sequentially() {
            fault { name = "shrink", at = "11ms",
            + membership = { remove = "random 1", stop = true } }"#,
         expect![[r#"
-            10 + grow membership n4, n5
+            10 + membership n4, n5 ("grow")
             10 operator asks n1 to add n4
-            11 + shrink membership n3
+            11 + membership n3 ("shrink")
             11 n1 gets Add(n4) from c1
-            14 n1 sends Done to c1
+            14 n1 sends Done to operator
             15 c1 gets Done(Add(n4)) from n1
             15 operator asks n1 to add n5
             16 n1 gets Add(n5) from c1
-            19 n1 sends Done to c1
+            19 n1 sends Done to operator
             20 c1 gets Done(Add(n5)) from n1
-            20 - grow ends
+            20 - membership ends: n4, n5 ("grow")
             20 operator asks n1 to remove n3
             21 n1 gets Remove(n3) from c1
-            24 n1 sends Done to c1
+            24 n1 sends Done to operator
             25 c1 gets Done(Remove(n3)) from n1
             25 n3 crashes
-            25 - shrink ends
+            25 - membership ends: n3 ("shrink")
         "#]],
     );
 }
@@ -161,20 +161,20 @@ fn removed_node_rejoins_with_its_old_disk() {
            fault { name = "shrink", at = "10ms", membership = { remove = "n2", stop = true } }
            fault { name = "grow", at = "200ms", membership = { add = "spare" } }"#,
         expect![[r#"
-            5 + die crash n2
+            5 + crash n2 ("die")
             5 n2 crashes
-            10 + shrink membership n2
+            10 + membership n2 ("shrink")
             10 operator asks n1 to remove n2
             11 n1 gets Remove(n2) from c1
             12 c1 gets Done(Remove(n2)) from n1
-            12 - shrink ends
-            105 - die ends
-            200 + grow membership n2
+            12 - membership ends: n2 ("shrink")
+            105 - crash ends: n2 ("die")
+            200 + membership n2 ("grow")
             200 operator asks n1 to add n2
             200 n2 restarts none · peers [n1] founder false
             201 n1 gets Add(n2) from c1
             202 c1 gets Done(Add(n2)) from n1
-            202 - grow ends
+            202 - membership ends: n2 ("grow")
         "#]],
     );
 }
@@ -189,18 +189,18 @@ fn cluster_size_stays_within_bounds() {
            fault { name = "c", at = "20ms", membership = { add = "n3", most = 3 } }
            fault { name = "d", at = "20ms", membership = { add = "spare", most = 3 } }"#,
         expect![[r#"
-            10 + a membership n3
+            10 + membership n3 ("a")
             10 operator asks n1 to remove n3
-            10 / b skipped: the cluster is at its minimum or maximum size
+            10 / membership skipped: the cluster is at its minimum or maximum size ("b")
             11 n1 gets Remove(n3) from c1
             12 c1 gets Done(Remove(n3)) from n1
-            12 - a ends
-            20 + c membership n3
+            12 - membership ends: n3 ("a")
+            20 + membership n3 ("c")
             20 operator asks n1 to add n3
-            20 / d skipped: the cluster is at its minimum or maximum size
+            20 / membership skipped: the cluster is at its minimum or maximum size ("d")
             21 n1 gets Add(n3) from c1
             22 c1 gets Done(Add(n3)) from n1
-            22 - c ends
+            22 - membership ends: n3 ("c")
         "#]],
     );
 }
@@ -212,13 +212,13 @@ fn pending_membership_changes_are_cancelled_when_fault_phase_ends() {
            fault { name = "grow", at = "95ms", membership = { remove = "random 1" } }
            fault { name = "more", at = "96ms", membership = { remove = "n1" } }"#,
         expect![[r#"
-            95 + grow membership n1
+            95 + membership n1 ("grow")
             95 operator asks n1 to remove n1
-            96 + more membership n1
+            96 + membership n1 ("more")
             96 n1 gets Remove(n1) from c1
             100 calm
-            100 - grow ends
-            100 - more ends
+            100 - membership ends: n1 ("grow")
+            100 - membership ends: n1 ("more")
         "#]],
     );
 }

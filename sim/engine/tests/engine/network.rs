@@ -163,7 +163,7 @@ fn message_to_self_is_delivered_immediately_and_reliably() {
            n1 start: send n1 a; work 1ms; send n1 b
            fault { name = "cut", at = "0s", partition = { isolate = "n1" } }"#,
         expect![[r#"
-            0 + cut partition n1 | n2, n3
+            0 + partition n1 | n2, n3 ("cut")
             1 n1 sends b to n1
             1 n1 gets a from n1
             1 n1 gets b from n1
@@ -190,7 +190,7 @@ fn one_way_partition_allows_reverse_traffic() {
            n3 start: send n1 b; send n2 b
            fault { name = "cut", at = "0s", partition = { one_way = [["n1"], ["n2"]] } }"#,
         expect![[r#"
-            0 + cut partition n1 -x-> n2
+            0 + partition n1 -x-> n2 ("cut")
             0 n1 a from n1 to n2 lost: cut off
             1 n3 gets a from n1
             1 n1 gets b from n2
@@ -208,7 +208,7 @@ fn catch_all_partition_group_contains_unlisted_nodes() {
            fault { name = "cut", at = "0s",
            + partition = { groups = [["n1", "n3"], ["others"]] } }"#,
         expect![[r#"
-            0 + cut partition n1, n3 | n2, n4
+            0 + partition n1, n3 | n2, n4 ("cut")
             0 n1 a from n1 to n2 lost: cut off
             0 n1 a from n1 to n4 lost: cut off
             0 n2 a from n2 to n1 lost: cut off
@@ -236,7 +236,7 @@ fn unlisted_node_stays_connected_if_partition_has_no_catch_all_group() {
            fault { name = "cut", at = "0s",
            + partition = { groups = [["n1", "n2"], ["n3"]] } }"#,
         expect![[r#"
-            0 + cut partition n1, n2 | n3
+            0 + partition n1, n2 | n3 ("cut")
             0 n1 a from n1 to n3 lost: cut off
             0 n2 b from n2 to n3 lost: cut off
             0 n3 c from n3 to n1 lost: cut off
@@ -260,10 +260,10 @@ fn in_flight_messages_survive_partition_start() {
            n1 start: send n2 a; work 3ms; send n2 b
            fault { name = "cut", at = "2ms", for = "2ms", partition = { isolate = "n2" } }"#,
         expect![[r#"
-            2 + cut partition n2 | n1, n3
+            2 + partition n2 | n1, n3 ("cut")
             3 n1 sends b to n2
             3 n1 b from n1 to n2 lost: cut off
-            4 - cut ends
+            4 - partition ends: n2 | n1, n3 ("cut")
             5 n2 gets a from n1
         "#]],
     );

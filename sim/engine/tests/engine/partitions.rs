@@ -169,10 +169,10 @@ fn zone_name_as_fault_target_selects_its_nodes() {
         r#"set cluster.zones={ east = ["n1", "n3"], west = ["n2"] }
            fault { name = "hang", at = "1ms", for = "1ms", nodes = "east", pause = {} }"#,
         expect![[r#"
-            1 + hang pause n1, n3
+            1 + pause n1, n3 ("hang")
             1 n1 is paused
             1 n3 is paused
-            2 - hang ends
+            2 - pause ends: n1, n3 ("hang")
             2 n1 goes on
             2 n3 goes on
         "#]],
@@ -187,7 +187,7 @@ fn node_in_several_groups_reaches_each_group() {
            fault { name = "cut", at = "0s",
            + partition = { groups = [["n1", "n2"], ["n2", "n3"], ["n3", "n4"]] } }"#,
         expect![[r#"
-            0 + cut partition n1, n2 | n2, n3 | n3, n4
+            0 + partition n1, n2 | n2, n3 | n3, n4 ("cut")
             0 n1 a from n1 to n3 lost: cut off
             0 n1 a from n1 to n4 lost: cut off
             0 n2 a from n2 to n4 lost: cut off
@@ -213,16 +213,16 @@ fn periodic_partition_alternates_with_healed_network() {
            fault { name = "cut", at = "1ms", for = "30ms",
            + partition = { isolate = "n2", period = "10ms" } }"#,
         expect![[r#"
-            1 + cut partition n2 | n1, n3
+            1 + partition n2 | n1, n3 ("cut")
             5 n1 timer "t"
             5 n1 a from n1 to n2 lost: cut off
-            11 ~ cut turns: whole
+            11 ~ partition turns: whole ("cut")
             15 n1 timer "t"
             16 n2 gets a from n1
-            21 ~ cut turns: n2 | n1, n3
+            21 ~ partition turns: n2 | n1, n3 ("cut")
             25 n1 timer "t"
             25 n1 a from n1 to n2 lost: cut off
-            31 - cut ends
+            31 - partition ends: n2 | n1, n3 ("cut")
             35 n1 timer "t"
             36 n2 gets a from n1
         "#]],
@@ -241,14 +241,14 @@ fn partition_transcript(partition: &str) -> String {
 #[test]
 fn rolling_partition_isolates_nodes_in_turn() {
     expect![[r#"
-        1 + cut partition n5 | n1, n2, n3, n4
-        16 ~ cut turns: n4 | n1, n2, n3, n5
-        31 ~ cut turns: n2 | n1, n3, n4, n5
-        46 ~ cut turns: n3 | n1, n2, n4, n5
-        61 ~ cut turns: n1 | n2, n3, n4, n5
-        76 ~ cut turns: n5 | n1, n2, n3, n4
-        91 ~ cut turns: n4 | n1, n2, n3, n5
-        101 - cut ends
+        1 + partition n5 | n1, n2, n3, n4 ("cut")
+        16 ~ partition turns: n4 | n1, n2, n3, n5 ("cut")
+        31 ~ partition turns: n2 | n1, n3, n4, n5 ("cut")
+        46 ~ partition turns: n3 | n1, n2, n4, n5 ("cut")
+        61 ~ partition turns: n1 | n2, n3, n4, n5 ("cut")
+        76 ~ partition turns: n5 | n1, n2, n3, n4 ("cut")
+        91 ~ partition turns: n4 | n1, n2, n3, n5 ("cut")
+        101 - partition ends: n5 | n1, n2, n3, n4 ("cut")
     "#]]
     .assert_eq(&partition_transcript("{ shape = \"rolling\", period = \"15ms\" }"));
 }
@@ -258,17 +258,17 @@ fn swizzle_partition_isolates_and_reconnects_nodes_in_different_orders() {
     let all = "[\"n1\", \"n2\", \"n3\", \"n4\"]";
     let swizzle = format!("{{ shape = \"swizzle\", period = \"10ms\", among = {all} }}");
     expect![[r#"
-        1 + cut partition n4 | n1, n2, n3, n5
-        11 ~ cut turns: n1, n4 | n2, n3, n5
-        21 ~ cut turns: n1, n2, n4 | n3, n5
-        31 ~ cut turns: n1, n2, n3, n4 | n5
-        41 ~ cut turns: n2, n3, n4 | n1, n5
-        51 ~ cut turns: n3, n4 | n1, n2, n5
-        61 ~ cut turns: n4 | n1, n2, n3, n5
-        71 ~ cut turns: whole
-        81 ~ cut turns: n1 | n2, n3, n4, n5
-        91 ~ cut turns: n1, n2 | n3, n4, n5
-        101 - cut ends
+        1 + partition n4 | n1, n2, n3, n5 ("cut")
+        11 ~ partition turns: n1, n4 | n2, n3, n5 ("cut")
+        21 ~ partition turns: n1, n2, n4 | n3, n5 ("cut")
+        31 ~ partition turns: n1, n2, n3, n4 | n5 ("cut")
+        41 ~ partition turns: n2, n3, n4 | n1, n5 ("cut")
+        51 ~ partition turns: n3, n4 | n1, n2, n5 ("cut")
+        61 ~ partition turns: n4 | n1, n2, n3, n5 ("cut")
+        71 ~ partition turns: whole ("cut")
+        81 ~ partition turns: n1 | n2, n3, n4, n5 ("cut")
+        91 ~ partition turns: n1, n2 | n3, n4, n5 ("cut")
+        101 - partition ends: n4 | n1, n2, n3, n5 ("cut")
     "#]]
     .assert_eq(&partition_transcript(&swizzle));
 }
@@ -276,10 +276,10 @@ fn swizzle_partition_isolates_and_reconnects_nodes_in_different_orders() {
 #[test]
 fn flapping_partition_always_isolates_same_node() {
     expect![[r#"
-        1 + cut partition n4 | n1, n2, n3, n5
-        39.983 ~ cut turns: whole
-        75.617 ~ cut turns: n4 | n1, n2, n3, n5
-        101 - cut ends
+        1 + partition n4 | n1, n2, n3, n5 ("cut")
+        39.983 ~ partition turns: whole ("cut")
+        75.617 ~ partition turns: n4 | n1, n2, n3, n5 ("cut")
+        101 - partition ends: n4 | n1, n2, n3, n5 ("cut")
     "#]]
     .assert_eq(&partition_transcript("{ shape = \"flapping\", period = \"20ms..40ms\" }"));
 }
@@ -292,10 +292,10 @@ fn rolling_partition_ends_with_fault_phase() {
            n1 timer t: all a
            fault { name = "cut", at = "1ms", partition = { shape = "rolling", period = "60ms" } }"#,
         expect![[r#"
-            1 + cut partition n3 | n1, n2
-            61 ~ cut turns: n2 | n1, n3
+            1 + partition n3 | n1, n2 ("cut")
+            61 ~ partition turns: n2 | n1, n3 ("cut")
             100 calm
-            100 - cut ends
+            100 - partition ends: n3 | n1, n2 ("cut")
             150 n1 timer "t"
             151 n2 gets a from n1
             151 n3 gets a from n1

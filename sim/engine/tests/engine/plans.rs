@@ -59,12 +59,12 @@ fn overridden_message_bypasses_partition() {
     let mut fixed = plan(script, 1);
     fixed.overrides = vec![override_from_n1("n2", "a", 1, NamedDelivery::After(Span::millis(3)))];
     expect![[r#"
-        0 + cut partition n1 | n2, n3
+        0 + partition n1 | n2, n3 ("cut")
         1 n1 sends a to n2
         1 n1 sends a to n2
         1 n1 a from n1 to n2 lost: cut off
         4 n2 gets a from n1
-        9 - cut ends
+        9 - partition ends: n1 | n2, n3 ("cut")
     "#]]
     .assert_eq(&run_transcript(fixed));
 }

@@ -15,14 +15,14 @@ fn permanently_crashed_node_never_restarts() {
            fault { name = "still", at = "30ms", nodes = "n1", for = "5ms", pause = {} }
            fault { name = "wipe", at = "40ms", nodes = "n1", wipe = { down = "5ms" } }"#,
         expect![[r#"
-            10 + gone crash n1
+            10 + crash n1 ("gone")
             10 n1 crashes
-            20 + late crash n1
-            25 - late ends
-            30 + still pause n1
-            35 - still ends
-            40 + wipe wipe n1
-            45 - wipe ends
+            20 + crash n1 ("late")
+            25 - crash ends: n1 ("late")
+            30 + pause n1 ("still")
+            35 - pause ends: n1 ("still")
+            40 + wipe n1
+            45 - wipe ends: n1
             500 calm
             600 n2 timer "t"
             601 n1 a from n2 to n1 lost: recipient is down
@@ -45,20 +45,20 @@ fn wipe_erases_disk_but_crash_preserves_it() {
             1 n1 synced
             1 n2 synced
             1 n3 synced
-            10 + wipe wipe n1
+            10 + wipe n1
             10 n1 crashes
-            10 + die crash n2
+            10 + crash n2 ("die")
             10 n2 crashes
-            11 - wipe ends
-            11 - die ends
+            11 - wipe ends: n1
+            11 - crash ends: n2 ("die")
             11 n1 restarts none · []
             11 n2 restarts old · ["f"]
-            20 + down crash n3
+            20 + crash n3 ("down")
             20 n3 crashes
-            22 + empty wipe n3
-            30 - down ends
+            22 + wipe n3 ("empty")
+            30 - crash ends: n3 ("down")
             40 calm
-            40 - empty ends
+            40 - wipe ends: n3 ("empty")
             40 n3 restarts none · []
         "#]],
     );
@@ -72,11 +72,11 @@ fn all_nodes_can_crash_simultaneously() {
            fault { name = "power", at = "10ms", nodes = "all",
            + crash = { down = "5ms", unsynced = "drop" } }"#,
         expect![[r#"
-            10 + power crash n1, n2, n3
+            10 + crash n1, n2, n3 ("power")
             10 n1 crashes
             10 n2 crashes
             10 n3 crashes
-            15 - power ends
+            15 - crash ends: n1, n2, n3 ("power")
             15 n1 restarts []
             15 n2 restarts []
             15 n3 restarts []
@@ -97,26 +97,26 @@ fn rolling_restart_reconfigures_nodes_one_at_a_time() {
            + config = { on = { "n1 restart" = "note newest; set t 1ms" } } } }
            fault { name = "plain", at = "70ms", nodes = "n2", crash = { down = "1ms" } }"#,
         expect![[r#"
-            10 + roll restart n1, n2, n3
+            10 + restart n1, n2, n3 ("roll")
             10 n1 crashes
             15 n1 restarts ["f"]
             30 n2 crashes
             35 n2 restarts ["f"]
             50 n3 crashes
-            55 - roll ends
+            55 - restart ends: n1, n2, n3 ("roll")
             55 n3 restarts ["f"]
-            55 + then pause n1
+            55 + pause n1 ("then")
             55 n1 is paused
-            56 - then ends
+            56 - pause ends: n1 ("then")
             56 n1 goes on
-            60 + again restart n1
+            60 + restart n1 ("again")
             60 n1 crashes
-            61 - again ends
+            61 - restart ends: n1 ("again")
             61 n1 restarts newest
             62 n1 timer "t" · new
-            70 + plain crash n2
+            70 + crash n2 ("plain")
             70 n2 crashes
-            71 - plain ends
+            71 - crash ends: n2 ("plain")
             71 n2 restarts ["f"]
             155 n3 timer "t" · new
             171 n2 timer "t" · new
@@ -132,12 +132,12 @@ fn rolling_restart_skips_remaining_nodes_when_fault_phase_ends() {
            fault { name = "roll", at = "10ms", nodes = "all", restart = { down = "15ms",
            + gap = "10ms" } }"#,
         expect![[r#"
-            10 + roll restart n1, n2, n3
+            10 + restart n1, n2, n3 ("roll")
             10 n1 crashes
             20 n2 crashes
             25 n1 restarts again
             30 calm
-            30 - roll ends
+            30 - restart ends: n1, n2, n3 ("roll")
             30 n2 restarts again
         "#]],
     );
@@ -155,7 +155,7 @@ fn overlapping_slow_faults_apply_largest_factor() {
            set disk.sync=2ms
            set scenario.duration=120ms"#,
         expect![[r#"
-            5 + slow slow n1
+            5 + slow n1
             10 n3 timer "t"
             11 n1 gets a from n3
             11 n2 gets a from n3
@@ -167,15 +167,15 @@ fn overlapping_slow_faults_apply_largest_factor() {
             37 n1 synced
             37 n1 sends done to n3
             38 n3 gets done from n1
-            55 + half slow n1
+            55 + slow n1 ("half")
             60 n3 timer "t"
             61 n1 gets a from n3
             61 n2 gets a from n3
             62 n2 writes
-            63 - half ends
+            63 - slow ends: n1 ("half")
             64 n2 synced
             64 n2 sends done to n3
-            65 - slow ends
+            65 - slow ends: n1
             65 n3 gets done from n2
             65.8 n1 writes
             67.8 n1 synced

@@ -229,10 +229,10 @@ fn component_effects_are_wrapped_and_emitted_by_parent_node() {
             1 n1 writes
             2 n1 synced
             2 n1 sends part to n3
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
             3 n3 gets part-7 from n1
-            52 - die ends
+            52 - crash ends: n1 ("die")
             52 n1 restarts
             53 n1 writes
             54 n1 synced

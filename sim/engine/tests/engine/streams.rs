@@ -70,9 +70,9 @@ fn lost_segment_is_retransmitted_and_blocks_later_messages() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            9 + cut partition n1 -x-> n2
+            9 + partition n1 -x-> n2 ("cut")
             10 n1 sends b to n2
-            11 - cut ends
+            11 - partition ends: n1 -x-> n2 ("cut")
             20 n1 sends c to n2
             20 n1 session with n2 is up
             210 n1 sends 2 to n2 again
@@ -91,12 +91,12 @@ fn retransmission_timeout_doubles() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 session with n2 is up
             210 n1 sends 1 to n2 again
             610 n1 sends 1 to n2 again
-            1005 - cut ends
+            1005 - partition ends: n2 | n1, n3 ("cut")
             1410 n1 sends 1 to n2 again
             1411 n2 gets b from n1
         "#]],
@@ -112,7 +112,7 @@ fn session_times_out_on_unacknowledged_data() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 session with n2 is up
             210 n1 sends 1 to n2 again
@@ -138,7 +138,7 @@ fn each_end_times_out_independently() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 session with n2 is up
             200 n2 timer "t"
@@ -155,21 +155,21 @@ fn new_session_closes_half_open_session() {
     assert_stream_transcript(
         &format!("{HALF_OPEN}\nn1 timer t: send n2 new"),
         expect![[r#"
-        1 n2 session with n1 is up
-        1 n2 gets a from n1
-        5 + cut partition n2 | n1, n3
-        10 n1 sends b to n2
-        10 n1 sets timer "t"
-        10 n1 session with n2 is up
-        210 n1 sends 1 to n2 again
-        310 n1 session with n2 is down
-        400 - cut ends
-        510 n1 timer "t"
-        511 n2 session with n1 is down
-        511 n2 session with n1 is up
-        511 n2 gets new from n1
-        512 n1 session with n2 is up
-    "#]],
+            1 n2 session with n1 is up
+            1 n2 gets a from n1
+            5 + partition n2 | n1, n3 ("cut")
+            10 n1 sends b to n2
+            10 n1 sets timer "t"
+            10 n1 session with n2 is up
+            210 n1 sends 1 to n2 again
+            310 n1 session with n2 is down
+            400 - partition ends: n2 | n1, n3 ("cut")
+            510 n1 timer "t"
+            511 n2 session with n1 is down
+            511 n2 session with n1 is up
+            511 n2 gets new from n1
+            512 n1 session with n2 is up
+        "#]],
     );
 }
 
@@ -180,13 +180,13 @@ fn session_notification_distinguishes_reconnect_from_first_connect() {
         expect![[r#"
             1 n2 session with n1 is up · new
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 sets timer "t"
             10 n1 session with n2 is up
             210 n1 sends 1 to n2 again
             310 n1 session with n2 is down
-            400 - cut ends
+            400 - partition ends: n2 | n1, n3 ("cut")
             510 n1 timer "t"
             511 n2 session with n1 is down
             511 n2 session with n1 is up · back
@@ -203,22 +203,22 @@ fn send_on_half_open_session_triggers_reset() {
     assert_stream_transcript(
         &format!("{HALF_OPEN}\n{n2_sends}"),
         expect![[r#"
-        1 n2 session with n1 is up
-        1 n2 gets a from n1
-        5 + cut partition n2 | n1, n3
-        10 n1 sends b to n2
-        10 n1 sets timer "t"
-        10 n1 session with n2 is up
-        210 n1 sends 1 to n2 again
-        310 n1 session with n2 is down
-        400 - cut ends
-        500 n2 timer "t"
-        502 n2 session with n1 is down
-        503 n1 session with n2 is up
-        503 n1 gets new from n2
-        504 n2 session with n1 is up
-        510 n1 timer "t"
-    "#]],
+            1 n2 session with n1 is up
+            1 n2 gets a from n1
+            5 + partition n2 | n1, n3 ("cut")
+            10 n1 sends b to n2
+            10 n1 sets timer "t"
+            10 n1 session with n2 is up
+            210 n1 sends 1 to n2 again
+            310 n1 session with n2 is down
+            400 - partition ends: n2 | n1, n3 ("cut")
+            500 n2 timer "t"
+            502 n2 session with n1 is down
+            503 n1 session with n2 is up
+            503 n1 gets new from n2
+            504 n2 session with n1 is up
+            510 n1 timer "t"
+        "#]],
     );
 }
 
@@ -238,14 +238,14 @@ fn messages_from_old_session_are_discarded() {
            fault { name = "hold", at = "1ms", for = "99ms", hold = { from = "n1" } }
            fault { name = "die", at = "10ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
-            1 + hold hold n1 -> all
+            1 + hold n1 -> all
             5 n1 sends a to n2
-            10 + die crash n1
+            10 + crash n1 ("die")
             10 n1 crashes
-            11 - die ends
+            11 - crash ends: n1 ("die")
             11 n1 restarts
             16 n1 sends b to n2
-            100 - hold ends
+            100 - hold ends: n1 -> all
             100 n2 session with n1 is up
             100 n2 gets b from n1
             101 n1 session with n2 is up
@@ -263,12 +263,12 @@ fn sends_after_disconnect_are_queued_in_new_session() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 session with n2 is up
             210 n1 sends 1 to n2 again
             310 n1 session with n2 is down
-            405 - cut ends
+            405 - partition ends: n2 | n1, n3 ("cut")
             510 n1 sends 2 to n2 again
             511 n2 session with n1 is down
             511 n2 session with n1 is up
@@ -289,7 +289,7 @@ fn send_buffer_overflow_closes_session() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
             10 n1 sends c to n2
             10 n1 sends d to n2
@@ -299,7 +299,7 @@ fn send_buffer_overflow_closes_session() {
             10 n1 f from n1 to n2 lost: the session is down
             10 n1 session with n2 is up
             10 n1 session with n2 is down
-            25 - cut ends
+            25 - partition ends: n2 | n1, n3 ("cut")
             210 n1 sends 1 to n2 again
             211 n2 session with n1 is down
             211 n2 session with n1 is up
@@ -319,9 +319,9 @@ fn send_before_disconnect_notification_uses_old_session() {
         expect![[r#"
             1 n2 session with n1 is up
             1 n2 gets a from n1
-            5 + cut partition n2 | n1, n3
+            5 + partition n2 | n1, n3 ("cut")
             10 n1 sends b to n2
-            75 - cut ends
+            75 - partition ends: n2 | n1, n3 ("cut")
             110 n1 sends c to n2
             110 n1 c from n1 to n2 lost: the session is down
             110 n1 session with n2 is up
@@ -345,9 +345,9 @@ fn send_to_restarted_peer_triggers_reset() {
             1 n2 session with n1 is up
             1 n2 gets a from n1
             2 n1 session with n2 is up
-            10 + die crash n2
+            10 + crash n2 ("die")
             10 n2 crashes
-            20 - die ends
+            20 - crash ends: n2 ("die")
             20 n2 restarts
             50 n1 timer "t"
             52 n1 session with n2 is down
@@ -368,9 +368,9 @@ fn send_from_restarted_node_closes_old_session() {
             1 n2 session with n1 is up
             1 n2 gets a from n1
             2 n1 session with n2 is up
-            10 + die crash n1
+            10 + crash n1 ("die")
             10 n1 crashes
-            20 - die ends
+            20 - crash ends: n1 ("die")
             20 n1 restarts
             21 n2 session with n1 is down
             21 n2 session with n1 is up
@@ -427,10 +427,10 @@ fn clients_also_use_sessions() {
         51 n1 gets ask Write 50 from c1
         52 c1 session with n1 is up
         52 c1 gets tell 1 from n1
-        100 + cut partition n1 | c1
+        100 + partition n1 | c1 ("cut")
         150 c1 invokes Write 150
         300 c1 session with n1 is down
-        400 - cut ends
+        400 - partition ends: n1 | c1 ("cut")
         550 c1 times out
         600 c1 invokes Write 600
         601 n1 session with c1 is down

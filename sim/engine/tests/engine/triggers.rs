@@ -30,12 +30,12 @@ fn crash_before_sync_loses_write() {
     assert_transcript_until_restart(
         r#"point = "before-sync""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 + die crash n2
-        11 n2 crashes
-        12 - die ends
-        12 n2 restarts none · none
-    "#]],
+            10 n2 timer "t"
+            11 + crash n2 ("die")
+            11 n2 crashes
+            12 - crash ends: n2 ("die")
+            12 n2 restarts none · none
+        "#]],
     );
 }
 
@@ -44,13 +44,13 @@ fn crash_after_sync_keeps_write_but_prevents_send() {
     assert_transcript_until_restart(
         r#"point = "after-sync""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 + die crash n2
-        11 n2 crashes
-        12 - die ends
-        12 n2 restarts x · none
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 + crash n2 ("die")
+            11 n2 crashes
+            12 - crash ends: n2 ("die")
+            12 n2 restarts x · none
+        "#]],
     );
 }
 
@@ -59,44 +59,44 @@ fn message_is_delivered_only_if_crash_follows_send() {
     assert_transcript_until_restart(
         r#"point = "before-send""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 + die crash n2
-        11 n2 crashes
-        12 - die ends
-        12 n2 restarts x · none
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 + crash n2 ("die")
+            11 n2 crashes
+            12 - crash ends: n2 ("die")
+            12 n2 restarts x · none
+        "#]],
     );
     assert_transcript_until_restart(
         r#"point = "after-send""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 n2 sends a to n1
-        11 + die crash n2
-        11 n2 crashes
-        12 n1 gets a from n2
-        12 - die ends
-        12 n2 restarts x · none
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 n2 sends a to n1
+            11 + crash n2 ("die")
+            11 n2 crashes
+            12 n1 gets a from n2
+            12 - crash ends: n2 ("die")
+            12 n2 restarts x · none
+        "#]],
     );
     assert_transcript_until_restart(
         r#"point = "after-send", message = "b""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 n2 sends a to n1
-        11 n2 m1
-        11 n2 writes
-        12 n1 gets a from n2
-        13 n2 sends b to all
-        13 + die crash n2
-        13 n2 crashes
-        14 n1 gets b from n2
-        14 n3 gets b from n2
-        14 - die ends
-        14 n2 restarts x · none
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 n2 sends a to n1
+            11 n2 m1
+            11 n2 writes
+            12 n1 gets a from n2
+            13 n2 sends b to all
+            13 + crash n2 ("die")
+            13 n2 crashes
+            14 n1 gets b from n2
+            14 n3 gets b from n2
+            14 - crash ends: n2 ("die")
+            14 n2 restarts x · none
+        "#]],
     );
 }
 
@@ -105,32 +105,32 @@ fn nth_occurrence_trigger_counts_only_matching_events() {
     assert_transcript_until_restart(
         r#"nodes = "n2", point = "before-sync", nth = 3"#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 n2 sends a to n1
-        11 n2 m1
-        11 n2 writes
-        12 n1 gets a from n2
-        13 n2 sends b to all
-        13 n2 sets timer "t"
-        14 n1 gets b from n2
-        14 n3 gets b from n2
-        23 n2 timer "t"
-        24 n2 synced
-        24 n2 sends a to n1
-        24 n2 m1
-        24 n2 writes
-        25 n1 gets a from n2
-        26 n2 sends b to all
-        26 n2 sets timer "t"
-        27 n1 gets b from n2
-        27 n3 gets b from n2
-        36 n2 timer "t"
-        37 + die crash n2
-        37 n2 crashes
-        38 - die ends
-        38 n2 restarts xx · y
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 n2 sends a to n1
+            11 n2 m1
+            11 n2 writes
+            12 n1 gets a from n2
+            13 n2 sends b to all
+            13 n2 sets timer "t"
+            14 n1 gets b from n2
+            14 n3 gets b from n2
+            23 n2 timer "t"
+            24 n2 synced
+            24 n2 sends a to n1
+            24 n2 m1
+            24 n2 writes
+            25 n1 gets a from n2
+            26 n2 sends b to all
+            26 n2 sets timer "t"
+            27 n1 gets b from n2
+            27 n3 gets b from n2
+            36 n2 timer "t"
+            37 + crash n2 ("die")
+            37 n2 crashes
+            38 - crash ends: n2 ("die")
+            38 n2 restarts xx · y
+        "#]],
     );
     assert!(!run_with_crash_trigger(r#"nodes = "n1", point = "before-sync""#).contains("crashes"));
 }
@@ -141,23 +141,23 @@ fn file_filter_applies_to_syncs_but_not_sends() {
     assert_transcript_until_restart(
         r#"point = "after-sync", file = "g""#,
         expect![[r#"
-        10 n2 timer "t"
-        11 n2 synced
-        11 n2 sends a to n1
-        11 n2 m1
-        11 n2 writes
-        12 n1 gets a from n2
-        13 n2 sends b to all
-        13 n2 sets timer "t"
-        14 n1 gets b from n2
-        14 n3 gets b from n2
-        23 n2 timer "t"
-        24 n2 synced
-        24 + die crash n2
-        24 n2 crashes
-        25 - die ends
-        25 n2 restarts xx · y
-    "#]],
+            10 n2 timer "t"
+            11 n2 synced
+            11 n2 sends a to n1
+            11 n2 m1
+            11 n2 writes
+            12 n1 gets a from n2
+            13 n2 sends b to all
+            13 n2 sets timer "t"
+            14 n1 gets b from n2
+            14 n3 gets b from n2
+            23 n2 timer "t"
+            24 n2 synced
+            24 + crash n2 ("die")
+            24 n2 crashes
+            25 - crash ends: n2 ("die")
+            25 n2 restarts xx · y
+        "#]],
     );
     let sends = [r#"point = "after-send", file = "g""#, r#"point = "after-send""#];
     assert_eq!(run_with_crash_trigger(sends[0]), run_with_crash_trigger(sends[1]));
@@ -174,9 +174,9 @@ fn after_sync_trigger_fires_on_async_sync_completion() {
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
             5 n1 completes a sync
-            5 + die crash n1
+            5 + crash n1 ("die")
             5 n1 crashes
-            6 - die ends
+            6 - crash ends: n1 ("die")
             6 n1 restarts x
         "#]],
     );
@@ -220,16 +220,16 @@ fn triggered_fault_can_target_other_nodes() {
            fault { name = "then", nodes = "n2", after = "others", for = "1ms", pause = {} }"#,
         expect![[r#"
             10 n2 timer "t" · m1
-            10 + others pause n1, n3
+            10 + pause n1, n3 ("others")
             10 n1 is paused
             10 n3 is paused
-            15 - others ends
+            15 - pause ends: n1, n3 ("others")
             15 n1 goes on
             15 n3 goes on
             15 n1 gets a from n2
-            15 + then pause n2
+            15 + pause n2 ("then")
             15 n2 is paused
-            16 - then ends
+            16 - pause ends: n2 ("then")
             16 n2 goes on
         "#]],
     );
@@ -244,10 +244,10 @@ fn pause_after_send_defers_remaining_effects() {
            + pause = {} }"#,
         expect![[r#"
             10 n1 timer "t"
-            10 + hang pause n1
+            10 + pause n1 ("hang")
             10 n1 is paused
             11 n2 gets a from n1
-            15 - hang ends
+            15 - pause ends: n1 ("hang")
             15 n1 goes on
             15 n1 sends b to n2
             15 n1 sets timer "u"

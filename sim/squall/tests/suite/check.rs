@@ -72,23 +72,25 @@ fn violation_reports_seed() {
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots
                  #3   3.000  c1        invokes Write 23002
-                 #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))
+                 #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))  <- value 0 -> 23002
                  #5   9.500  n1        synced
                  #6   9.500  n1        sends Copy to all
                  #7   9.500  n1        sends Tell to c1
-                 #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
-                 #9  11.500  c1        invokes Read
+              *  #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
+              *  #9  11.500  c1        invokes Read
                 #10  14.500  c1 -> n2  Ask(c1#2 Read)
-                #11  15.000  n1 -> n2  Copy(23002)
+                #11  15.000  n1 -> n2  Copy(23002)  <- value 0 -> 23002
                 #12  16.000  n2        synced
               > #13  20.000  n2 -> c1  Tell(c1#2 Value(0))  <- c1: Read = 0
 
               again   SQUALL_SEED=0 cargo test -p squall check::violation_reports_seed
+              once    SQUALL_ONCE=TARGET/squall/squall/check-violation_reports_seed-0.json cargo test -p squall check::violation_reports_seed -- --nocapture --exact
               repro   TARGET/squall/squall/check-violation_reports_seed-0.json
               trace   TARGET/squall/squall/check-violation_reports_seed-0.trace
               watch   squall replay TARGET/squall/squall/check-violation_reports_seed-0.trace
               report  squall report TARGET/squall/squall/check-violation_reports_seed-0.trace --html TARGET/squall/squall/check-violation_reports_seed-0.html
               why     squall explain TARGET/squall/squall/check-violation_reports_seed-0.json
+              keep    copy the repro into the crate, and test it with `squall::check::<P>().repro(PATH).holds()`
               saved   SCRATCH/regressions/check-violation_reports_seed/copies.txt: seed 0 runs first from now on"#]],
     );
 }
@@ -110,23 +112,25 @@ fn check_reports_violation_of_unexpected_property() {
                  #1   0.000  n1        boots
                  #2   0.000  n2        boots
                  #3   3.000  c1        invokes Write 23002
-                 #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))
+                 #4   8.500  c1 -> n1  Ask(c1#1 Write(23002))  <- value 0 -> 23002
                  #5   9.500  n1        synced
                  #6   9.500  n1        sends Copy to all
                  #7   9.500  n1        sends Tell to c1
-                 #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
-                 #9  11.500  c1        invokes Read
+              *  #8  11.500  n1 -> c1  Tell(c1#1 Ok)  <- c1: Write 23002 = ok
+              *  #9  11.500  c1        invokes Read
                 #10  14.500  c1 -> n2  Ask(c1#2 Read)
-                #11  15.000  n1 -> n2  Copy(23002)
+                #11  15.000  n1 -> n2  Copy(23002)  <- value 0 -> 23002
                 #12  16.000  n2        synced
               > #13  20.000  n2 -> c1  Tell(c1#2 Value(0))  <- c1: Read = 0
 
               again   SQUALL_SEED=0 cargo test -p squall check::check_reports_violation_of_unexpected_property
+              once    SQUALL_ONCE=TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json cargo test -p squall check::check_reports_violation_of_unexpected_property -- --nocapture --exact
               repro   TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json
               trace   TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace
               watch   squall replay TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace
               report  squall report TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.trace --html TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.html
-              why     squall explain TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json"#]],
+              why     squall explain TARGET/squall/squall/check-check_reports_violation_of_unexpected_property-0.json
+              keep    copy the repro into the crate, and test it with `squall::check::<P>().repro(PATH).holds()`"#]],
     );
 }
 
@@ -208,6 +212,7 @@ fn seeds_without_operations_are_vacuous() {
                 #2  3333.333  storm  the calm begins
 
               again   SQUALL_SEED=0 cargo test -p squall check::seeds_without_operations_are_vacuous
+              once    SQUALL_ONCE=0 cargo test -p squall check::seeds_without_operations_are_vacuous -- --nocapture --exact
               trace   TARGET/squall/squall/check-seeds_without_operations_are_vacuous-0.trace
               watch   squall replay TARGET/squall/squall/check-seeds_without_operations_are_vacuous-0.trace"#]],
     );
@@ -247,6 +252,7 @@ fn check_is_vacuous_if_required_trigger_never_fires() {
                 #12  10.508  n1 -> c1  Tell(c1#1 Ok)
 
               again   SQUALL_SEED=0 cargo test -p squall check::check_is_vacuous_if_required_trigger_never_fires
+              once    SQUALL_ONCE=0 cargo test -p squall check::check_is_vacuous_if_required_trigger_never_fires -- --nocapture --exact
               trace   TARGET/squall/squall/check-check_is_vacuous_if_required_trigger_never_fires-0.trace
               watch   squall replay TARGET/squall/squall/check-check_is_vacuous_if_required_trigger_never_fires-0.trace"#]],
     );
@@ -262,6 +268,7 @@ fn check_fails_when_event_limit_is_reached() {
             copies: out of steps in seed 0
               the limit of 100 events was reached
               again   SQUALL_SEED=0 cargo test -p squall check::check_fails_when_event_limit_is_reached
+              once    SQUALL_ONCE=0 cargo test -p squall check::check_fails_when_event_limit_is_reached -- --nocapture --exact
               trace   TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace
               watch   squall replay TARGET/squall/squall/check-check_fails_when_event_limit_is_reached-0.trace"#]],
     );

@@ -51,6 +51,7 @@ fn checks_history_from_stdin() {
         STALE_READ_HISTORY,
         expect![[r#"
             not linearizable as register: stale-read: c0 read 5, but c1's write of 7 had completed at line 4, before that read began at line 5.
+            offending operation: c0  lines 5–6  Read → 5
             possible states before: 7
             operations with no valid order (minimal set):
               c0  lines 1–2  Write 5 → ok

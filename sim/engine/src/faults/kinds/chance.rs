@@ -169,9 +169,9 @@ mod tests {
             chance = { points = ['fast-path'], enabled = '100%' }",
         );
         expect![[r#"
-            1s: chance-1 chance n1
+            1s: chance n1
             1s: n1 takes point 1 in 25%
-            2s: chance-1 ends
+            2s: chance ends: n1
             2s: n1 takes no points
         "#]]
         .assert_eq(&transcript);

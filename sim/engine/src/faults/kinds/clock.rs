@@ -213,16 +213,16 @@ mod tests {
             clock = { jump = '7s' }",
         );
         expect![[r#"
-            1s: clock-1 clock n1
+            1s: clock n1
             1s: the clock of n1, 0s ahead, is set
             1s: the clock of n1 drifts by 100000000 ppb more
-            2s: clock-1 ends
+            2s: clock ends: n1
             2s: the clock of n1, 5s ahead, is set
             2s: the clock of n1 drifts by -100000000 ppb more
-            3s: clock-2 clock n1
+            3s: clock n1
             3s: the clock of n1, 0s ahead, is set
             3s: the clock of n1 drifts by 0 ppb more
-            4s: clock-2 ends
+            4s: clock ends: n1
             4s: the clock of n1, 7s ahead, is set
             4s: the clock of n1 drifts by 0 ppb more
         "#]]

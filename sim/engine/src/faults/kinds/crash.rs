@@ -277,12 +277,12 @@ mod tests {
             crash = { down = '2s', unsynced = 'tear' }",
         );
         expect![[r#"
-            1s: crash-1 crash n1, n3
+            1s: crash n1, n3
             1s: n1 crashes, unsynced writes: Tear
             1s: n1 is held by 0
             1s: n3 crashes, unsynced writes: Tear
             1s: n3 is held by 0
-            3s: crash-1 ends
+            3s: crash ends: n1, n3
             3s: n1 is released by 0
             3s: n3 is released by 0
         "#]]
@@ -298,7 +298,7 @@ mod tests {
             crash = { for_good = true }",
         );
         expect![[r#"
-            1s: crash-1 crash n2
+            1s: crash n2
             1s: n2 never boots again
             1s: n2 crashes, unsynced writes: Random
             1s: n2 is held by 0

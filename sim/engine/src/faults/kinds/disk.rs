@@ -191,9 +191,9 @@ mod tests {
             disk = { full = true }",
         );
         expect![[r#"
-            1s: disk-1 disk n1
+            1s: disk n1
             1s: the disk of n1 is in trouble by 0
-            2s: disk-1 ends
+            2s: disk ends: n1
             2s: the disk of n1 is relieved by 0
         "#]]
         .assert_eq(&transcript);

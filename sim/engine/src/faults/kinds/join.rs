@@ -81,9 +81,9 @@ mod tests {
             join = {}",
         );
         expect![[r#"
-            1s: join-1 join n4
+            1s: join n4
             1s: n4 joins
-            1s: join-1 ends
+            1s: join ends: n4
         "#]]
         .assert_eq(&transcript);
     }

@@ -104,10 +104,10 @@ mod tests {
             lag = { from = 'n1', to = ['n2', 'n3'], by = '5ms' }",
         );
         expect![[r#"
-            1s: lag-1 lag n1 <-> all
-            2s: lag-1 ends
-            3s: lag-2 lag n1 -> n2, n3
-            4s: lag-2 ends
+            1s: lag n1 <-> all
+            2s: lag ends: n1 <-> all
+            3s: lag n1 -> n2, n3
+            4s: lag ends: n1 -> n2, n3
         "#]]
         .assert_eq(&transcript);
     }

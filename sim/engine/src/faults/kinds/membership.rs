@@ -284,11 +284,11 @@ mod tests {
             membership = { remove = 'n2' }",
         );
         expect![[r#"
-            1s: membership-1 membership n2
+            1s: membership n2
             1s: the operator asks n1: Remove(n2)
             1500ms: the operator asks n2: Remove(n2)
             2s: the operator asks n3: Remove(n2)
-            2200ms: membership-1 ends
+            2200ms: membership ends: n2
         "#]]
         .assert_eq(&transcript);
     }
@@ -301,7 +301,7 @@ mod tests {
             membership = { remove = 'n2', least = 3 }",
         );
         expect![[r#"
-            1s: membership-1 skipped: the cluster is at its minimum or maximum size
+            1s: membership skipped: the cluster is at its minimum or maximum size
         "#]]
         .assert_eq(&transcript);
     }

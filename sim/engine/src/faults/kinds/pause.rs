@@ -81,19 +81,19 @@ mod tests {
             pause = {}",
         );
         expect![[r#"
-            1s: crash-1 crash n2
+            1s: crash n2
             1s: n2 crashes, unsynced writes: Random
             1s: n2 is held by 0
-            2s: pause-2 pause n1, n2, n3
+            2s: pause n1, n2, n3
             2s: n1 pauses
             2s: n1 is held by 1
             2s: n3 pauses
             2s: n3 is held by 1
-            3s: pause-2 ends
+            3s: pause ends: n1, n2, n3
             3s: n1 is released by 1
             3s: n2 is released by 1
             3s: n3 is released by 1
-            20s: crash-1 ends
+            20s: crash ends: n2
             20s: n2 is released by 0
         "#]]
         .assert_eq(&transcript);

@@ -162,7 +162,7 @@ mod tests {
             restart = { down = '1s', gap = '3s', config = { size = 5 } }",
         );
         expect![[r#"
-            1s: restart-1 restart n1, n2, n3
+            1s: restart n1, n2, n3
             1s: n1 gets {"size":5}
             1s: n1 stops
             1s: n1 is held by 0
@@ -175,7 +175,7 @@ mod tests {
             7s: n3 stops
             7s: n3 is held by 0
             8s: n3 is released by 0
-            8s: restart-1 ends
+            8s: restart ends: n1, n2, n3
         "#]]
         .assert_eq(&transcript);
     }
@@ -189,7 +189,7 @@ mod tests {
             restart = { down = '1h' }",
         );
         expect![[r#"
-            18s: restart-1 restart n1, n2, n3
+            18s: restart n1, n2, n3
             18s: n1 gets {}
             18s: n1 stops
             18s: n1 is held by 0
@@ -199,7 +199,7 @@ mod tests {
             18s: n3 gets {}
             18s: n3 stops
             18s: n3 is held by 0
-            20s: restart-1 ends
+            20s: restart ends: n1, n2, n3
             20s: n1 is released by 0
             20s: n2 is released by 0
             20s: n3 is released by 0

@@ -147,13 +147,13 @@ mod tests {
             slow = { cpu = '3x', disk = '9x' }",
         );
         expect![[r#"
-            1s: slow-1 slow n1
+            1s: slow n1
             1s: n1 takes 2000/1000 of its time, its disk 1000/1000
-            2s: slow-2 slow n1
+            2s: slow n1
             2s: n1 takes 3000/1000 of its time, its disk 9000/1000
-            3s: slow-2 ends
+            3s: slow ends: n1
             3s: n1 takes 2000/1000 of its time, its disk 1000/1000
-            6s: slow-1 ends
+            6s: slow ends: n1
             6s: n1 takes 1000/1000 of its time, its disk 1000/1000
         "#]]
         .assert_eq(&transcript);

@@ -112,10 +112,10 @@ mod tests {
             wipe = {}",
         );
         expect![[r#"
-            1s: wipe-1 wipe n2
+            1s: wipe n2
             1s: n2 crashes and loses its disk
             1s: n2 is held by 0
-            20s: wipe-1 ends
+            20s: wipe ends: n2
             20s: n2 is released by 0
         "#]]
         .assert_eq(&transcript);

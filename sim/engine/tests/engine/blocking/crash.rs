@@ -10,9 +10,9 @@ fn crash_discards_memory() {
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
             0 n1 starts x 5
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
-            3 - die ends
+            3 - crash ends: n1 ("die")
             3 n1 restarts x 0
         "#]],
     );
@@ -25,9 +25,9 @@ fn crash_cancels_timers() {
            n1 restart: set u 1ms
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
-            3 - die ends
+            3 - crash ends: n1 ("die")
             3 n1 restarts
             4 n1 timer "u"
         "#]],
@@ -41,9 +41,9 @@ fn crash_discards_inbox() {
            n2 start: send n1 a; send n1 b
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
-            3 - die ends
+            3 - crash ends: n1 ("die")
             3 n1 restarts
         "#]],
     );
@@ -79,11 +79,11 @@ fn crash_can_be_scheduled_at_given_step() {
            + crash = { down = "1ms", unsynced = "keep" } }"#,
         expect![[r#"
             0 n1 starts m1
-            0 + die crash n1
+            0 + crash n1 ("die")
             0 n1 crashes
             1 n2 gets a from n1
             1 n3 gets a from n1
-            1 - die ends
+            1 - crash ends: n1 ("die")
             1 n1 restarts x
         "#]],
     );
@@ -97,9 +97,9 @@ fn crash_before_sync_step_loses_writes() {
            fault { name = "die", step = 2, nodes = "n1",
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
-            1 + die crash n1
+            1 + crash n1 ("die")
             1 n1 crashes
-            2 - die ends
+            2 - crash ends: n1 ("die")
             2 n1 restarts none
         "#]],
     );
@@ -110,9 +110,9 @@ fn crash_before_sync_step_loses_writes() {
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
             1 n1 synced
-            1 + die crash n1
+            1 + crash n1 ("die")
             1 n1 crashes
-            2 - die ends
+            2 - crash ends: n1 ("die")
             2 n1 restarts x
         "#]],
     );
@@ -125,7 +125,7 @@ fn crash_can_occur_between_simultaneous_effects() {
            fault { name = "die", step = 2, nodes = "n1", crash = {} }"#,
         expect![[r#"
             1 n1 sends a to n2
-            1 + die crash n1
+            1 + crash n1 ("die")
             1 n1 crashes
             2 n2 gets a from n1
         "#]],
@@ -141,13 +141,13 @@ fn step_count_survives_restart_and_excludes_dropped_effects() {
            fault { name = "die", step = 3, nodes = "n1", crash = { down = "1ms" } }
            fault { name = "die-2", step = 5, nodes = "n1", crash = {} }"#,
         expect![[r#"
-            0 + die crash n1
+            0 + crash n1 ("die")
             0 n1 crashes
             1 n2 gets a from n1
             1 n2 gets b from n1
-            1 - die ends
+            1 - crash ends: n1 ("die")
             1 n1 restarts
-            1 + die-2 crash n1
+            1 + crash n1 ("die-2")
             1 n1 crashes
             2 n2 gets c from n1
             2 n2 gets d from n1
@@ -161,10 +161,10 @@ fn pause_can_be_scheduled_at_given_step() {
         r#"n1 start: send n2 a; send n2 b; send n2 c
            fault { name = "hang", step = 2, for = "5ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            0 + hang pause n1
+            0 + pause n1 ("hang")
             0 n1 is paused
             1 n2 gets a from n1
-            5 - hang ends
+            5 - pause ends: n1 ("hang")
             5 n1 goes on
             5 n1 sends b to n2
             5 n1 sends c to n2
@@ -177,10 +177,10 @@ fn pause_can_be_scheduled_at_given_step() {
            fault { name = "hang", step = 2, for = "5ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
             1 n1 sends a to n2
-            1 + hang pause n1
+            1 + pause n1 ("hang")
             1 n1 is paused
             2 n2 gets a from n1
-            6 - hang ends
+            6 - pause ends: n1 ("hang")
             6 n1 goes on
             6 n1 sends b to n2
             7 n1 sends c to n2
@@ -200,9 +200,9 @@ fn restart_boots_fresh_node_from_disk() {
         expect![[r#"
             1 n1 synced
             1 n1 writes
-            5 + die crash n1
+            5 + crash n1 ("die")
             5 n1 crashes
-            6 - die ends
+            6 - crash ends: n1 ("die")
             6 n1 restarts x 0 · slot Some(7) · log [1, 2] · ["log", "slot.0"]
         "#]],
     );
@@ -215,9 +215,9 @@ fn pause_preserves_memory() {
            n1 timer t: note x
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             12 n1 timer "t" · x 7
         "#]],
@@ -233,9 +233,9 @@ fn clock_advances_during_pause() {
            fault { name = "hang", at = "2ms", for = "50ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
             1 n1 timer "t" · now 1ms
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            52 - hang ends
+            52 - pause ends: n1 ("hang")
             52 n1 goes on
             52 n1 timer "u" · now 52ms
         "#]],
@@ -248,9 +248,9 @@ fn overdue_timers_fire_on_resume() {
         r#"n1 start: set t 5ms; set u 3ms; set v 30ms
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             12 n1 timer "u"
             12 n1 timer "t"
@@ -266,13 +266,13 @@ fn inbox_overflows_during_pause() {
            n2 start: work 2ms; send n1 a; send n1 b; send n1 c
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
             2 n2 sends a to n1
             2 n2 sends b to n1
             2 n2 sends c to n1
             3 n1 c from n2 to n1 lost: inbox is full
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             12 n1 gets a from n2
             12 n1 gets b from n2
@@ -286,9 +286,9 @@ fn node_paused_before_boot_starts_on_resume() {
         r#"n1 start: note now
            fault { name = "hang", at = "0s", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            0 + hang pause n1
+            0 + pause n1 ("hang")
             0 n1 is paused
-            10 - hang ends
+            10 - pause ends: n1 ("hang")
             10 n1 goes on
             10 n1 starts now 0s
         "#]],
@@ -303,14 +303,14 @@ fn crashing_paused_node_ends_its_pause() {
            fault { name = "hang", at = "2ms", for = "50ms", nodes = "n1", pause = {} }
            fault { name = "die", at = "4ms", nodes = "n1", crash = { down = "4ms" } }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            4 + die crash n1
+            4 + crash n1 ("die")
             4 n1 crashes
-            8 - die ends
+            8 - crash ends: n1 ("die")
             8 n1 restarts
             9 n1 timer "t"
-            52 - hang ends
+            52 - pause ends: n1 ("hang")
         "#]],
     );
 }

@@ -69,10 +69,10 @@ fn delayed_send_uses_link_state_at_send_time() {
            fault { name = "cut", at = "2ms", for = "6ms", partition = { isolate = "n2" } }"#,
         expect![[r#"
             1 n2 gets a from n1
-            2 + cut partition n2 | n1, n3
+            2 + partition n2 | n1, n3 ("cut")
             5 n1 sends b to n2
             5 n1 b from n1 to n2 lost: cut off
-            8 - cut ends
+            8 - partition ends: n2 | n1, n3 ("cut")
             10 n1 sends c to n2
             11 n2 gets c from n1
         "#]],
@@ -86,11 +86,11 @@ fn delayed_send_is_lost_if_receiver_has_crashed() {
         r#"n1 start: work 5ms; send n2 b
            fault { name = "die", at = "2ms", nodes = "n2", crash = { down = "10ms" } }"#,
         expect![[r#"
-            2 + die crash n2
+            2 + crash n2 ("die")
             2 n2 crashes
             5 n1 sends b to n2
             6 n2 b from n1 to n2 lost: recipient is down
-            12 - die ends
+            12 - crash ends: n2 ("die")
             12 n2 restarts
         "#]],
     );
@@ -104,9 +104,9 @@ fn crash_discards_pending_effects() {
            fault { name = "die", at = "2ms", nodes = "n1",
            + crash = { down = "1ms", unsynced = "keep" } }"#,
         expect![[r#"
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
-            3 - die ends
+            3 - crash ends: n1 ("die")
             3 n1 restarts a
         "#]],
     );
@@ -118,9 +118,9 @@ fn pause_delays_pending_effects() {
         r#"n1 start: work 5ms; send n2 a; work 1ms; send n2 b
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             15 n1 sends a to n2
             16 n1 sends b to n2
@@ -137,9 +137,9 @@ fn pause_extends_busy_period() {
            n2 start: send n1 a
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             15 n1 is idle
             15 n1 gets a from n2
@@ -153,9 +153,9 @@ fn pause_delays_start_of_pending_timer() {
         r#"n1 start: work 5ms; set t 3ms
            fault { name = "hang", at = "2ms", for = "100ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            102 - hang ends
+            102 - pause ends: n1 ("hang")
             102 n1 goes on
             105 n1 sets timer "t"
             108 n1 timer "t"
@@ -338,9 +338,9 @@ fn cpu_slowdown_can_end_during_handler() {
            fault { name = "slow", at = "5ms", for = "10ms", nodes = "n1",
            + slow = { cpu = "10x" } }"#,
         expect![[r#"
-            5 + slow slow n1
+            5 + slow n1
             10 n1 timer "t"
-            15 - slow ends
+            15 - slow ends: n1
             24.5 n1 sends a to n2
             25.5 n1 sends b to n2
             25.5 n2 gets a from n1

@@ -21,8 +21,8 @@ fn halted_node_crashes_and_restarts() {
             6 n2 gets b from n1
             500 n2 timer "t"
             501 n1 d from n2 to n1 lost: recipient is down
-            900 + hold crash n1
-            1400 - hold ends
+            900 + crash n1 ("hold")
+            1400 - crash ends: n1 ("hold")
             1400 n1 restarts x
         "#]],
     );
@@ -41,10 +41,10 @@ fn failed_write_has_no_effect_and_halts_if_unhandled() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + bad disk n1
+            5 + disk n1 ("bad")
             11 n1 timer "t" · append Err(Failed) · truncate Err(Failed) · rename Err(Failed) · remove Err(Failed) · log Err(Failed) · x · ["f", "g"] · halts: its disk fails
             11 n1 crashes
-            25 - bad ends
+            25 - disk ends: n1 ("bad")
             1011 n1 restarts x
         "#]],
     );
@@ -59,10 +59,10 @@ fn full_disk_rejects_file_growth_until_faults_end() {
            n1 timer u: try append f z
            fault { name = "full", at = "5ms", nodes = "n1", disk = { full = true } }"#,
         expect![[r#"
-            5 + full disk n1
+            5 + disk n1 ("full")
             10 n1 timer "t" · append Err(Full) · truncate Ok(()) · append Err(Full) ·
             500 calm
-            500 - full ends
+            500 - disk ends: n1 ("full")
             600 n1 timer "u" · append Ok(())
         "#]],
     );
@@ -81,7 +81,7 @@ fn failed_sync_leaves_writes_readable_but_not_durable() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + bad disk n1
+            5 + disk n1 ("bad")
             11 n1 timer "t"
             12 n1 could not sync g
             12 n1 sync Err(Failed)
@@ -90,12 +90,12 @@ fn failed_sync_leaves_writes_readable_but_not_durable() {
             13 n1 writes
             13 n1 abd
             13 n1 sets timer "u"
-            25 - bad ends
+            25 - disk ends: n1 ("bad")
             33 n1 timer "u"
             34 n1 synced
-            50 + die crash n1
+            50 + crash n1 ("die")
             50 n1 crashes
-            51 - die ends
+            51 - crash ends: n1 ("die")
             51 n1 restarts a␀d · ["f"]
         "#]],
     );
@@ -105,7 +105,7 @@ fn failed_sync_leaves_writes_readable_but_not_durable() {
            n1 not synced: halt
            fault { name = "bad", at = "5ms", nodes = "n1", disk = { sync_error = "100%" } }"#,
         expect![[r#"
-            5 + bad disk n1
+            5 + disk n1 ("bad")
             10 n1 timer "t"
             11 n1 completes a sync its disk fails · halts: as the script says
             11 n1 crashes
@@ -124,15 +124,15 @@ fn falsely_acknowledged_sync_loses_data_on_crash() {
            fault { name = "die", at = "50ms", nodes = "n1",
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
-            5 + lie disk n1
+            5 + disk n1 ("lie")
             10 n1 timer "t"
             11 n1 believes to have synced
             11 n1 begins to sync
             12 n1 completes a sync a
-            15 - lie ends
-            50 + die crash n1
+            15 - disk ends: n1 ("lie")
+            50 + crash n1 ("die")
             50 n1 crashes
-            51 - die ends
+            51 - crash ends: n1 ("die")
             51 n1 restarts none
         "#]],
     );
@@ -151,18 +151,18 @@ fn phantom_write_is_readable_until_crash() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + phantom disk n1
+            5 + disk n1 ("phantom")
             11 n1 timer "t"
             12 n1 synced
             12 n1 ab
             12 n1 log [1, 2]
             12 n1 sets timer "u"
-            15 - phantom ends
+            15 - disk ends: n1 ("phantom")
             32 n1 timer "u"
             33 n1 synced
-            50 + die crash n1
+            50 + crash n1 ("die")
             50 n1 crashes
-            51 - die ends
+            51 - crash ends: n1 ("die")
             51 n1 restarts a · log Err(Corrupt)
         "#]],
     );
@@ -186,13 +186,13 @@ fn read_faults_return_errors_or_wrong_sector() {
             1 n1 synced
             1 n1 sets timer "t"
             1 n1 sets timer "u"
-            5 + mixed disk n1
+            5 + disk n1 ("mixed")
             11 n1 timer "t" · read Ok(Some(600)) · slot Err(Corrupt) · log Err(Corrupt)
-            15 - mixed ends
-            25 + bad disk n1
+            15 - disk ends: n1 ("mixed")
+            25 + disk n1 ("bad")
             31 n1 timer "u" · halts: its disk fails
             31 n1 crashes
-            45 - bad ends
+            45 - disk ends: n1 ("bad")
             1031 n1 restarts slot Some(4)
         "#]],
     );
@@ -258,17 +258,17 @@ fn latency_and_stalls_slow_down_syncs() {
            + disk = { stall = { share = "100%", by = "30ms" } } }
            set scenario.duration=75ms"#,
         expect![[r#"
-            5 + late disk n1
+            5 + disk n1 ("late")
             10 n1 timer "t"
             18 n1 synced
             18 n1 sets timer "t"
             23 n1 timer "t"
-            25 - late ends
+            25 - disk ends: n1 ("late")
             31 n1 synced
             31 n1 sets timer "t"
-            32 + stall disk n1
+            32 + disk n1 ("stall")
             36 n1 timer "t"
-            36 - stall ends
+            36 - disk ends: n1 ("stall")
             67 n1 synced
             67 n1 sets timer "t"
             72 n1 timer "t"
@@ -392,9 +392,9 @@ fn verified_disk_detects_misdirected_reads_and_then_recovers() {
             1 n1 synced
             1 n1 sets timer "t"
             1 n1 sets timer "u"
-            5 + mixed disk n1
+            5 + disk n1 ("mixed")
             11 n1 timer "t" · slot Err(Corrupt) · log Err(Corrupt)
-            15 - mixed ends
+            15 - disk ends: n1 ("mixed")
             21 n1 timer "u" · slot Ok(Some(4)) · log Ok(1)
         "#]],
     );
@@ -408,9 +408,9 @@ fn disk_fault_can_end_during_handler() {
            fault { name = "hung", at = "5ms", for = "10ms", nodes = "n1",
            + disk = { latency = "30ms" } }"#,
         expect![[r#"
-            5 + hung disk n1
+            5 + disk n1 ("hung")
             10 n1 timer "t"
-            15 - hung ends
+            15 - disk ends: n1 ("hung")
             41 n1 synced
             41 n1 writes
             42 n1 synced
@@ -425,11 +425,11 @@ fn disk_fault_can_end_during_handler() {
            fault { name = "bad", at = "5ms", for = "10ms", nodes = "n1",
            + disk = { write_error = "100%", sync_error = "100%" } }"#,
         expect![[r#"
-            5 + bad disk n1
+            5 + disk n1 ("bad")
             10 n1 timer "t" · append Err(Failed)
             11 n1 could not sync
             11 n1 sync Err(Failed)
-            15 - bad ends
+            15 - disk ends: n1 ("bad")
             21 n1 writes
             21 n1 append Ok(())
             22 n1 synced
@@ -462,24 +462,24 @@ fn backup_restores_data_durable_at_backup_time() {
             22 n1 timer "u"
             23 n1 synced g
             23 n1 writes
-            30 + old wipe n1
+            30 + wipe n1 ("old")
             30 n1 crashes
-            31 - old ends
+            31 - wipe ends: n1 ("old")
             31 n1 restarts ab · ["f"]
             32 n1 synced
-            50 + older wipe n1
+            50 + wipe n1 ("older")
             50 n1 crashes
-            51 - older ends
+            51 - wipe ends: n1 ("older")
             51 n1 restarts a · ["f"]
             52 n1 synced
-            70 + gone wipe n1
+            70 + wipe n1 ("gone")
             70 n1 crashes
-            71 - gone ends
+            71 - wipe ends: n1 ("gone")
             71 n1 restarts none · []
             72 n1 synced
-            80 + before wipe n1
+            80 + wipe n1 ("before")
             80 n1 crashes
-            81 - before ends
+            81 - wipe ends: n1 ("before")
             81 n1 restarts az · ["f"]
             82 n1 synced
         "#]],

@@ -159,9 +159,9 @@ fn blocking_sync_waits_for_earlier_syncs_after_pause() {
            n2 start: send n1 b
            fault { name = "hang", at = "2ms", for = "10ms", nodes = "n1", pause = {} }"#,
         expect![[r#"
-            2 + hang pause n1
+            2 + pause n1 ("hang")
             2 n1 is paused
-            12 - hang ends
+            12 - pause ends: n1 ("hang")
             12 n1 goes on
             13 n1 begins to sync
             13 n1 gets b from n2
@@ -180,9 +180,9 @@ fn crash_cancels_pending_syncs_without_notification() {
            n1 restart: begin
            fault { name = "die", at = "2ms", nodes = "n1", crash = { down = "1ms" } }"#,
         expect![[r#"
-            2 + die crash n1
+            2 + crash n1 ("die")
             2 n1 crashes
-            3 - die ends
+            3 - crash ends: n1 ("die")
             3 n1 restarts
             7 n1 completes a sync
         "#]],

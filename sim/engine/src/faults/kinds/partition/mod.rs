@@ -451,10 +451,10 @@ mod tests {
             partition = { one_way = [['n1'], ['others']] }",
         );
         expect![[r#"
-            1s: partition-1 partition n1 | n2, n3, n4
-            2s: partition-1 ends
-            3s: partition-2 partition n1 -x-> n2, n3, n4
-            4s: partition-2 ends
+            1s: partition n1 | n2, n3, n4
+            2s: partition ends: n1 | n2, n3, n4
+            3s: partition n1 -x-> n2, n3, n4
+            4s: partition ends: n1 -x-> n2, n3, n4
         "#]]
         .assert_eq(&transcript);
     }
@@ -468,11 +468,11 @@ mod tests {
             partition = { shape = 'rolling', period = '1s' }",
         );
         expect![[r#"
-            1s: partition-1 partition n3 | n1, n2, n4
-            2s: partition-1 turns: n1 | n2, n3, n4
-            3s: partition-1 turns: n2 | n1, n3, n4
-            4s: partition-1 turns: n3 | n1, n2, n4
-            4500ms: partition-1 ends
+            1s: partition n3 | n1, n2, n4
+            2s: partition turns: n1 | n2, n3, n4
+            3s: partition turns: n2 | n1, n3, n4
+            4s: partition turns: n3 | n1, n2, n4
+            4500ms: partition ends: n3 | n1, n2, n4
         "#]]
         .assert_eq(&transcript);
     }
