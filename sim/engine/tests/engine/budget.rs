@@ -78,7 +78,7 @@ fn permanent_crashes_and_lossy_disks_consume_wiped_node_budget() {
 #[test]
 fn default_budget_limits_only_chaos_faults() {
     let explicit = run(r#"fault { name = "a", at = "5ms", nodes = "all", crash = {} }"#);
-    assert!(explicit.transcript.contains("+ a crash n1, n2, n3"), "{}", explicit.transcript);
+    assert!(explicit.transcript.contains("+ crash n1, n2, n3 (\"a\")"), "{}", explicit.transcript);
     let script = r#"set chaos.crash={ every = "5ms", down = "5ms..50ms" }
         fault { name = "a", at = "0ms", nodes = "n1", crash = {} }"#;
     let outcome = run_plan(plan(script, 3)).outcome;

@@ -52,12 +52,12 @@ fn faults_do_not_target_spare_nodes_before_they_join() {
         |join_at: &str, line: &str| run(&script(join_at)).transcript.contains(line);
     for (join_at, has_joined) in [("5ms", true), ("40ms", false)] {
         assert_eq!(
-            transcript_contains(join_at, "+ all pause n1, n2, n3, n4"),
+            transcript_contains(join_at, "+ pause n1, n2, n3, n4 (\"all\")"),
             has_joined,
             "{join_at}"
         );
         assert_eq!(
-            transcript_contains(join_at, "+ four pause n1, n2, n3, n4"),
+            transcript_contains(join_at, "+ pause n1, n2, n3, n4 (\"four\")"),
             has_joined,
             "{join_at}"
         );

@@ -153,13 +153,13 @@ fn zone_partition_includes_clients_in_zone() {
                fault {{ name = "cut", at = "1ms", partition = {partition} }}"#
         );
         let transcript = run(&script).transcript;
-        transcript.lines().find(|line| line.contains("+ cut")).map(String::from)
+        transcript.lines().find(|line| line.contains("+ partition")).map(String::from)
     };
-    let b = Some("1 + cut partition n2, c2 | n1, n3".to_string());
+    let b = Some("1 + partition n2, c2 | n1, n3 (\"cut\")".to_string());
     assert_eq!(cut("{ isolate = \"b\" }"), b);
     assert_eq!(cut("{ groups = [[\"b\"], [\"others\"]] }"), b);
     let random_zone = cut("\"zone\"");
-    let a = Some("1 + cut partition n1, n3, c1 | n2".to_string());
+    let a = Some("1 + partition n1, n3, c1 | n2 (\"cut\")".to_string());
     assert!(random_zone == a || random_zone == b, "{random_zone:?}");
 }
 

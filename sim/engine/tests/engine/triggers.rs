@@ -196,18 +196,18 @@ fn triggers_on_roles_fields_and_marks_fire_when_handler_returns() {
         let injection = transcript.lines().find(|line| line.contains("+ hang"));
         injection.unwrap_or("never").to_string()
     };
-    assert_eq!(hang(r#"role = "leader""#), "10 + hang pause n2");
-    assert_eq!(hang(r#"role = "leader", nth = 2"#), "15 + hang pause n2");
+    assert_eq!(hang(r#"role = "leader""#), "10 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"role = "leader", nth = 2"#), "15 + pause n2 (\"hang\")");
     assert_eq!(hang(r#"role = "leader", changed = true, nth = 2"#), "never");
-    assert_eq!(hang(r#"field = "term=3""#), "15 + hang pause n2");
-    assert_eq!(hang(r#"field = "term", changed = true, nodes = "n2""#), "10 + hang pause n2");
-    assert_eq!(hang(r#"event = "m1""#), "10 + hang pause n2");
-    assert_eq!(hang(r#"event = "timer", nth = 3"#), "20 + hang pause n2");
-    assert_eq!(hang(r#"nodes = "leader", event = "timer", nth = 2"#), "15 + hang pause n2");
-    assert_eq!(hang(r#"message = "a""#), "11 + hang pause n1");
-    assert_eq!(hang(r#"message = "b", point = "before-send""#), "15 + hang pause n2");
+    assert_eq!(hang(r#"field = "term=3""#), "15 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"field = "term", changed = true, nodes = "n2""#), "10 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"event = "m1""#), "10 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"event = "timer", nth = 3"#), "20 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"nodes = "leader", event = "timer", nth = 2"#), "15 + pause n2 (\"hang\")");
+    assert_eq!(hang(r#"message = "a""#), "11 + pause n1 (\"hang\")");
+    assert_eq!(hang(r#"message = "b", point = "before-send""#), "15 + pause n2 (\"hang\")");
     assert_eq!(hang(r#"role = "leader", within = "9ms""#), "never");
-    assert_eq!(hang(r#"role = "leader", within = "10ms""#), "10 + hang pause n2");
+    assert_eq!(hang(r#"role = "leader", within = "10ms""#), "10 + pause n2 (\"hang\")");
 }
 
 #[test]
@@ -263,7 +263,7 @@ fn unfired_trigger_is_reported() {
            fault { name = "a", nodes = "it", when = { role = "leader" }, crash = {} }
            fault { name = "b", nodes = "it", when = { event = "timer" }, crash = {} }"#);
     assert_eq!(result.outcome.unfired, ["a"]);
-    assert!(result.transcript.contains("10 + b crash n1"), "{}", result.transcript);
+    assert!(result.transcript.contains("10 + crash n1 (\"b\")"), "{}", result.transcript);
 }
 
 #[test]
@@ -282,5 +282,5 @@ fn fault_delay_is_measured_from_trigger() {
         + delay = "5ms", crash = { down = "1ms" } }"#;
     let transcript = run(&format!("{WRITES}{fault}")).transcript;
     let begins = transcript.lines().find(|line| line.contains("+ die"));
-    assert_eq!(begins.map(str::trim), Some("16 + die crash n2"), "{transcript}");
+    assert_eq!(begins.map(str::trim), Some("16 + crash n2 (\"die\")"), "{transcript}");
 }

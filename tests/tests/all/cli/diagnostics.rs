@@ -32,7 +32,7 @@ fn skipped_fault_reason_is_reported() {
          [cluster]\nnodes = { redis = 1, sentinel = 3 }\nclients = 1\n\
          [chaos]\ncrash = { every = '2s', down = '1s' }\n",
     );
-    let reason = "(1 redis would be down, but the budget allows 0)";
+    let reason = "(1 redis node would be down, but the budget allows 0)";
     let single_run = collapse_whitespace(&run_squall(&format!("run {path} --seed 1")));
     assert!(single_run.contains(&format!(" crashes, 1 skipped {reason}")), "{single_run}");
     let multiple_runs = collapse_whitespace(&run_squall(&format!("run {path} --seeds 3")));

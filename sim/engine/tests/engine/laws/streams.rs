@@ -53,7 +53,7 @@ fn collect_injections(plan: squall_engine::plan::Plan) -> Vec<(String, u64, Opti
     let result = run_recorded(plan);
     let changes = result.transcript.lines().filter_map(|line| {
         let (at, change) = line.split_once(" ~ ")?;
-        Some((change.split(' ').next()?.to_string(), 0, None, format!("{at} {change}")))
+        Some((change.split('"').nth(1)?.to_string(), 0, None, format!("{at} {change}")))
     });
     let injections = result.outcome.strikes.into_iter();
     let mut injections: Vec<_> = injections
