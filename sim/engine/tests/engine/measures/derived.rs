@@ -61,7 +61,7 @@ fn rate_bound_applies_to_whole_run_or_given_window() {
     assert_bounds_hold(r#"goodput = { min = "104/s", max = "106/s" }"#);
     let after = violation_message(r#"goodput = { min = "80/s", after = "surge" }"#);
     let start = "goodput from 3 s on is 78.1/s; it must be at least 80/s, and was below that from";
-    assert!(after.starts_with(start) && after.ends_with(" to 5 s"), "{after}");
+    assert!(after.starts_with(start) && after.ends_with(" 3.4 s to 5.2 s"), "{after}");
     assert_bounds_hold(
         r#"goodput = { min = "99/s", max = "101/s", after = "stall", within = "1s" }"#,
     );
