@@ -103,7 +103,8 @@ impl SlotTimeline {
             )
         } else {
             format!(
-                "{name} claimed the slot at {event} in epoch {}, when {previous} held it in epoch {}",
+                "{name} claimed the slot at {event} in epoch {}, when {previous} held it in \
+                 epoch {}",
                 claim.epoch.0, claim.previous_epoch.0
             )
         };

@@ -67,11 +67,14 @@ impl Standings {
             let nodes = sentinels.next().into_iter().chain(last).map(|(id, ..)| id);
             return self.describe(world, "no running server is a primary", nodes);
         };
-        let dissenter = self.nodes().find(|&(id, standing, _)| match standing {
-            Standing::Primary => id != primary,
+        let mut primaries = self.nodes().filter(|(_, standing, _)| *standing == Standing::Primary);
+        if let Some((other, ..)) = primaries.nth(1) {
+            return self.describe(world, "two servers are primaries", [primary, other]);
+        }
+        let dissenter = self.nodes().find(|&(_, standing, _)| match standing {
             Standing::Replica { primary: own, is_connected } => own != primary || !is_connected,
             Standing::Sentinel { primary: own } => own != primary,
-            Standing::Down { .. } => false,
+            Standing::Primary | Standing::Down { .. } => false,
         });
         if let Some((id, ..)) = dissenter {
             return self.describe(world, "not all nodes follow one primary", [primary, id]);

@@ -47,7 +47,8 @@ impl Arrivals {
         let arrival = proxy.answered_but_pending().map(|number| arrivals[number as usize]);
         if let Some(arrival) = arrival {
             message += &format!(
-                " The request that arrived at {arrival} was answered at {now}, and is still pending."
+                " The request that arrived at {arrival} was answered at {now}, and is still \
+                 pending."
             );
         }
         Err(PropertyFailure::new("out-of-balance", message).with_witnesses(arrival))

@@ -122,7 +122,8 @@ impl AtomicityMonitor {
             if let Some((id, at)) = timeline.early_compensations.get(&(saga, step)) {
                 let name = world.name(*id);
                 message += &format!(
-                    " {name} confirmed the compensation at {at}, before it had seen the {step_name}."
+                    " {name} confirmed the compensation at {at}, before it had seen the \
+                     {step_name}."
                 );
                 witnesses.push(*at);
             }

@@ -355,6 +355,8 @@ fn explain_lag<P: RaftProtocol>(
     if base.index > Index::ZERO {
         reason += &format!(", after a snapshot up to index {} of term {}", base.index, base.term);
     }
+    let (name, last) = (world.name(ahead), leading.log().last());
+    reason += &format!("; {name}'s ends at index {} of term {}", last.index, last.term);
     (reason, vec![advanced, stalled])
 }
 
