@@ -343,7 +343,7 @@ fn find_group_lag(world: Cluster<'_>) -> Option<(Partition, Lag)> {
             _ => None,
         });
         let (processed, total) = (processed.max(), committed.len() as u64);
-        let is_behind = processed.is_none_or(|processed| processed < total);
+        let is_behind = processed.unwrap_or(0) < total;
         is_behind.then_some((partition, Lag::Behind { processed, total }))
     })
 }

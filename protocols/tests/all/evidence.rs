@@ -121,7 +121,10 @@ fn run_failing(name: &str, seed: u64, overrides: &str) -> Option<(Violation, Des
     }
     let protocol = document.protocol().expect(name);
     let mut subjects = squall_protocols::subjects().into_iter();
-    let subject = subjects.find(|subject| subject.facts().protocol == protocol)?;
+    let subject = subjects.find(|subject| subject.facts().protocol == protocol);
+    let is_optional = ["foca", "openraft"].contains(&&*protocol);
+    assert!(subject.is_some() || is_optional, "{name}: unknown protocol");
+    let subject = subject?;
     let plan = Planner::new(subject, document).and_then(|it| it.plan(seed)).expect(name);
     let mut events = Descriptions::default();
     let options = RunOptions::default().with_reader(Some(&mut events));
@@ -144,7 +147,10 @@ fn violations_cite_their_witnesses_and_end_with_the_damaging_event() {
         assert_eq!(violation.signature(), *signature, "{name}: {sentence}");
         assert!((2..=5).contains(&witnesses.len()), "{name}: {witnesses:?}");
         assert_eq!(cited_events(sentence), witnesses.iter().copied().collect(), "{sentence}");
-        assert!(sentence.len() <= 280, "{name}: more than three lines: {sentence}");
+        // The lines after the first list the tasks of the nodes.
+        let first_line = sentence.lines().next().unwrap_or_default();
+        assert!(!sentence.contains("/registry/"), "{name}: a path of this machine: {sentence}");
+        assert!(first_line.len() <= 280, "{name}: more than three lines: {sentence}");
         let last = &events.0[&witnesses[witnesses.len() - 1]];
         assert!(last.starts_with(damage), "{name}: the last witness is `{last}`: {sentence}");
     }

@@ -9,6 +9,7 @@ mod check_screen;
 mod damaged;
 mod diagnostics;
 mod diverged_repro;
+mod excerpt;
 mod explain;
 mod export;
 mod failure_classification;

@@ -179,7 +179,7 @@ fn aborting_run_can_be_shrunk_in_isolation() {
         Command::new(leaky_binary()).args(shrink).args(set).output().expect("process starts");
     let stdout = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(0), "{stdout}");
-    assert!(stdout.contains("SHRUNK process/ended"), "{stdout}");
+    assert!(stdout.contains("UNCHANGED process/ended"), "{stdout}");
     let rerun = Command::new(leaky_binary())
         .args(["run", &out, "--isolate"])
         .output()

@@ -10,12 +10,12 @@ mod tutorial;
 use squall_tests::workspace::{cargo_in, root};
 use std::path::Path;
 
-/// The workspace crates that an external crate compiles.
-const SQUALL_CRATES: [&str; 6] =
-    ["squall", "squall-check", "squall-cli", "squall-engine", "squall-explore", "squall-replay"];
+/// The packages for which the manifests of external crates may enable optimisation.
+const OPTIMISED: [&str; 7] =
+    ["\"*\"", "squall", "squall-check", "squall-engine", "crc32fast", "ppv-lite86", "rand_chacha"];
 
 /// Runs cargo in the directory of an external crate and returns its stdout and stderr. All external
-/// crates share one unoptimised build of squall. These tests run few seeds, so skipping
+/// crates share one unoptimised build of squall and its dependencies. These tests run few seeds, so skipping
 /// optimisation makes them much faster.
 fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
     let profile = |name: &str| {
@@ -23,7 +23,7 @@ fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
         let debug = format!("{package}.debug=false");
         ["--config".to_string(), format!("{package}.opt-level=0"), "--config".to_string(), debug]
     };
-    let profiles: Vec<String> = SQUALL_CRATES.iter().flat_map(|name| profile(name)).collect();
+    let profiles: Vec<String> = OPTIMISED.iter().flat_map(|name| profile(name)).collect();
     let profiles: Vec<&str> = profiles.iter().map(String::as_str).collect();
     let (command, rest) = arguments.split_first().expect("a cargo subcommand");
     let arguments = [&[*command, "--offline"], profiles.as_slice(), rest].concat();

@@ -2,7 +2,7 @@
 //! every suggested command works.
 
 use super::shell::{Output, Shell};
-use super::{Scenario, export, json_string};
+use super::{Scenario, explanations, export, json_string};
 use serde_json::Value;
 
 const SHRUNK: &str = "shrunk run.json";
@@ -43,6 +43,7 @@ pub(super) fn assert_commands_report_violation(
 
     let explain = format!("{} {limit} --jobs 1", shrink.suggested_command("why"));
     let explain = shell.run_line(&explain).assert_success().assert_prints(&signature);
+    assert_failure_explains_itself(shell, scenario, run, [&verdict, &shrink, &explain]);
     let report = format!("\"$SQUALL\" report '{SHRUNK}' --html report.html {limit} --jobs 1");
     shell.run_line(&report).assert_success();
     assert!(shell.read("report.html").contains(&property), "the report does not name {property}");
@@ -63,6 +64,28 @@ pub(super) fn assert_commands_report_violation(
             _ => "",
         };
         shell.run_line(&format!("{command} {options}")).assert_success().assert_prints(&property);
+    }
+}
+
+fn assert_failure_explains_itself(
+    shell: &Shell,
+    scenario: &Scenario,
+    run: &Value,
+    [verdict, shrink, explain]: [&Output; 3],
+) {
+    let trace = super::run_modes::TRACE;
+    let screen =
+        shell.run_squall(&["replay", trace, "--headless", "--size", "80x24"]).assert_success();
+    explanations::assert_evidence_is_shown(run, verdict, &screen);
+    explanations::assert_lane_labels_are_unique(&screen);
+    explanations::assert_story_has_needed_faults(explain);
+    let has_node_kinds = shell.read_json(SHRUNK)["plan"]["cluster"]["nodes"].is_object();
+    for output in [verdict, shrink, explain, &screen] {
+        // What real programs print and send is their own text.
+        explanations::assert_text_is_readable(
+            output,
+            has_node_kinds && !scenario.runs_real_programs(),
+        );
     }
 }
 

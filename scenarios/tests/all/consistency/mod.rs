@@ -7,6 +7,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "spawns processes outside the simulation")]
 
+mod explanations;
 mod export;
 mod failure;
 mod run_modes;

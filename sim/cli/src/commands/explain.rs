@@ -159,9 +159,7 @@ fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
             prefix.clear();
         }
     }
-    lines.extend(
-        explanation.aftermath.iter().flat_map(|text| paint.wrap_message(&format!("… {text}"), 4)),
-    );
+    lines.extend(explanation.aftermath.iter().flat_map(|text| paint.wrap_message(text, 4)));
     lines
 }
 
@@ -221,9 +219,8 @@ fn format_ingredients(
     }
     if !spare.is_empty() {
         let count = spare.len();
-        lines.push(format!(
-            "  deliveries {count} in the story can be lost, and the run still fails"
-        ));
+        lines
+            .push(format!("  deliveries {count} others can each be lost, and the run still fails"));
     }
     if !collapsed.is_empty() {
         lines.push(format!(

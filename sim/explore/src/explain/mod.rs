@@ -208,15 +208,19 @@ fn build_explanation<'b>(
         Scope::Curve | Scope::Whole => explainer.sample_failure_rates(planner),
     };
     let jumps = explainer.find_jumps(&samples);
-    let selection = explainer.select_story(&excerpt, &jumps);
+    let mut selection = explainer.select_story(&excerpt, &jumps);
     let story = explainer.causal_history.selected_steps(&selection);
-    let mut omitted = explainer.causal_history.causal_history(&explainer.violation);
-    omitted.retain(|step| !selection.events.contains(&step.event));
     let (ingredients, passing) = explainer.rerun_without_each_factor(&story, scope);
     let nearest = match scope {
         Scope::Story | Scope::Curve => None,
         Scope::Whole => explainer.find_nearest_passing_run(passing),
     };
+    let is_spare =
+        |id: &EventId| ingredients.iter().any(|it| it.event == Some(*id) && !it.is_needed());
+    selection.events.retain(|id| !(selection.filler.contains(id) && is_spare(id)));
+    let story = explainer.causal_history.selected_steps(&selection);
+    let mut omitted = explainer.causal_history.causal_history(&explainer.violation);
+    omitted.retain(|step| !selection.events.contains(&step.event));
     let Explainer { violation, symptom, .. } = explainer;
     Ok(Explanation {
         version: EXPLANATION_VERSION,

@@ -4,7 +4,7 @@
 //! Every step is an event from the run, and is listed after all of its causes.
 
 use crate::results::story::{Selection, format_change, is_deferred_effect, is_routine_effect};
-use crate::text::{to_single_line, truncate_middle};
+use crate::text::to_single_line;
 use serde::{Deserialize, Serialize};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
@@ -116,8 +116,6 @@ struct EventRecord {
 const CAUSES_MAX: usize = 8;
 /// Maximum number of view changes in the description of a step.
 const CHANGES_MAX: usize = 4;
-/// Maximum length of a message or timer in the description of a step.
-const INPUT_WIDTH: usize = 90;
 
 impl Reader for CausalHistoryReader {
     fn wants_logs(&self) -> bool {
@@ -474,7 +472,7 @@ impl Step {
     #[must_use]
     pub fn describe(&self) -> String {
         let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
-        let mut text = self.describe_action(&truncate_middle(input, INPUT_WIDTH));
+        let mut text = self.describe_action(input);
         if !notes.is_empty() {
             text = format!("{text} · {notes}");
         }
@@ -483,7 +481,11 @@ impl Step {
         };
         let changes = self.changes.iter().filter(is_shown).take(CHANGES_MAX).map(format_change);
         let consequences: Vec<String> = changes.chain(self.remarks.iter().cloned()).collect();
-        if consequences.is_empty() { text } else { format!("{text}: {}", consequences.join("; ")) }
+        if consequences.is_empty() {
+            text
+        } else {
+            format!("{text} <- {}", consequences.join("; "))
+        }
     }
 
     fn new_role(&self) -> Option<&str> {
@@ -511,7 +513,7 @@ impl Step {
             StepKind::Loss => format!("{input} from {participant} to {peer} is lost"),
             StepKind::Timer => format!("{participant}'s {input} timer fires"),
             StepKind::Call => format!("{participant} invokes {input}"),
-            StepKind::Answer => format!("{peer} replies to {participant} with {input}"),
+            StepKind::Answer => format!("{peer} replies to {participant}: {input}"),
             StepKind::Crash if input.is_empty() => format!("{participant} crashes"),
             StepKind::Crash => format!("{participant} crashes · {input}"),
             StepKind::Pause => format!("{participant} pauses"),

@@ -125,7 +125,10 @@ impl Size {
     /// Returns true if `self` is smaller than `original` in some dimension and larger in none.
     #[must_use]
     pub fn is_smaller_than(&self, original: &Size) -> bool {
-        !self.exceeds(original) && (original.exceeds(self) || self.messages < original.messages)
+        // A gain in time of less than 1% would not show in the rounded figures.
+        let simulated_ns = self.simulated_ns.saturating_add(original.simulated_ns / 100);
+        let rounded = Size { simulated_ns, ..*self };
+        !self.exceeds(original) && (original.exceeds(&rounded) || self.messages < original.messages)
     }
 
     /// Describes the first dimension in which `self` is smaller than `original`, such as `shrunk

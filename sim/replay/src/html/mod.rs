@@ -99,12 +99,16 @@ pub fn render_html(
     let plan =
         format!("<details><summary>plan</summary><pre>{}</pre></details>", escape_markup(&plan));
     push_section(&mut page, "Plan", &plan);
-    let data = build_inspector_data(recording, &events, view.cursor).to_string();
-    let data = data.replace(is_unsafe_char, " ").replace("</", "<\\/");
-    let data = data.replace("<!--", "<\\u0021--");
+    let data =
+        escape_script_data(&build_inspector_data(recording, &events, view.cursor).to_string());
     page += &format!("</main>\n<script type=\"application/json\" id=\"data\">{data}</script>\n");
     page += &format!("<script>\n{SCRIPT}</script>\n</html>\n");
     page
+}
+
+/// Escapes JSON so that it cannot end the `script` element that contains it.
+fn escape_script_data(json: &str) -> String {
+    json.replace(is_unsafe_char, " ").replace("</", "<\\/").replace("<!--", "<\\u0021--")
 }
 
 /// Formats the report title with the original seed, and the seed of the shrunk run if it differs.

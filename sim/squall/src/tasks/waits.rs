@@ -171,7 +171,14 @@ pub(super) fn format_waits(shown: &[Wait]) -> String {
 }
 
 pub(super) fn format_site(site: Site) -> String {
-    format!("{}:{}", site.file(), site.line())
+    format!("{}:{}", shorten_path(site.file()), site.line())
+}
+
+/// Starts the absolute path of a dependency's file at its crate, since the rest names this machine.
+fn shorten_path(file: &str) -> &str {
+    let crate_end = file.rfind("/src/").filter(|_| file.starts_with('/'));
+    let crate_start = crate_end.and_then(|end| file[..end].rfind('/'));
+    crate_start.map_or(file, |start| &file[start + 1..])
 }
 
 /// Returns true if `site` is in this module's directory or in the standard library, which poll
@@ -179,4 +186,14 @@ pub(super) fn format_site(site: Site) -> String {
 fn is_internal(site: Site) -> bool {
     let directory = file!().trim_end_matches("waits.rs");
     site.file().contains(directory) || site.file().replace('\\', "/").contains("library/core/src/")
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn dependency_path_starts_at_its_crate() {
+        let registry = "/home/a/.cargo/registry/src/index-1/raft-0.7.0/src/core/tick.rs";
+        assert_eq!(super::shorten_path(registry), "raft-0.7.0/src/core/tick.rs");
+        assert_eq!(super::shorten_path("protocols/raft/src/lib.rs"), "protocols/raft/src/lib.rs");
+    }
 }

@@ -69,9 +69,8 @@ fn planted_bug_counts_as_found_despite_different_symptom() {
     );
 }
 
-/// Reason codes of violations that involve only one point in time. These violations cite no earlier
-/// event as evidence.
-const REASONS_WITHOUT_WITNESS: [&str; 4] = ["never", "out-of-bounds", "exceeded", "evicted"];
+/// Reason codes of violations that may cite no event: a measure can be too low from the start.
+const REASONS_WITHOUT_WITNESS: [&str; 1] = ["out-of-bounds"];
 
 #[test]
 fn violations_list_witness_events() {
@@ -109,7 +108,7 @@ fn first_boot_is_not_described_as_restart() {
     let repro = "../scenarios/regressions/swim-stale-alive-wins.json";
     let repro = Path::new(env!("CARGO_MANIFEST_DIR")).join(repro);
     let output = run_squall(&format!("explain {}", repro.display()));
-    assert!(output.out.contains("0.000  n2 boots: "), "{}", output.out);
+    assert!(output.out.contains("0.000  n2 boots <- "), "{}", output.out);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
 use crate::ops::inputs::is_file_path;
 use crate::output::formatting::format_count;
+use squall_explore::Gap;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
 use squall_explore::text::to_single_line;
 use std::fs::OpenOptions;
@@ -25,26 +26,17 @@ pub(super) fn report_to_github(
     }
     console.flush()?;
     let root = (console.environment)("GITHUB_WORKSPACE").map(PathBuf::from);
-    let new_groups = || summary.groups.iter().filter(|group| group.is_new_failure());
-    let missing =
-        || summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation());
-    for group in new_groups() {
+    for group in new_groups(summary) {
         console.eprint_line(&paths.redact(&failure_annotation(
             group,
             options.out,
             root.as_deref(),
         )));
     }
-    for variant in missing() {
+    for variant in missing(summary) {
         console.eprint_line(&paths.redact(&missing_violation_annotation(variant, root.as_deref())));
     }
-    let gaps = || {
-        summary
-            .lanes
-            .iter()
-            .flat_map(|variant| variant.tally.gaps().into_iter().map(move |gap| (variant, gap)))
-    };
-    for (variant, gap) in gaps() {
+    for (variant, gap) in gaps(summary) {
         let (level, title) =
             if gap.is_vacuous { ("error", "vacuous") } else { ("warning", "not tested") };
         let message =
@@ -52,19 +44,46 @@ pub(super) fn report_to_github(
         console.eprint_line(&format!("::{level} title={title}::{message}"));
     }
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
+    let text = format_step_summary(summary, options, paths, &console.program);
+    let file = OpenOptions::new().append(true).create(true).open(&path);
+    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
+    written.map_err(|error| CliError::Usage(format!("cannot write {path}: {error}")))
+}
+
+/// Returns the coverage gaps of all scenarios.
+fn gaps(summary: &Summary) -> impl Iterator<Item = (&VariantSummary, Gap)> {
+    let variants = summary.lanes.iter();
+    variants.flat_map(|variant| variant.tally.gaps().into_iter().map(move |gap| (variant, gap)))
+}
+
+fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
+    summary.groups.iter().filter(|group| group.is_new_failure())
+}
+
+/// Returns the scenarios whose expected violation did not occur.
+fn missing(summary: &Summary) -> impl Iterator<Item = &VariantSummary> {
+    summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation())
+}
+
+fn format_step_summary(
+    summary: &Summary,
+    options: &ReportOptions<'_>,
+    paths: &HostPaths,
+    program: &str,
+) -> String {
     let escape_markdown = |text: &str| escape_markdown(&paths.redact(text));
-    let program = paths.portable_program(&console.program);
+    let program = paths.portable_program(program);
     let mut text = format!(
         "### squall: {}, {}\n\n",
         format_count(summary.runs, "run"),
-        format_count(new_groups().count() as u64, "group")
+        format_count(new_groups(summary).count() as u64, "group")
     );
-    if new_groups().next().is_some() {
+    if new_groups(summary).next().is_some() {
         text.push_str(
             "| property | scenario | runs | seed | what | again |\n|---|---|---|---|---|---|\n",
         );
     }
-    for group in new_groups() {
+    for group in new_groups(summary) {
         let Finding { signature, scenario, runs, seed, sentence: message, .. } = group;
         let (signature, rerun_command) = (
             format_inline_code(signature),
@@ -77,21 +96,19 @@ pub(super) fn report_to_github(
             "| {signature} | {scenario} | {runs} | {seed} | {message} | {rerun_command} |\n"
         ));
     }
-    for variant in missing() {
+    for variant in missing(summary) {
         let (name, runs) =
             (escape_markdown(&variant.scenario), format_count(variant.tally.runs, "run"));
         text.push_str(&format!("\n{name}: the expected violation did not occur in {runs}.\n"));
     }
-    for (variant, gap) in gaps().filter(|(_, gap)| gap.is_vacuous) {
+    for (variant, gap) in gaps(summary).filter(|(_, gap)| gap.is_vacuous) {
         text.push_str(&format!(
             "\n{}: vacuous: {}.\n",
             escape_markdown(&variant.scenario),
             escape_markdown(&gap.problem)
         ));
     }
-    let file = OpenOptions::new().append(true).create(true).open(&path);
-    let written = file.and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| CliError::Usage(format!("cannot write {path}: {error}")))
+    text
 }
 
 /// Formats the annotation for a failure group. The annotation points to the panic location if there

@@ -95,8 +95,7 @@ pub(crate) fn sweep(
     let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
-    let swept = sweep_params(options, &settings);
-    let shards = &[sweep.space.shard];
+    let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
     let progress =
         run_with_progress(&sweep, strategy, &host, &summary_builder, &settings, console)?;

@@ -5,7 +5,7 @@ use super::index::{EventIndex, input_kind, note_feature, notes};
 use super::record::BufferedEvent;
 use super::select::Selection;
 use crate::results::causal_history::ViewChange;
-use crate::text::{to_single_line, truncate_end, truncate_middle};
+use crate::text::{to_single_line, truncate_end, truncate_middle, wrap_words};
 use squall_check::markup::{format_count, format_number};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, Time};
@@ -20,7 +20,9 @@ const FIRST_EVENTS: usize = 12;
 /// Maximum number of view changes, and of log records, shown for one event.
 const DETAILS_MAX: usize = 4;
 /// Maximum length of a view field's value.
-const VALUE_WIDTH: usize = 48;
+const VALUE_WIDTH: usize = 200;
+/// A list that is longer than this is reduced to its changed items.
+const SHORT_LIST_WIDTH: usize = 24;
 
 /// A failure excerpt: a short list of the events that led to a violation.
 #[derive(Clone, Debug)]
@@ -69,8 +71,8 @@ impl Story {
     #[must_use]
     pub fn lines(&self, width: usize, highlight: impl Fn(&str) -> String) -> Vec<String> {
         let mut lines = format_aligned(&self.lines, Some(self.focus), width, highlight);
-        let aftermath = self.aftermath.iter().map(|text| format!("    … {text}"));
-        lines.extend(aftermath.map(|line| truncate_middle(&line, width)));
+        let wrap = |text: &String| wrap_words(text, width.saturating_sub(4).max(20));
+        lines.extend(self.aftermath.iter().flat_map(wrap).map(|line| format!("    {line}")));
         lines
     }
 }
@@ -182,17 +184,17 @@ pub(crate) fn format_change(change: &ViewChange) -> String {
     let ViewChange { field, before, after } = change;
     let has_commas = [before, after].iter().any(|value| split_items(value, ", ").len() > 1);
     let separator = if has_commas { ", " } else { " " };
-    let is_long = before.chars().count().max(after.chars().count()) > VALUE_WIDTH / 2;
+    let is_long = before.chars().count().max(after.chars().count()) > SHORT_LIST_WIDTH;
     let shorten = |value: &str, other: &str| {
         let (items, others) = (split_items(value, separator), split_items(other, separator));
         let new: Vec<&str> = items.iter().copied().filter(|item| !others.contains(item)).collect();
         let text = match (is_long && new.len() < items.len(), new.is_empty()) {
-            (true, true) => "…".to_string(),
-            (true, false) => format!("… {}", new.join(separator)),
+            (true, true) => "..".to_string(),
+            (true, false) => format!(".. {}", new.join(separator)),
             (false, _) if value.is_empty() => "(empty)".to_string(),
             (false, _) => value.to_string(),
         };
-        truncate_end(&to_single_line(&text), VALUE_WIDTH)
+        truncate_middle(&to_single_line(&text), VALUE_WIDTH)
     };
     match before.as_str() {
         "" => format!("{field} {}", shorten(after, before)),
@@ -308,11 +310,11 @@ mod tests {
         assert_eq!(format("x=1", ""), "f x=1 -> (empty)");
         assert_eq!(
             format("p0 with [n1, n2], p1 with [n3]", "p0 with [n1], p1 with [n3]"),
-            "f … p0 with [n1, n2] -> … p0 with [n1]"
+            "f .. p0 with [n1, n2] -> .. p0 with [n1]"
         );
         assert_eq!(
             format("a0=100 a1=100 a2=100 a3=100", "a0=100 a1=100 a2=100"),
-            "f … a3=100 -> …"
+            "f .. a3=100 -> .."
         );
     }
 }

@@ -41,6 +41,8 @@ pub struct Selection {
     /// For each selected event that has any: the result of its operation, its repetitions and its
     /// log records.
     pub remarks: BTreeMap<EventId, Vec<String>>,
+    /// The selected events that only fill the excerpt.
+    pub(crate) filler: BTreeSet<EventId>,
 }
 
 /// The importance of a proposed event. Earlier variants are selected first.
@@ -125,7 +127,11 @@ impl<'a, 'b> Selector<'a, 'b> {
         let aftermath = events.last().and_then(|id| summarize_aftermath(self.index, *id));
         let remarks = events.iter().map(|id| (*id, format_remarks(self.index, *id)));
         let remarks = remarks.filter(|(_, remarks)| !remarks.is_empty()).collect();
-        Selection { events, focus: self.focus, aftermath, remarks }
+        let mut filler: BTreeSet<EventId> = events.iter().copied().collect();
+        for (.., id) in self.proposals.iter().filter(|(rank, ..)| *rank < Rank::Filler) {
+            filler.remove(id);
+        }
+        Selection { events, focus: self.focus, aftermath, remarks, filler }
     }
 
     /// Proposes events, best first. Rules of one rank take turns, so that none crowds out the rest.
