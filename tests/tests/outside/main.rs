@@ -15,8 +15,8 @@ const OPTIMISED: [&str; 7] =
     ["\"*\"", "squall", "squall-check", "squall-engine", "crc32fast", "ppv-lite86", "rand_chacha"];
 
 /// Runs cargo in the directory of an external crate and returns its stdout and stderr. All external
-/// crates share one unoptimised build of squall and its dependencies. These tests run few seeds, so skipping
-/// optimisation makes them much faster.
+/// crates share one unoptimised build of squall and its dependencies. These tests run few seeds, so
+/// skipping optimisation makes them much faster.
 fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
     let profile = |name: &str| {
         let package = format!("profile.dev.package.{name}");

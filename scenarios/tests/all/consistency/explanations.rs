@@ -16,7 +16,8 @@ pub(super) fn assert_evidence_is_shown(run: &Value, verdict: &Output, screen: &O
     assert!(cursor.is_some_and(|line| line.contains(&format!("{focus} "))), "{verdict}{screen}");
 
     let witnesses = run["violation"]["witnesses"].as_array().map_or(&[][..], Vec::as_slice);
-    for witness in witnesses.iter().rev().take(10) {
+    let is_before_violation = |it: &&Value| it.as_u64() <= run["violation"]["event"].as_u64();
+    for witness in witnesses.iter().rev().take(10).filter(is_before_violation) {
         assert!(excerpt_events(verdict).contains(&format!("#{witness}").as_str()), "{verdict}");
     }
     if verdict.stdout.contains("the check fails at") {

@@ -193,7 +193,7 @@ fn triggers_on_roles_fields_and_marks_fire_when_handler_returns() {
              for = \"1ms\" }}"
         );
         let transcript = run(&format!("{script}\n{fault}")).transcript;
-        let injection = transcript.lines().find(|line| line.contains("+ hang"));
+        let injection = transcript.lines().find(|line| line.contains("+ pause"));
         injection.unwrap_or("never").to_string()
     };
     assert_eq!(hang(r#"role = "leader""#), "10 + pause n2 (\"hang\")");
@@ -281,6 +281,6 @@ fn fault_delay_is_measured_from_trigger() {
     let fault = r#"fault { name = "die", nodes = "it", when = { point = "after-sync" },
         + delay = "5ms", crash = { down = "1ms" } }"#;
     let transcript = run(&format!("{WRITES}{fault}")).transcript;
-    let begins = transcript.lines().find(|line| line.contains("+ die"));
+    let begins = transcript.lines().find(|line| line.contains("+ crash"));
     assert_eq!(begins.map(str::trim), Some("16 + crash n2 (\"die\")"), "{transcript}");
 }

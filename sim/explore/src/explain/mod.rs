@@ -215,12 +215,7 @@ fn build_explanation<'b>(
         Scope::Story | Scope::Curve => None,
         Scope::Whole => explainer.find_nearest_passing_run(passing),
     };
-    let is_spare =
-        |id: &EventId| ingredients.iter().any(|it| it.event == Some(*id) && !it.is_needed());
-    selection.events.retain(|id| !(selection.filler.contains(id) && is_spare(id)));
-    let story = explainer.causal_history.selected_steps(&selection);
-    let mut omitted = explainer.causal_history.causal_history(&explainer.violation);
-    omitted.retain(|step| !selection.events.contains(&step.event));
+    let (story, cut) = explainer.drop_spare_filler(&mut selection, &ingredients);
     let Explainer { violation, symptom, .. } = explainer;
     Ok(Explanation {
         version: EXPLANATION_VERSION,
@@ -231,7 +226,7 @@ fn build_explanation<'b>(
         story,
         focus: selection.focus,
         aftermath: selection.aftermath,
-        cut: omitted.len() as u64,
+        cut,
         ingredients,
         moments: samples,
         jumps,
@@ -278,6 +273,22 @@ impl Explainer<'_, '_> {
             jumps.iter().filter(is_decisive).map(|jump| jump.after.event).collect();
         required.extend(self.delayed_deliveries().into_iter().rev().take(DELAYED_MAX));
         excerpt.select(&self.report.outcome, &self.report.history, &required)
+    }
+
+    /// Removes the events that only fill the excerpt and have proved unnecessary. Returns the
+    /// remaining steps, and the number of steps of the causal history that are not among them.
+    fn drop_spare_filler(
+        &self,
+        selection: &mut Selection,
+        ingredients: &[Ingredient],
+    ) -> (Vec<Step>, u64) {
+        let is_spare =
+            |id: &EventId| ingredients.iter().any(|it| it.event == Some(*id) && !it.is_needed());
+        selection.events.retain(|id| !(selection.filler.contains(id) && is_spare(id)));
+        let story = self.causal_history.selected_steps(&selection);
+        let mut omitted = self.causal_history.causal_history(&self.violation);
+        omitted.retain(|step| !selection.events.contains(&step.event));
+        (story, omitted.len() as u64)
     }
 
     /// Returns the delivery events, before the violation, of messages whose latency the plan

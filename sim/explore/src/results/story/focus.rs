@@ -14,7 +14,7 @@ pub(super) fn find_focus(index: &EventIndex<'_>, mentions: &[Vec<EventId>]) -> E
     if !index.is_late {
         return violation.event;
     }
-    if let Some(witness) = violation.witnesses.last().filter(|id| index.events.contains_key(id)) {
+    if let Some(witness) = index.witnesses().last() {
         let is_stuck = index.get(*witness).kind == EventKind::Invoke;
         let mut progress = index.consequences(*witness).into_iter().filter(|id| {
             *id <= violation.event

@@ -150,6 +150,23 @@ impl<'a> EventIndex<'a> {
             })
     }
 
+    /// Returns the witnesses that were buffered. If a client abandoned a stuck operation and the
+    /// witness is its last attempt, after the deadline, returns the one that missed the deadline.
+    pub(super) fn witnesses(&self) -> Vec<EventId> {
+        let deadline = self.violation.event;
+        let resolve = |id: &EventId| {
+            let witness = self.events.get(id)?;
+            if !self.is_late || *id <= deadline || witness.kind != EventKind::Invoke {
+                return Some(*id);
+            }
+            let is_attempt =
+                |event: &BufferedEvent| event.kind == witness.kind && event.place == witness.place;
+            let earlier = self.events.range(..=deadline).rev().find(|(_, event)| is_attempt(event));
+            Some(earlier.map_or(*id, |(id, _)| *id))
+        };
+        self.violation.witnesses.iter().filter_map(resolve).collect()
+    }
+
     /// Returns the operation that was invoked or completed at `id`.
     pub(super) fn operation(&self, id: EventId) -> Option<&'a OperationRecord> {
         let is_here = |call: &&OperationRecord| call.invoked == id || call.completed == Some(id);

@@ -91,9 +91,9 @@ impl<'a, 'b> Selector<'a, 'b> {
         let mentions = find_mentions(index);
         let focus = find_focus(index, &mentions);
         let mut evidence = vec![focus];
-        evidence.extend(violation.witnesses.iter().rev().filter(|id| **id != focus));
+        evidence.extend(index.witnesses().into_iter().rev().filter(|id| *id != focus));
         evidence.retain(|id| index.events.contains_key(id));
-        let last = violation.witnesses.iter().copied().fold(violation.event, EventId::max);
+        let last = evidence.iter().copied().fold(violation.event, EventId::max);
         let words: BTreeSet<&str> = tokens(&violation.sentence).collect();
         let named = index.names.iter().filter(|(_, name)| words.contains(name.as_str()));
         let mut nodes: BTreeSet<NodeId> = named.map(|(id, _)| *id).collect();
