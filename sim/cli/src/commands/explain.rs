@@ -16,7 +16,7 @@ use crate::output::formatting::{format_count, to_single_line, truncate_middle, w
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
-use crate::output::verdict::format_heading;
+use crate::output::verdict::{EXCERPT_LEGEND, format_heading};
 use squall_explore::causal_history::Step;
 use squall_explore::explain::{
     Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, RemovalResult,
@@ -137,6 +137,7 @@ fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
         let steps = format_count(explanation.cut, "less important step");
         lines.push(paint.dim(&format!("  ({steps} left out)")));
     }
+    lines.push(paint.dim(&format!("  {EXCERPT_LEGEND}")));
     let is_unneeded = |step: &Step| explanation.is_spare(step);
     if explanation.story.iter().any(is_unneeded) {
         lines.push(paint.dim("  (- marks steps that the violation does not need)"));

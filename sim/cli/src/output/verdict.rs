@@ -26,6 +26,9 @@ use squall_explore::text::wrap_words;
 use squall_explore::{FinishedRun, RunVerdict};
 use std::collections::BTreeMap;
 
+/// Explains the marks of a failure excerpt.
+pub(crate) const EXCERPT_LEGEND: &str = "(> the key event, * other evidence, <- what an event did)";
+
 /// Width of the label column, in characters.
 const LABEL_WIDTH: usize = 12;
 
@@ -56,6 +59,7 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     lines.extend(format_bound_chart(&input.run.plan, &input.run.report.outcome, paint.max_width()));
     if let Some(story) = input.story {
         lines.push(String::new());
+        lines.push(paint.dim(&format!("    {EXCERPT_LEGEND}")));
         lines.extend(story.lines(paint.max_width(), |line| paint.bold(line)));
         lines.push(String::new());
     }

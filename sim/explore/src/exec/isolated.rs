@@ -96,6 +96,19 @@ pub fn handle_request(
     })
 }
 
+/// Runs the request on standard input, and returns the response to print. This is not generic, so
+/// that the deserializer of plans is compiled in this crate, which tests build unoptimised.
+///
+/// # Panics
+/// Panics if the request is invalid.
+#[must_use]
+pub fn answer_request_from_stdin(subject: &dyn Subject) -> String {
+    let request: RunRequest =
+        super::worker::read_request().expect("the parent process sends a valid request");
+    let mut watchdog = super::worker::exit_on_hang_watchdog(request.patience);
+    super::worker::format_response(&handle_request(subject, request, &mut watchdog))
+}
+
 fn run_requested_plan(
     subject: &dyn Subject,
     request: RunRequest,

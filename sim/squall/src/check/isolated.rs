@@ -5,9 +5,9 @@
 
 use super::environment;
 use squall_engine::subject::Subject;
-use squall_explore::isolated::{Isolated, RunRequest, handle_request};
+use squall_explore::isolated::{Isolated, answer_request_from_stdin};
 use squall_explore::watchdog::DEFAULT_TIMEOUT;
-use squall_explore::worker::{WorkerFailure, exit_on_hang_watchdog, format_response, read_request};
+use squall_explore::worker::WorkerFailure;
 use std::io::Write;
 use std::process::Command;
 
@@ -43,9 +43,7 @@ pub(super) fn isolate_subject(subject: &'static dyn Subject) -> &'static dyn Sub
 
 /// Runs the request from stdin, prints the response and exits the process.
 fn run_worker(subject: &dyn Subject) -> ! {
-    let request: RunRequest = read_request().expect("the parent process sends a valid request");
-    let mut watchdog = exit_on_hang_watchdog(request.patience);
-    let response = format_response(&handle_request(subject, request, &mut watchdog));
+    let response = answer_request_from_stdin(subject);
     // Ignore write errors, because the parent process may have exited.
     let _ = writeln!(std::io::stdout().lock(), "{response}");
     std::process::exit(0);
