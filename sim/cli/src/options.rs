@@ -75,7 +75,7 @@ pub(crate) struct LogArgs {
 
 impl LogArgs {
     pub(crate) fn parse_filter(&self) -> Result<Option<LogFilter>, CliError> {
-        let filter = self.log.as_deref().map(str::parse).transpose();
+        let filter = self.log.as_deref().map(squall_explore::log_filter::parse).transpose();
         filter.map_err(|error| CliError::Usage(format!("--log: {error}")))
     }
 

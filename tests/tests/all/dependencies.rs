@@ -43,8 +43,8 @@ fn crates_with_features(features: &[&str]) -> Vec<String> {
 
 /// Cargo recompiles a crate whose features change, and every crate that depends on it.
 #[test]
-fn cli_feature_recompiles_no_dependency() {
-    let with_cli = crates_with_features(&["--features", "cli"]);
+fn optional_features_recompile_no_dependency() {
+    let with_cli = crates_with_features(&["--features", "cli,log,tracing"]);
     let mut changed = crates_with_features(&[]);
     assert!(changed.iter().any(|name| name.starts_with("squall-engine ")), "{changed:?}");
     changed.retain(|name| !with_cli.contains(name));

@@ -3,6 +3,7 @@
 use squall_engine::logs::{LogFilter, LogFilterError, has_libraries};
 use std::cell::RefCell;
 use std::fmt;
+use std::sync::Once;
 
 const OWN_VARIABLE: &str = "SQUALL_LOG";
 const SHARED_VARIABLE: &str = "RUST_LOG";
@@ -19,33 +20,58 @@ pub struct VariableError {
 
 impl fmt::Display for VariableError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.variable, self.error)?;
-        if self.variable == SHARED_VARIABLE {
-            write!(f, " ({OWN_VARIABLE} takes precedence over {SHARED_VARIABLE})")?;
-        }
-        Ok(())
+        write!(f, "{}: {}", self.variable, self.error)
     }
 }
 
 impl std::error::Error for VariableError {}
 
-/// Returns the filter in `SQUALL_LOG`, or else in `RUST_LOG`. An empty variable counts as unset.
+/// Parses a filter. A word such as `warning` is rejected as a misspelt level. As the name of a
+/// target, it would silently hide every record.
 ///
 /// # Errors
-/// Returns an error if the filter is invalid. In a program without the `tracing` and `log`
-/// features, an invalid `RUST_LOG` is meant for other code, and is ignored.
+/// Returns an error if the filter is invalid.
+pub fn parse(text: &str) -> Result<LogFilter, LogFilterError> {
+    for word in text.split(',').map(|word| word.trim().to_ascii_lowercase()) {
+        let resembles = |level: &&str| match word.strip_prefix(*level) {
+            Some(suffix) => ["s", "ing", "ings"].contains(&suffix),
+            None => word.len() >= 3 && level.starts_with(&word),
+        };
+        if ["error", "warn", "info", "debug", "trace"].iter().any(resembles) {
+            return format!("target={word}").parse();
+        }
+    }
+    text.parse()
+}
+
+/// Returns the filter in `SQUALL_LOG`, or else in `RUST_LOG`. An empty variable counts as unset.
+/// `RUST_LOG` may be meant for other code, so its invalid directives are skipped with a warning.
+///
+/// # Errors
+/// Returns an error if `SQUALL_LOG` is invalid.
 pub fn from_environment(
     lookup: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Option<LogFilter>, VariableError> {
-    for variable in [OWN_VARIABLE, SHARED_VARIABLE] {
-        match lookup(variable).unwrap_or_default().parse() {
-            Ok(filter) => return Ok(Some(filter)),
-            Err(LogFilterError::Empty) => {}
-            Err(_) if variable == SHARED_VARIABLE && !has_libraries() => {}
-            Err(error) => return Err(VariableError { variable, error }),
+    static WARNING: Once = Once::new();
+    match parse(&lookup(OWN_VARIABLE).unwrap_or_default()) {
+        Ok(filter) => return Ok(Some(filter)),
+        Err(LogFilterError::Empty) => {}
+        Err(error) => return Err(VariableError { variable: OWN_VARIABLE, error }),
+    }
+    let shared = lookup(SHARED_VARIABLE).unwrap_or_default();
+    let mut valid = Vec::new();
+    for directive in shared.split(',') {
+        match parse(directive) {
+            Ok(_) => valid.push(directive),
+            Err(error) if error != LogFilterError::Empty && has_libraries() => {
+                WARNING.call_once(|| {
+                    eprintln!("squall: part of {SHARED_VARIABLE} is ignored: {error}")
+                });
+            }
+            Err(_) => {}
         }
     }
-    Ok(None)
+    Ok(valid.join(",").parse().ok())
 }
 
 enum Choice {
@@ -78,4 +104,25 @@ pub fn active() -> Option<LogFilter> {
         Choice::Given(filter) => filter.clone(),
         Choice::ProcessEnvironment => from_environment(&|name| std::env::var(name).ok()).ok()?,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn misspelt_level_is_rejected() {
+        for text in ["warning", "wal=debug,inf", "ERR"] {
+            assert!(parse(text).is_err(), "{text}");
+        }
+        for text in ["warn", "tracing", "debugger", "warning=info"] {
+            assert!(parse(text).is_ok(), "{text}");
+        }
+    }
+
+    #[test]
+    fn invalid_directives_of_rust_log_are_skipped() {
+        let lookup = |name: &str| (name == "RUST_LOG").then(|| "a[b]=debug,wal=info".to_string());
+        assert_eq!(from_environment(&lookup), Ok("wal=info".parse().ok()));
+    }
 }

@@ -44,7 +44,7 @@ pub(super) fn job_count() -> Result<usize, Failure> {
     }
 }
 
-/// Returns an error if `SQUALL_LOG` or `RUST_LOG` holds an invalid filter.
+/// Returns an error if `SQUALL_LOG` holds an invalid filter.
 pub(super) fn check_log_filter() -> Result<(), Failure> {
     let filter = log_filter::from_environment(&read_var);
     filter.map(drop).map_err(|error| Failure::from_message(error.to_string()))

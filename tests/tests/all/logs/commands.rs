@@ -39,12 +39,12 @@ fn invalid_filter_is_usage_error() {
         let output = squall(&format!("{command} scripted/one --seed 1 --log a=loud"), &[]);
         assert_eq!((output.exit, output.err), (2, format!("squall: --log: {reason}\n")));
     }
-    for variable in ["SQUALL_LOG", "RUST_LOG"] {
-        let output = squall("run scripted/one --seed 1", &[(variable, "a=loud")]);
-        assert_eq!(output.exit, 2);
-        assert!(output.err.starts_with(&format!("squall: {variable}: {reason}")));
-        assert_eq!(squall("list", &[(variable, "a=loud")]).exit, 0);
-    }
+    let output = squall("run scripted/one --seed 1", &[("SQUALL_LOG", "a=loud")]);
+    assert_eq!(output.exit, 2);
+    assert!(output.err.starts_with(&format!("squall: SQUALL_LOG: {reason}")));
+    assert_eq!(squall("list", &[("SQUALL_LOG", "a=loud")]).exit, 0);
+    // Other programs read this variable too, so it must not stop a run.
+    assert_eq!(squall("run scripted/one --seed 1", &[("RUST_LOG", "a=loud")]).exit, 0);
 }
 
 #[test]
