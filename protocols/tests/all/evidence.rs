@@ -122,7 +122,7 @@ fn run_failing(name: &str, seed: u64, overrides: &str) -> Option<(Violation, Des
     let protocol = document.protocol().expect(name);
     let mut subjects = squall_protocols::subjects().into_iter();
     let subject = subjects.find(|subject| subject.facts().protocol == protocol);
-    let is_optional = ["foca", "openraft"].contains(&&*protocol);
+    let is_optional = ["foca", "openraft"].contains(&protocol);
     assert!(subject.is_some() || is_optional, "{name}: unknown protocol");
     let subject = subject?;
     let plan = Planner::new(subject, document).and_then(|it| it.plan(seed)).expect(name);

@@ -310,8 +310,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
             let event = self.kill_process(node, cause);
             let disk = &mut self.core.nodes[node.index()].env.disk;
             disk.set_history_time(self.core.now);
-            let lost = disk.crash(unsynced, rng);
-            self.core.stats.writes_lost += lost;
+            let mut losses = Vec::new();
+            let wanted = self.core.text_enabled.then_some(&mut losses);
+            self.core.stats.writes_lost += disk.crash_and_describe(unsynced, rng, wanted);
+            if !losses.is_empty() {
+                self.core.annotate(event, &format_lost_changes(losses));
+            }
             self.run_monitors(Moment::Down(node), event);
         }
     }
@@ -467,4 +471,14 @@ fn merge_config(config: &Value, keys: &BTreeMap<String, Value>) -> Value {
     let mut config = config.clone();
     overlay(&mut config, &Value::from_iter(keys.clone()));
     config
+}
+
+/// Formats the unsynced changes that a crash has lost or torn, naming the first few.
+fn format_lost_changes(mut losses: Vec<String>) -> String {
+    const NAMED_MAX: usize = 4;
+    let count = squall_check::markup::format_count(losses.len() as u64, "unsynced change");
+    losses.dedup();
+    let more = if losses.len() > NAMED_MAX { " and more" } else { "" };
+    losses.truncate(NAMED_MAX);
+    format!("loses {count}: {}{more}", losses.join(", "))
 }

@@ -35,6 +35,7 @@ pub fn parse(text: &str) -> Result<LogFilter, LogFilterError> {
     for word in text.split(',').map(|word| word.trim().to_ascii_lowercase()) {
         let resembles = |level: &&str| match word.strip_prefix(*level) {
             Some(suffix) => ["s", "ing", "ings"].contains(&suffix),
+            None if word.len() == level.len() => level.chars().all(|letter| word.contains(letter)),
             None => word.len() >= 3 && level.starts_with(&word),
         };
         if ["error", "warn", "info", "debug", "trace"].iter().any(resembles) {
@@ -112,7 +113,7 @@ mod tests {
 
     #[test]
     fn misspelt_level_is_rejected() {
-        for text in ["warning", "wal=debug,inf", "ERR"] {
+        for text in ["warning", "wal=debug,inf", "ERR", "debgu"] {
             assert!(parse(text).is_err(), "{text}");
         }
         for text in ["warn", "tracing", "debugger", "warning=info"] {

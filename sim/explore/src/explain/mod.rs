@@ -285,7 +285,7 @@ impl Explainer<'_, '_> {
         let is_spare =
             |id: &EventId| ingredients.iter().any(|it| it.event == Some(*id) && !it.is_needed());
         selection.events.retain(|id| !(selection.filler.contains(id) && is_spare(id)));
-        let story = self.causal_history.selected_steps(&selection);
+        let story = self.causal_history.selected_steps(selection);
         let mut omitted = self.causal_history.causal_history(&self.violation);
         omitted.retain(|step| !selection.events.contains(&step.event));
         (story, omitted.len() as u64)

@@ -377,6 +377,7 @@ impl CausalHistoryReader {
             kind: step_kind(event),
             text: match event.kind {
                 EventKind::TimedOut => "times out".to_string(),
+                EventKind::Calm => "ends".to_string(),
                 EventKind::Retry => "again".to_string(),
                 EventKind::Start { restarts: 0 } => "boots".to_string(),
                 EventKind::Start { .. } => match &event.text {

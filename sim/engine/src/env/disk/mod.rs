@@ -176,6 +176,16 @@ impl Change {
         }
     }
 
+    fn describe(&self) -> String {
+        let action = match self {
+            Change::Write { .. } => "write to",
+            Change::Truncate { .. } => "truncation of",
+            Change::Rename { .. } | Change::RenameSlot { .. } => "rename of",
+            Change::Remove { .. } | Change::RemoveSlot { .. } => "removal of",
+        };
+        format!("{action} {}", &**self.file())
+    }
+
     /// Returns the new name, if the change renames a file or a slot.
     fn new_name(&self) -> Option<&FileName> {
         match self {
@@ -492,6 +502,16 @@ impl Disk {
     /// `stream` determine which unsynced changes survive. Returns the number of unsynced changes
     /// that were lost or torn.
     pub(crate) fn crash(&mut self, choice: Unsynced, stream: &mut Stream) -> u64 {
+        self.crash_and_describe(choice, stream, None)
+    }
+
+    /// Like [`Disk::crash`], and adds a description of each lost or torn change to `losses`.
+    pub(crate) fn crash_and_describe(
+        &mut self,
+        choice: Unsynced,
+        stream: &mut Stream,
+        mut losses: Option<&mut Vec<String>>,
+    ) -> u64 {
         let mut kept: BTreeMap<FileName, u64> = BTreeMap::new();
         let mut lost = 0;
         let has_false_sync =
@@ -525,8 +545,10 @@ impl Disk {
         for (file, change) in performed {
             let remaining = kept.get_mut(&file).expect("every changed file was counted");
             let torn = tear.get_mut(&file).expect("every changed file was counted");
-            lost +=
-                u64::from(!self.apply_crash_to_change(&change, remaining, torn, choice, stream));
+            if !self.apply_crash_to_change(&change, remaining, torn, choice, stream) {
+                lost += 1;
+                losses.iter_mut().for_each(|losses| losses.push(change.describe()));
+            }
         }
         self.refuses_reads |= self.verified && (self.has_lost_write || has_false_sync && lost > 0);
         self.reset_volatile_state();

@@ -12,6 +12,7 @@ use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
 use squall_engine::network::Loss;
+use squall_engine::trace::OperationRecord;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -118,6 +119,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
         self.propose_faults();
         self.propose_operations();
+        self.propose_failed_attempts();
         self.propose_causes();
         self.propose_losses();
         self.propose_mentions();
@@ -208,6 +210,9 @@ impl<'a, 'b> Selector<'a, 'b> {
         let follow_ups: Vec<EventId> =
             shown.iter().flat_map(|id| follow_fault(index, *id)).collect();
         self.propose_split(Rank::Telling, Rank::Context, 4, &follow_ups);
+        let loses_data =
+            |event: &BufferedEvent| event.kind == EventKind::Crash && notes(event).next().is_some();
+        self.propose(Rank::Essential, self.before_focus(loses_data).into_iter().take(2));
         // A node can also stop by itself, and then no fault explains its restart.
         let is_halt = |event: &BufferedEvent| {
             event.kind == EventKind::Crash
@@ -241,6 +246,26 @@ impl<'a, 'b> Selector<'a, 'b> {
                 index.history.iter().map(|call| call.completed.unwrap_or(call.invoked)).collect();
             ends.sort_by_key(|id| (*id > self.focus, Reverse(*id)));
             self.propose(Rank::Useful, ends.into_iter().take(RARE));
+        }
+    }
+
+    /// A client may miss a deadline because several operations in a row got no response. Proposes
+    /// those operations, and the messages of theirs that were lost.
+    fn propose_failed_attempts(&mut self) {
+        let index = self.index;
+        let is_invocation = |id: &&EventId| index.get(**id).kind == EventKind::Invoke;
+        let stuck = self.evidence.iter().find(is_invocation).filter(|_| index.is_late);
+        let Some(stuck) = stuck.copied() else { return };
+        let client = index.get(stuck).place;
+        let is_own = |call: &&OperationRecord| {
+            call.invoked < stuck
+                && index.events.get(&call.invoked).is_some_and(|it| it.place == client)
+        };
+        let earlier = index.history.iter().rev().filter(is_own);
+        for call in earlier.take_while(|call| call.completed.is_none()).take(3) {
+            let is_lost = |id: &EventId| matches!(index.get(*id).kind, EventKind::Lost { .. });
+            let lost = index.consequences(call.invoked).into_iter().find(is_lost);
+            self.propose(Rank::Essential, lost.into_iter().chain([call.invoked]));
         }
     }
 
