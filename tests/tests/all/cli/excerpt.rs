@@ -67,7 +67,7 @@ fn excerpt_follows_value_from_message_to_its_write() {
 
 #[test]
 fn excerpt_shows_what_crash_lost_on_disk() {
-    let run = run_squall("run raft/bugs/no-fsync-before-ack --seed 1");
+    let run = run_squall("run raft/bugs/no-fsync-before-ack --seed 3");
     let is_loss = |line: &str| line.contains("crashes · loses ") && line.contains(": write to ");
     assert!(run.out.lines().any(is_loss), "{}", run.out);
 }
