@@ -19,7 +19,7 @@ pub(super) fn assert_commands_report_violation(
     let property = json_string(&run["violation"]["property"]);
     // The time limit only affects how far these commands get. The assertions hold even if a command
     // stops early.
-    let limit = if scenario.runs_real_programs() { "--for 20s" } else { "--for 3s" };
+    let limit = if scenario.runs_real_programs() { "--for 20s" } else { "--for 2s" };
 
     let verdict =
         shell.run_line(&json_string(&run["again"])).assert_success().assert_prints(&property);

@@ -14,7 +14,7 @@ pub(crate) fn format_shrink_summary(outcome: &ShrinkOutcome, paint: OutputStyle)
         StopReason::Spent | StopReason::Complete => "; may not be minimal",
     };
     let mut lines = vec![format!("{}{rest}", shrunk.after.describe_reduction(&shrunk.before))];
-    lines.extend(format_obstacles(&outcome.notable_obstacles(), 0, paint));
+    lines.extend(format_obstacles(&outcome.notable_obstacles(), 2, paint));
     lines.extend(format_changed_settings(&shrunk.changed, 0, paint));
     lines
 }
