@@ -1,7 +1,7 @@
 //! Tells code that has no [`Context`](crate::node::Context), such as a logger, which node is
 //! running, and at what time and event.
 //!
-//! Invariant: a position is set only while the code of one participant runs inside a [`RunScope`].
+//! Invariant: a position is set only while the code of one participant runs inside a `RunScope`.
 
 use crate::api::logs::LogBuffer;
 use crate::base::ids::{EventId, NodeId, Time};
