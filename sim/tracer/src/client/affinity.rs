@@ -1,0 +1,47 @@
+//! Pins a run to one core. Only one of its threads runs at a time, and a wake-up on the same core
+//! is much cheaper than one on another.
+
+use rustix::process::Pid;
+use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_getcpu, sched_setaffinity};
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixDatagram};
+
+/// Further runs are left to the host's scheduler.
+const MAX_RUNS_PER_CORE: usize = 16;
+
+/// Restores the thread's affinity and releases the core when it is dropped.
+#[derive(Debug)]
+pub(super) struct Pin {
+    thread: Pid,
+    previous: CpuSet,
+    /// An abstract socket name is unique among processes, and is released when its owner dies.
+    _claim: UnixDatagram,
+}
+
+impl Pin {
+    /// Pins the calling thread, and so its future children, to the core with the fewest runs.
+    pub(super) fn acquire() -> Option<Pin> {
+        let previous = sched_getaffinity(None).ok()?;
+        let mut cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|it| previous.is_set(*it)).collect();
+        // Runs in other network namespaces do not see the claims, so prefer the kernel's choice.
+        let current = sched_getcpu();
+        cores.sort_by_key(|core| *core != current);
+        let (core, claim) = (0..MAX_RUNS_PER_CORE)
+            .find_map(|slot| cores.iter().find_map(|core| Some((*core, claim(*core, slot)?))))?;
+        let mut only = CpuSet::new();
+        only.set(core);
+        sched_setaffinity(None, &only).ok()?;
+        Some(Pin { thread: gettid(), previous, _claim: claim })
+    }
+}
+
+fn claim(core: usize, slot: usize) -> Option<UnixDatagram> {
+    let name = SocketAddr::from_abstract_name(format!("squall-tracer/core/{core}/{slot}")).ok()?;
+    UnixDatagram::bind_addr(&name).ok()
+}
+
+impl Drop for Pin {
+    fn drop(&mut self) {
+        let _ = sched_setaffinity(Some(self.thread), &self.previous);
+    }
+}

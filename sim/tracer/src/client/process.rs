@@ -1,0 +1,151 @@
+//! The tracer as a child process on Linux.
+
+use super::affinity::Pin;
+use super::id_maps;
+use crate::error::{During, Error};
+use crate::ipc::{self, Reply, Request, Response, Settings};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::retry_on_intr;
+use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use serde::Serialize;
+use std::io::{self, BufReader};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, ChildStdout, Command, Stdio};
+use std::sync::Arc;
+
+/// How long the tracer may take to answer a signal, or to exit once its pipes are broken.
+const ANSWER_SECONDS: i64 = 5;
+/// How long the tracer may take to exit after SIGTERM, which includes saving the nodes' files.
+const EXIT_SECONDS: i64 = 60;
+
+#[derive(Debug)]
+pub(super) struct Process {
+    child: Child,
+    output: BufReader<ChildStdout>,
+    stderr: Arc<OwnedFd>,
+    _pin: Option<Pin>,
+}
+
+impl Process {
+    pub(super) fn start(settings: &Settings) -> Result<Process, Error> {
+        let pin = Pin::acquire();
+        // In its own process group, the tracer does not receive the terminal's SIGINT.
+        let mut child = Command::new("/proc/self/exe")
+            .arg(crate::MARKER)
+            .process_group(0)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .spawn()
+            .during("start the tracer")?;
+        let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
+        let stderr = Arc::new(child.stderr.take().expect("stderr is piped").into());
+        let mut process = Process { child, output, stderr, _pin: pin };
+        process.receive()?;
+        if let Err(error) = id_maps::write(process.child.id()) {
+            let _ = process.child.kill();
+            return Err(Error::Namespaces(format!("map user ids: {error}")));
+        }
+        process.exchange(settings)?;
+        Ok(process)
+    }
+
+    pub(super) fn request(&mut self, request: &Request) -> Result<Response, Error> {
+        self.exchange(request)
+    }
+
+    pub(super) fn handle(&self) -> Result<Handle, Error> {
+        // The pid cannot have been reused while the input is open: the child is not reaped yet.
+        self.child.stdin.as_ref().ok_or(Error::Terminated)?;
+        let pidfd = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty());
+        Ok(Handle { pidfd: Arc::new(pidfd.during("pidfd_open")?), stderr: self.stderr.clone() })
+    }
+
+    fn exchange(&mut self, message: &impl Serialize) -> Reply {
+        let input = self.child.stdin.as_mut().ok_or(Error::Terminated)?;
+        match ipc::send(input, message) {
+            Ok(()) => self.receive(),
+            // The tracer may have sent the reason before it exited.
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.receive(),
+            Err(error) => Err(error).during("send a request to the tracer"),
+        }
+    }
+
+    fn receive(&mut self) -> Reply {
+        ipc::receive(&mut self.output).unwrap_or_else(|error| Err(self.explain_exit(&error)))
+    }
+
+    /// Reaps a tracer that has stopped answering.
+    fn explain_exit(&mut self, error: &io::Error) -> Error {
+        let handle = self.handle();
+        self.child.stdin = None;
+        if let Ok(handle) = handle {
+            handle.wait_or_kill(ANSWER_SECONDS);
+        }
+        let status = self.child.wait();
+        let stderr = read_message(&self.stderr, 0);
+        let reason = match status {
+            Ok(status) if status.success() && stderr.is_empty() => return Error::Terminated,
+            Ok(status) => format!("it ended with {status}\n{stderr}"),
+            Err(_) => format!("{error}\n{stderr}"),
+        };
+        Error::Failed { operation: "run the tracer".into(), reason: reason.trim_end().into() }
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // This closes the tracer's input first, which makes it exit.
+        let _ = self.child.wait();
+        // A failure to save the nodes' files has no other way to reach the user.
+        eprint!("{}", read_message(&self.stderr, 0));
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Handle {
+    pidfd: Arc<OwnedFd>,
+    stderr: Arc<OwnedFd>,
+}
+
+impl Handle {
+    pub(super) fn diagnose(&self) -> String {
+        match pidfd_send_signal(&self.pidfd, Signal::USR1) {
+            Ok(()) => read_message(&self.stderr, ANSWER_SECONDS),
+            Err(_) => String::new(),
+        }
+    }
+
+    pub(super) fn terminate(&self) {
+        if pidfd_send_signal(&self.pidfd, Signal::TERM).is_ok() {
+            self.wait_or_kill(EXIT_SECONDS);
+        }
+    }
+
+    fn wait_or_kill(&self, seconds: i64) {
+        if !becomes_readable(&self.pidfd, seconds) {
+            let _ = pidfd_send_signal(&self.pidfd, Signal::KILL);
+            becomes_readable(&self.pidfd, ANSWER_SECONDS);
+        }
+    }
+}
+
+fn becomes_readable(descriptor: &impl AsFd, seconds: i64) -> bool {
+    let timeout = Timespec { tv_sec: seconds, tv_nsec: 0 };
+    let mut descriptors = [PollFd::new(descriptor, PollFlags::IN)];
+    retry_on_intr(|| poll(&mut descriptors, Some(&timeout))) == Ok(1)
+}
+
+/// Reads up to a NUL byte, the end of the pipe, or a silence of `seconds`.
+fn read_message(pipe: &OwnedFd, seconds: i64) -> String {
+    let (mut message, mut buffer) = (Vec::new(), [0; 4096]);
+    while !message.contains(&0) && becomes_readable(pipe, seconds) {
+        match retry_on_intr(|| rustix::io::read(pipe, &mut buffer)) {
+            Ok(0) | Err(_) => break,
+            Ok(count) => message.extend_from_slice(&buffer[..count]),
+        }
+    }
+    message.retain(|byte| *byte != 0);
+    String::from_utf8_lossy(&message).into_owned()
+}

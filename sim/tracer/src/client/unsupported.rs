@@ -1,0 +1,34 @@
+//! Replaces the tracer process on platforms that cannot run it.
+
+use crate::error::Error;
+use crate::ipc::{Request, Response, Settings};
+
+#[derive(Debug)]
+pub(super) enum Process {}
+
+impl Process {
+    pub(super) fn start(_: &Settings) -> Result<Process, Error> {
+        Err(Error::Platform)
+    }
+
+    pub(super) fn request(&mut self, _: &Request) -> Result<Response, Error> {
+        match *self {}
+    }
+
+    pub(super) fn handle(&self) -> Result<Handle, Error> {
+        match *self {}
+    }
+}
+
+#[derive(Clone, Debug)]
+pub(super) enum Handle {}
+
+impl Handle {
+    pub(super) fn diagnose(&self) -> String {
+        match *self {}
+    }
+
+    pub(super) fn terminate(&self) {
+        match *self {}
+    }
+}

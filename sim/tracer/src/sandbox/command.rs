@@ -1,0 +1,122 @@
+//! Turns a child of init into a command, with process attributes that do not depend on the host.
+
+use super::sys;
+use super::user::User;
+use crate::error::{During, Error};
+use crate::ipc::{self, Command};
+use rustix::io::retry_on_intr;
+use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
+use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
+use rustix::process::{self, Resource, Rlimit, TimeStampCounterReadability};
+use seccompiler::BpfProgram;
+use std::convert::Infallible;
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::os::unix::process::CommandExt;
+
+/// The exit code of a child that has sent an [`Error`] instead of executing its program.
+pub(super) const FAILED: i32 = 127;
+
+const ENVIRONMENT: [(&str, &str); 4] = [
+    ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
+    ("HOME", "/srv"),
+    ("LANG", "C.UTF-8"),
+    ("PYTHONUNBUFFERED", "1"),
+];
+
+/// Soft and hard limits. A lower hard limit of the host takes precedence.
+const LIMITS: [(Resource, u64); 13] = [
+    (Resource::As, libc::RLIM_INFINITY),
+    (Resource::Core, 0),
+    (Resource::Cpu, libc::RLIM_INFINITY),
+    (Resource::Data, libc::RLIM_INFINITY),
+    (Resource::Fsize, libc::RLIM_INFINITY),
+    (Resource::Memlock, 8 << 20),
+    (Resource::Msgqueue, 819_200),
+    (Resource::Nice, 0),
+    (Resource::Nofile, 16_384),
+    (Resource::Nproc, 16_384),
+    (Resource::Rtprio, 0),
+    (Resource::Sigpending, 16_384),
+    (Resource::Stack, 8 << 20),
+];
+
+/// Sends a command and its standard streams to the child that is in [`Launcher::run`].
+pub(super) fn send(
+    mut control: &UnixStream,
+    command: &Command,
+    streams: [BorrowedFd<'_>; 3],
+) -> io::Result<()> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    let mut rights = SendAncillaryBuffer::new(&mut space);
+    rights.push(SendAncillaryMessage::ScmRights(&streams));
+    let data = [IoSlice::new(&[0])];
+    retry_on_intr(|| net::sendmsg(control, &data, &mut rights, SendFlags::NOSIGNAL))?;
+    ipc::send(&mut control, command)
+}
+
+fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
+    let mut rights = RecvAncillaryBuffer::new(&mut space);
+    net::recvmsg(control, &mut [IoSliceMut::new(&mut [0])], &mut rights, RecvFlags::CMSG_CLOEXEC)?;
+    let streams: Vec<OwnedFd> = match rights.drain().next() {
+        Some(RecvAncillaryMessage::ScmRights(descriptors)) => descriptors.collect(),
+        _ => Vec::new(),
+    };
+    let command = ipc::receive(&mut control)?;
+    Ok((command, streams.try_into().map_err(|_| io::Error::other("descriptors are missing"))?))
+}
+
+/// What all commands of a boot have in common.
+pub(super) struct Launcher<'a> {
+    pub(super) user: User,
+    pub(super) filter: &'a BpfProgram,
+}
+
+impl Launcher<'_> {
+    pub(super) fn run(&self, mut control: &UnixStream) -> ! {
+        let Err(error) = self.execute(control);
+        sys::exit(if ipc::send(&mut control, &error).is_ok() { FAILED } else { 1 })
+    }
+
+    fn execute(&self, control: &UnixStream) -> Result<Infallible, Error> {
+        let (command, [stdin, stdout, stderr]) = receive(control).during("receive a command")?;
+        let Some((program, arguments)) = command.words.split_first() else {
+            return Err("it has no words").during("start a command");
+        };
+        let mut process = std::process::Command::new(program);
+        process.args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
+        process.env_clear().envs(ENVIRONMENT);
+        process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
+
+        reset_attributes().during("prepare a process")?;
+        self.user.assume()?;
+        let forbidden = |what: &str, error: &dyn std::error::Error| {
+            Error::Ptrace(format!("cannot {what}: {error}"))
+        };
+        sys::disable_aslr().map_err(|error| forbidden("disable ASLR", &error))?;
+        process::set_time_stamp_counter_readability(TimeStampCounterReadability::RaiseSIGSEGV)
+            .map_err(|error| forbidden("trap rdtsc", &error))?;
+        // This also sets no_new_privs.
+        seccompiler::apply_filter(self.filter)
+            .map_err(|error| forbidden("install the seccomp filter", &error))?;
+        let error = process.exec();
+        // Every message is short, so that writing it cannot block while the tracer waits.
+        let program = program.chars().take(libc::PATH_MAX as usize).collect();
+        Err(Error::Exec { program, reason: error.to_string() })
+    }
+}
+
+fn reset_attributes() -> io::Result<()> {
+    sys::reset_signals();
+    process::setsid()?;
+    process::chdir("/srv")?;
+    process::umask(0o022.into());
+    for (resource, wanted) in LIMITS {
+        let limit = Some(process::getrlimit(resource).maximum.map_or(wanted, |it| it.min(wanted)));
+        process::setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
+    }
+    Ok(())
+}

@@ -1,0 +1,232 @@
+//! The tracer's own namespaces, and the read-only root directory that all nodes share.
+
+use super::imports::TreeCache;
+use super::skeleton::Skeleton;
+use super::tree::sorted_entries;
+use super::user::Identity;
+use super::{CLOCK_PATH, mounts, sys};
+use crate::error::{During, Error};
+use crate::ipc::{self, Reply, Response, Settings};
+use rustix::mount::{MountPropagationFlags, mount_change};
+use rustix::process::{self, Resource, Rlimit, Signal};
+use std::cell::Cell;
+use std::fs;
+use std::io::{self, Read, Write};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+/// The top-level directories that a node does not share with the host.
+const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
+
+/// The tracer's tmpfs covers the first of these that exists. No scenario needs their contents.
+const MOUNT_POINTS: [&str; 2] = ["/dev/pts", "/sys/fs"];
+
+const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
+
+const DEVICE_LINKS: [(&str, &str); 5] = [
+    ("fd", "/proc/self/fd"),
+    ("ptmx", "pts/ptmx"),
+    ("stderr", "/proc/self/fd/2"),
+    ("stdin", "/proc/self/fd/0"),
+    ("stdout", "/proc/self/fd/1"),
+];
+
+/// The files of `/sys`: a directory, and the names and contents of its files.
+const SYSFS: [(&str, &[(&str, &str)]); 9] = [
+    ("class/net/eth0", &[("ifindex", "2"), ("mtu", "1500"), ("operstate", "up"), ("type", "1")]),
+    (
+        "class/net/lo",
+        &[("ifindex", "1"), ("mtu", "65536"), ("operstate", "unknown"), ("type", "772")],
+    ),
+    (
+        "devices/system/cpu",
+        &[("kernel_max", "63"), ("online", "0"), ("possible", "0"), ("present", "0")],
+    ),
+    (
+        "devices/system/cpu/cpu0/topology",
+        &[
+            ("core_id", "0"),
+            ("core_siblings", "1"),
+            ("core_siblings_list", "0"),
+            ("physical_package_id", "0"),
+            ("thread_siblings", "1"),
+            ("thread_siblings_list", "0"),
+        ],
+    ),
+    ("devices/system/node", &[("online", "0"), ("possible", "0")]),
+    ("devices/system/node/node0", &[("cpulist", "0"), ("cpumap", "1"), ("distance", "10")]),
+    ("block", &[]),
+    ("fs/cgroup", &[]),
+    (
+        "kernel/mm/transparent_hugepage",
+        &[
+            ("defrag", "always defer defer+madvise madvise [never]"),
+            ("enabled", "always madvise [never]"),
+            ("hpage_pmd_size", "2097152"),
+        ],
+    ),
+];
+
+/// What the nodes of a run share.
+pub(crate) struct Host {
+    base: PathBuf,
+    scratch: PathBuf,
+    directories: Cell<u32>,
+    pub(super) identity: Identity,
+    pub(super) var: Skeleton,
+    pub(super) run: Skeleton,
+    pub(super) trees: TreeCache,
+}
+
+/// Moves the tracer into its namespaces. This is its half of the handshake in `Tracer::start`.
+pub(crate) fn enter(
+    input: &mut impl Read,
+    output: &mut impl Write,
+) -> Result<(Settings, Host), Error> {
+    let (uid, gid) = (process::geteuid().as_raw(), process::getegid().as_raw());
+    sys::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNS)
+        .map_err(|error| mounts::classify("create a user namespace", error))?;
+    let reply: Reply = Ok(Response::default());
+    ipc::send(output, &reply).and_then(|()| output.flush()).during("ask for id mappings")?;
+    let settings: Settings = ipc::receive(input).during("read the settings")?;
+
+    // A tracer that waits for a spinning program does not notice that its input was closed.
+    process::set_parent_process_death_signal(Some(Signal::TERM)).during("watch the parent")?;
+    let maximum = process::getrlimit(Resource::Nofile).maximum;
+    process::setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
+        .during("raise the limit on open files")?;
+    process::umask(0o022.into());
+    let host = Host::create(&settings, Identity::detect(uid, gid))?;
+    Ok((settings, host))
+}
+
+impl Host {
+    fn create(settings: &Settings, identity: Identity) -> Result<Host, Error> {
+        mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
+            .map_err(|error| mounts::classify("make mounts private", error))?;
+        let base = MOUNT_POINTS.iter().map(Path::new).find(|path| path.is_dir());
+        let base = base.ok_or("/dev/pts does not exist").during("mount a tmpfs")?;
+        mounts::tmpfs(base, 1 << 40)?;
+        let host = Host {
+            base: base.to_owned(),
+            scratch: base.join("scratch"),
+            directories: Cell::new(0),
+            identity,
+            var: Skeleton::scan(Path::new("/var")),
+            run: Skeleton::scan(Path::new("/run")),
+            trees: TreeCache::default(),
+        };
+        let root = host.root();
+        create_directory(&host.scratch)?;
+        create_directory(&root)?;
+        mounts::tmpfs(&root, 16 << 20)?;
+        mirror(Path::new("/"), &root, &PRIVATE)?;
+        for name in PRIVATE {
+            create_directory(&root.join(name))?;
+        }
+        host.replace_etc_files(&settings.hosts)?;
+        write_sysfs(&root.join("sys")).during("create /sys")?;
+        mounts::restrict(&root)?;
+        mount_dev(&root)?;
+        Ok(host)
+    }
+
+    /// A directory on a tmpfs that only the tracer sees.
+    pub(crate) fn scratch(&self) -> &Path {
+        &self.scratch
+    }
+
+    /// The template of a node's root directory.
+    pub(super) fn root(&self) -> PathBuf {
+        self.base.join("root")
+    }
+
+    /// Creates a directory for the volumes of a node.
+    pub(super) fn create_node_directory(&self) -> Result<PathBuf, Error> {
+        let index = self.directories.replace(self.directories.get() + 1);
+        let path = self.base.join(format!("node{index}"));
+        create_directory(&path)?;
+        Ok(path)
+    }
+
+    fn replace_etc_files(&self, hosts: &str) -> Result<(), Error> {
+        // Nothing listens on 127.0.0.1, so lookups of unknown names fail without a timeout.
+        let files = [("hostname", ""), ("hosts", hosts), ("resolv.conf", "nameserver 127.0.0.1\n")];
+        let etc = self.root().join("etc");
+        if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {
+            // A mount point is missing, and the host's directory must not change.
+            mounts::tmpfs(&etc, 16 << 20)?;
+            mirror(Path::new("/etc"), &etc, &files.map(|(name, _)| name))?;
+            return files.iter().try_for_each(|(name, text)| write(&etc.join(name), text));
+        }
+        for (name, text) in files {
+            write(&self.base.join(name), text)?;
+            mounts::bind(&self.base.join(name), &etc.join(name))?;
+        }
+        Ok(())
+    }
+}
+
+pub(super) fn create_directory(path: &Path) -> Result<(), Error> {
+    fs::create_dir(path).during(format_args!("create {}", path.display()))
+}
+
+pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
+    fs::write(path, text).during(format_args!("write {}", path.display()))
+}
+
+/// Binds the directories and regular files of `source` into `target`, and copies its symlinks.
+fn mirror(source: &Path, target: &Path, except: &[&str]) -> Result<(), Error> {
+    for (name, kind) in sorted_entries(source) {
+        if except.iter().any(|excluded| name == *excluded) {
+            continue;
+        }
+        let (from, to) = (source.join(&name), target.join(&name));
+        if kind.is_symlink() {
+            let copied = fs::read_link(&from).and_then(|link| symlink(link, &to));
+            copied.during(format_args!("copy {}", from.display()))?;
+            continue;
+        } else if kind.is_dir() {
+            create_directory(&to)?;
+        } else if kind.is_file() {
+            write(&to, "")?;
+        } else {
+            continue;
+        }
+        // An entry that the user cannot examine, such as a stale network mount, stays empty.
+        if from.metadata().is_ok() {
+            mounts::bind(&from, &to)?;
+        }
+    }
+    Ok(())
+}
+
+fn write_sysfs(sys: &Path) -> io::Result<()> {
+    for (directory, files) in SYSFS {
+        let directory = sys.join(directory);
+        fs::create_dir_all(&directory)?;
+        for (name, value) in files {
+            fs::write(directory.join(name), format!("{value}\n"))?;
+        }
+    }
+    Ok(())
+}
+
+fn mount_dev(root: &Path) -> Result<(), Error> {
+    let dev = root.join("dev");
+    mounts::tmpfs(&dev, 1 << 20)?;
+    for name in DEVICES {
+        let device = Path::new("/dev").join(name);
+        if device.exists() {
+            write(&dev.join(name), "")?;
+            mounts::bind(&device, &dev.join(name))?;
+        }
+    }
+    for (name, target) in DEVICE_LINKS {
+        symlink(target, dev.join(name)).during(format_args!("create /dev/{name}"))?;
+    }
+    create_directory(&dev.join("pts"))?;
+    create_directory(&dev.join("shm"))?;
+    write(&root.join(&CLOCK_PATH[1..]), "")?;
+    mounts::restrict_devices(&dev)
+}

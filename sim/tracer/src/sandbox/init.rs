@@ -1,0 +1,102 @@
+//! The first process of a node: it sets up the node's mounts, and then forks its commands.
+
+use super::command::Launcher;
+use super::host::Host;
+use super::tree::sorted_entries;
+use super::volumes::Volumes;
+use super::{CLOCK_PATH, mounts, sys};
+use crate::error::{During, Error};
+use crate::ipc;
+use rustix::mount::{MountFlags, UnmountFlags};
+use rustix::process::{self, Signal};
+use std::fs::File;
+use std::io::Read;
+use std::os::fd::{AsRawFd, IntoRawFd};
+use std::os::unix::net::UnixStream;
+use std::path::{Path, PathBuf};
+
+pub(super) struct Init<'a> {
+    pub(super) host: &'a Host,
+    pub(super) volumes: &'a Volumes,
+    pub(super) name: &'a str,
+    pub(super) launcher: Launcher<'a>,
+}
+
+impl Init<'_> {
+    /// Reports the result of the setup on `control`, and forks once for each byte that it reads.
+    pub(super) fn run(&self, mut control: &UnixStream) {
+        let result = self.set_up(control);
+        if ipc::send(&mut control, &result).is_err() || result.is_err() {
+            return;
+        }
+        while control.read_exact(&mut [0]).is_ok() {
+            if sys::fork(0, || self.launcher.run(control)).is_err() {
+                return;
+            }
+        }
+    }
+
+    fn set_up(&self, control: &UnixStream) -> Result<(), Error> {
+        process::set_parent_process_death_signal(Some(Signal::KILL)).during("watch the tracer")?;
+        sys::reset_signals();
+        // An orphan is then gone when the tracer has seen it exit, although init does not run.
+        sys::ignore_sigchld();
+        sys::close_all_except(control.as_raw_fd())
+            .map_err(|error| mounts::classify("close_range", error))?;
+        // Commands inherit these descriptors, so those that they receive have higher numbers.
+        for _ in 0..3 {
+            let _ = File::open("/dev/null").during("open /dev/null")?.into_raw_fd();
+        }
+        process::setsid().during("create a session")?;
+        rustix::thread::set_name(c"init").during("name init")?;
+        rustix::system::sethostname(self.name.as_bytes())
+            .and_then(|()| rustix::system::setdomainname(b"(none)"))
+            .during("set the host name")?;
+
+        let root = self.host.root();
+        self.mount_volumes(&root)?;
+        mount_proc(&root.join("proc"))?;
+        let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
+        mounts::mount("devpts", &root.join("dev/pts"), flags, "newinstance,ptmxmode=666,mode=620")?;
+        process::chdir(&root)
+            .and_then(|()| process::pivot_root(".", "."))
+            .and_then(|()| rustix::mount::unmount(".", UnmountFlags::DETACH))
+            .and_then(|()| process::chdir("/"))
+            .map_err(|error| mounts::classify("pivot_root", error))
+    }
+
+    fn mount_volumes(&self, root: &Path) -> Result<(), Error> {
+        let volumes = self.volumes;
+        for name in ["srv", "tmp", "var"] {
+            mounts::bind(&volumes.disk().join(name), &root.join(name))?;
+        }
+        mounts::bind(&volumes.memory().join("run"), &root.join("run"))?;
+        mounts::bind(&volumes.memory().join("shm"), &root.join("dev/shm"))?;
+        mounts::bind(&volumes.directory.join("clock"), &root.join(&CLOCK_PATH[1..]))?;
+        mounts::bind(&volumes.directory.join("hostname"), &root.join("etc/hostname"))?;
+        mounts::restrict(&root.join("etc/hostname"))?;
+        for source in volumes.binds() {
+            let target = root.join(source.components().skip(1).collect::<PathBuf>());
+            // The host may have removed the file, or the node may have moved the mount point.
+            if mounts::bind(source, &target).is_ok() {
+                mounts::restrict(&target)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Mounts a procfs in which only the directories of processes are writable. The other entries
+/// check the uid rather than capabilities, so a node that runs as root could change the host.
+fn mount_proc(proc: &Path) -> Result<(), Error> {
+    mounts::mount("proc", proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
+    for (name, kind) in sorted_entries(proc) {
+        if !kind.is_symlink() && name != "1" {
+            let path = proc.join(name);
+            rustix::mount::mount_bind(&path, &path)
+                .map_err(|error| mounts::classify("protect /proc", error))?;
+        }
+    }
+    mounts::restrict(proc)?;
+    mounts::allow_writes(proc)
+}

@@ -1,0 +1,23 @@
+//! Isolates nodes from the host and from each other, with namespaces and private file systems.
+//!
+//! The tracer enters a user and a mount namespace and builds a [`Host`]. Each node has
+//! [`Volumes`], which last for the whole run, and a [`Sandbox`], which lasts for one boot.
+
+mod command;
+mod host;
+mod imports;
+mod init;
+mod mounts;
+mod node;
+mod skeleton;
+mod sys;
+mod tree;
+mod user;
+mod volumes;
+
+pub(crate) use host::{Host, enter};
+pub(crate) use node::Sandbox;
+pub(crate) use volumes::Volumes;
+
+/// The path at which a node sees [`Sandbox::clock_file`].
+pub(crate) const CLOCK_PATH: &str = "/dev/.clock";

@@ -1,0 +1,199 @@
+//! The namespaces of one boot of a node, as the tracer controls them.
+
+use super::command::{self, Launcher};
+use super::host::{self, Host};
+use super::init::Init;
+use super::user::User;
+use super::volumes::Volumes;
+use super::{mounts, sys};
+use crate::error::{During, Error};
+use crate::ipc::{self, Boot, Command};
+use rustix::fs::{Mode, OFlags};
+use rustix::pipe::PipeFlags;
+use rustix::process::{self, Pid, PidfdFlags, Signal};
+use seccompiler::BpfProgram;
+use std::fs::{self, File};
+use std::io::{self, Write};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::net::UnixStream;
+use std::path::Path;
+
+const NAMESPACES: i32 = libc::CLONE_NEWNS
+    | libc::CLONE_NEWPID
+    | libc::CLONE_NEWNET
+    | libc::CLONE_NEWIPC
+    | libc::CLONE_NEWUTS;
+
+/// Commands inherit these options from init.
+const PTRACE_OPTIONS: i32 = libc::PTRACE_O_TRACESYSGOOD
+    | libc::PTRACE_O_TRACESECCOMP
+    | libc::PTRACE_O_TRACECLONE
+    | libc::PTRACE_O_TRACEFORK
+    | libc::PTRACE_O_TRACEVFORK
+    | libc::PTRACE_O_TRACEEXEC
+    | libc::PTRACE_O_EXITKILL;
+
+const CLOCK_FILE_SIZE: u64 = 8192;
+
+/// A booted node. Its init is in a ptrace-stop, except while it forks a command.
+pub(crate) struct Sandbox {
+    init: i32,
+    /// Unlike the pid, this stays valid if a wait for any child has reaped init.
+    pidfd: OwnedFd,
+    control: UnixStream,
+    root: OwnedFd,
+    clock: File,
+}
+
+/// A command that is stopped at `PTRACE_EVENT_EXEC`, and the non-blocking ends of its pipes.
+pub(crate) struct Spawned {
+    /// The pid in the tracer's namespace.
+    pub(crate) pid: i32,
+    pub(crate) stdin: Option<OwnedFd>,
+    pub(crate) stdout: OwnedFd,
+    pub(crate) stderr: OwnedFd,
+}
+
+impl Sandbox {
+    pub(crate) fn start(
+        host: &Host,
+        volumes: &Volumes,
+        boot: &Boot,
+        filter: &BpfProgram,
+    ) -> Result<Sandbox, Error> {
+        let launcher = Launcher { user: User::find(host.identity, boot.user.as_deref())?, filter };
+        let init = Init { host, volumes, name: &boot.name, launcher };
+        let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
+        host::write(&volumes.directory.join("hostname"), &format!("{}\n", boot.name))?;
+        let (control, remote) = UnixStream::pair().during("create a socket pair")?;
+        let pid = sys::fork(NAMESPACES, || init.run(&remote))
+            .map_err(|error| mounts::classify("create the namespaces of a node", error))?;
+        drop(remote);
+        let child = Pid::from_raw(pid).expect("a child's pid is positive");
+        Sandbox::attach(child, control, clock).inspect_err(|_| {
+            let _ = process::kill_process(child, Signal::KILL);
+            reap(pid);
+        })
+    }
+
+    fn attach(child: Pid, mut control: UnixStream, clock: File) -> Result<Sandbox, Error> {
+        let init = child.as_raw_pid();
+        ipc::receive::<Result<(), Error>>(&mut control).during("start init")??;
+        let pidfd = process::pidfd_open(child, PidfdFlags::empty())
+            .map_err(|error| mounts::classify("pidfd_open", error))?;
+        sys::seize(init, PTRACE_OPTIONS).map_err(|error| Error::Ptrace(error.to_string()))?;
+        sys::wait(init).during("stop init")?;
+        let root = File::open(format!("/proc/{init}/root")).during("open a node's root")?.into();
+        Ok(Sandbox { init, pidfd, control, root, clock })
+    }
+
+    /// The file that the node sees at [`CLOCK_PATH`](super::CLOCK_PATH).
+    pub(crate) fn clock_file(&self) -> &File {
+        &self.clock
+    }
+
+    /// The node's root directory.
+    pub(crate) fn root(&self) -> BorrowedFd<'_> {
+        self.root.as_fd()
+    }
+
+    /// The pid of init in the tracer's namespace.
+    pub(crate) fn init_pid(&self) -> i32 {
+        self.init
+    }
+
+    pub(crate) fn spawn(&mut self, command: &Command) -> Result<Spawned, Error> {
+        let (stdin, child_stdin) = if command.has_stdin {
+            let (reader, writer) = pipe().during("create a pipe")?;
+            (Some(writer), reader)
+        } else {
+            // The host's `/dev/null` is on a writable mount, where its owner could change it.
+            let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+            let null = rustix::fs::openat(&self.root, "dev/null", flags, Mode::empty());
+            (None, null.during("open /dev/null")?)
+        };
+        let (stdout, child_stdout) = pipe().during("create a pipe")?;
+        let (stderr, child_stderr) = pipe().during("create a pipe")?;
+        for end in stdin.iter().chain([&stdout, &stderr]) {
+            rustix::fs::fcntl_setfl(end, OFlags::NONBLOCK).during("configure a pipe")?;
+        }
+        let pid = self.fork().during("fork a command")?;
+        let streams = [child_stdin.as_fd(), child_stdout.as_fd(), child_stderr.as_fd()];
+        command::send(&self.control, command, streams).during("send a command")?;
+        match run_until_exec(pid).during("start a command")? {
+            None => Ok(Spawned { pid, stdin, stdout, stderr }),
+            Some(status) if libc::WEXITSTATUS(status) == command::FAILED => {
+                Err(ipc::receive(&mut self.control).during("start a command")?)
+            }
+            Some(status) => Err(format!("wait status {status:#x}")).during("start a command"),
+        }
+    }
+
+    /// Lets init fork, and returns the running child. Init stays at `PTRACE_EVENT_FORK`.
+    fn fork(&mut self) -> io::Result<i32> {
+        self.control.write_all(&[0])?;
+        loop {
+            // Signals that programs have sent to init are discarded.
+            sys::resume(self.init, 0)?;
+            let status = sys::wait(self.init)?;
+            if !libc::WIFSTOPPED(status) {
+                return Err(io::Error::other("init has exited"));
+            }
+            if status >> 16 == libc::PTRACE_EVENT_FORK {
+                break;
+            }
+        }
+        let child = sys::forked_pid(self.init)?;
+        sys::wait(child)?;
+        sys::resume(child, 0)?;
+        Ok(child)
+    }
+
+    /// Kills init, and with it every process of the node. Does not wait.
+    pub(crate) fn kill(&self) {
+        // This fails only if init is gone already.
+        let _ = process::pidfd_send_signal(&self.pidfd, Signal::KILL);
+    }
+
+    /// Reaps init after [`Sandbox::kill`]. Blocks until all other tracees of the node are reaped.
+    pub(crate) fn wait(self) {
+        reap(self.init);
+    }
+}
+
+fn reap(pid: i32) {
+    while sys::wait(pid).is_ok_and(|status| libc::WIFSTOPPED(status)) {}
+}
+
+/// Returns the wait status if the process ends instead.
+fn run_until_exec(pid: i32) -> io::Result<Option<i32>> {
+    loop {
+        let status = sys::wait(pid)?;
+        if !libc::WIFSTOPPED(status) {
+            return Ok(Some(status));
+        }
+        match status >> 16 {
+            libc::PTRACE_EVENT_EXEC => return Ok(None),
+            0 => sys::resume(pid, libc::WSTOPSIG(status))?,
+            _ => sys::resume(pid, 0)?,
+        }
+    }
+}
+
+/// A pipe that any user can open again through `/proc/self/fd`.
+fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
+    let (reader, writer) = rustix::pipe::pipe_with(PipeFlags::CLOEXEC)?;
+    rustix::fs::fchmod(&reader, 0o666.into())?;
+    Ok((reader, writer))
+}
+
+fn create_clock_file(path: &Path) -> io::Result<File> {
+    // The file of the previous boot may still be mapped.
+    if path.exists() {
+        fs::remove_file(path)?;
+    }
+    let file = File::options().read(true).write(true).create_new(true).open(path)?;
+    file.set_len(CLOCK_FILE_SIZE)?;
+    rustix::fs::fchmod(&file, 0o666.into())?;
+    Ok(file)
+}

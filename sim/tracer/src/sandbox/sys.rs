@@ -1,0 +1,113 @@
+//! The syscalls of the sandbox for which rustix has no safe wrapper.
+#![expect(unsafe_code, reason = "each function wraps one syscall and states why that is sound")]
+
+use std::ffi::CString;
+use std::io;
+use std::os::fd::RawFd;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+
+fn check(result: libc::c_long) -> io::Result<libc::c_long> {
+    if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
+}
+
+pub(super) fn unshare(namespaces: i32) -> io::Result<()> {
+    assert_eq!(namespaces & libc::CLONE_FILES, 0);
+    // SAFETY: the descriptor table stays as it is.
+    check(unsafe { libc::unshare(namespaces) }.into()).map(drop)
+}
+
+/// Forks into new namespaces, and returns the child's pid. The child runs `child` and exits.
+pub(super) fn fork(namespaces: i32, child: impl FnOnce()) -> io::Result<i32> {
+    let flags = libc::c_long::from(namespaces | libc::SIGCHLD);
+    // SAFETY: the tracer has one thread, so no lock is held in the child's copy of its memory.
+    let pid = check(unsafe { libc::syscall(libc::SYS_clone, flags, 0_u64, 0_u64, 0_u64, 0_u64) })?;
+    if pid == 0 {
+        // Unwinding would run the tracer's destructors in the child.
+        let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(child));
+        exit(1);
+    }
+    Ok(pid as i32)
+}
+
+pub(super) fn exit(code: i32) -> ! {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(code) }
+}
+
+/// Closes every other descriptor. Only for a child of [`fork`].
+pub(super) fn close_all_except(kept: RawFd) -> io::Result<()> {
+    let kept = kept as u64;
+    for (first, last) in [(0, kept - 1), (kept + 1, u64::from(u32::MAX))] {
+        // SAFETY: the child never returns to the code that owns these descriptors.
+        check(unsafe { libc::syscall(libc::SYS_close_range, first, last, 0_u64) })?;
+    }
+    Ok(())
+}
+
+/// Unblocks all signals and restores their default dispositions.
+pub(super) fn reset_signals() {
+    // Raw syscalls, because the C library refuses to change the signals that it reserves.
+    let zeros = [0_u64; 4];
+    for signal in 1..=64_u64 {
+        // SAFETY: four zero words are a kernel `sigaction` with `SIG_DFL`.
+        unsafe { libc::syscall(libc::SYS_rt_sigaction, signal, &zeros, 0_u64, 8_u64) };
+    }
+    // SAFETY: the first word is an empty signal set.
+    unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &zeros, 0_u64, 8_u64) };
+}
+
+/// Makes the kernel reap the caller's children as soon as they exit.
+pub(super) fn ignore_sigchld() {
+    // SAFETY: no handler is installed.
+    unsafe { libc::signal(libc::SIGCHLD, libc::SIG_IGN) };
+}
+
+pub(super) fn disable_aslr() -> io::Result<()> {
+    // SAFETY: the personality takes effect at the next `execve`.
+    check(unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as u64) }.into()).map(drop)
+}
+
+/// Sets and clears `MOUNT_ATTR_*` flags.
+pub(super) fn mount_setattr(path: &Path, recursive: bool, set: u64, clear: u64) -> io::Result<()> {
+    let path = CString::new(path.as_os_str().as_bytes())?;
+    let flags = libc::AT_SYMLINK_NOFOLLOW | if recursive { libc::AT_RECURSIVE } else { 0 };
+    let attributes = [set, clear, 0, 0];
+    let (number, size) = (libc::SYS_mount_setattr, size_of_val(&attributes));
+    // SAFETY: `attributes` has the layout of `struct mount_attr`, and both pointers are valid.
+    check(unsafe { libc::syscall(number, libc::AT_FDCWD, path.as_ptr(), flags, &attributes, size) })
+        .map(drop)
+}
+
+pub(super) fn seize(pid: i32, options: i32) -> io::Result<()> {
+    // SAFETY: these requests take no pointers.
+    unsafe {
+        check(libc::ptrace(libc::PTRACE_SEIZE, pid, 0_u64, options as u64))?;
+        check(libc::ptrace(libc::PTRACE_INTERRUPT, pid, 0_u64, 0_u64)).map(drop)
+    }
+}
+
+pub(super) fn resume(pid: i32, signal: i32) -> io::Result<()> {
+    // SAFETY: this request takes no pointers.
+    check(unsafe { libc::ptrace(libc::PTRACE_CONT, pid, 0_u64, signal as u64) }).map(drop)
+}
+
+/// The pid of the child of a tracee that is stopped at `PTRACE_EVENT_FORK`.
+pub(super) fn forked_pid(pid: i32) -> io::Result<i32> {
+    let mut message = 0_u64;
+    // SAFETY: the kernel writes one word to `message`.
+    check(unsafe { libc::ptrace(libc::PTRACE_GETEVENTMSG, pid, 0_u64, &raw mut message) })?;
+    Ok(message as i32)
+}
+
+/// The next wait status of one child or tracee.
+pub(super) fn wait(pid: i32) -> io::Result<i32> {
+    let mut status = 0;
+    loop {
+        // SAFETY: the kernel writes one integer to `status`.
+        match check(unsafe { libc::waitpid(pid, &raw mut status, libc::__WALL) }.into()) {
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
+            result => return result.map(|_| status),
+        }
+    }
+}

@@ -1,0 +1,161 @@
+//! The user who runs a node's commands.
+
+use super::{mounts, sys};
+use crate::error::{During, Error};
+use rustix::process::{Gid, Uid};
+use rustix::thread::{self, CapabilitySet};
+use std::fs;
+
+/// The bounding set of a command: Docker's default. It applies only to the tracer's namespaces.
+const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
+    .union(CapabilitySet::DAC_OVERRIDE)
+    .union(CapabilitySet::FOWNER)
+    .union(CapabilitySet::FSETID)
+    .union(CapabilitySet::KILL)
+    .union(CapabilitySet::SETGID)
+    .union(CapabilitySet::SETUID)
+    .union(CapabilitySet::SETPCAP)
+    .union(CapabilitySet::NET_BIND_SERVICE)
+    .union(CapabilitySet::NET_RAW)
+    .union(CapabilitySet::SYS_CHROOT)
+    .union(CapabilitySet::MKNOD)
+    .union(CapabilitySet::AUDIT_WRITE)
+    .union(CapabilitySet::SETFCAP);
+
+/// The owner of a file, in the tracer's user namespace.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Owner {
+    pub(super) uid: u32,
+    pub(super) gid: u32,
+}
+
+/// The ids that the tracer's user namespace maps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Identity {
+    /// All ids, each to itself.
+    Full,
+    /// Only those of the invoking user, to 0.
+    Single { uid: u32, gid: u32 },
+}
+
+impl Identity {
+    /// Takes the ids that the tracer had before it entered its namespace.
+    pub(super) fn detect(uid: u32, gid: u32) -> Identity {
+        match fs::read("/proc/self/setgroups") {
+            Ok(policy) if policy.starts_with(b"allow") => Identity::Full,
+            _ => Identity::Single { uid, gid },
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct User {
+    /// The value of `USER`, if the scenario chose a user who has a name.
+    pub(super) name: Option<String>,
+    uid: u32,
+    gid: u32,
+    groups: Vec<u32>,
+    identity: Identity,
+}
+
+impl User {
+    /// Looks up a name or a number. NSS is not used, because a node cannot reach its services.
+    pub(super) fn find(identity: Identity, wanted: Option<&str>) -> Result<User, Error> {
+        let Some(wanted) = wanted else {
+            let (uid, gid) = match identity {
+                Identity::Full => (0, 0),
+                Identity::Single { uid, gid } => (uid, gid),
+            };
+            return Ok(User { name: None, uid, gid, groups: vec![gid], identity });
+        };
+        let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+        User::parse(identity, wanted, &read("/etc/passwd"), &read("/etc/group"))
+            .ok_or_else(|| Error::UnknownUser(wanted.to_owned()))
+    }
+
+    fn parse(identity: Identity, wanted: &str, passwd: &str, group: &str) -> Option<User> {
+        let mut users = passwd.lines().map(|line| line.split(':').collect::<Vec<_>>());
+        let Some(entry) = users.find(|it| it.len() > 3 && (it[0] == wanted || it[2] == wanted))
+        else {
+            let id = wanted.parse().ok().filter(|id| *id < u32::MAX - 1)?;
+            return Some(User { name: None, uid: id, gid: id, groups: vec![id], identity });
+        };
+        let (name, uid, gid) = (entry[0], entry[2].parse().ok()?, entry[3].parse().ok()?);
+        let mut groups = vec![gid];
+        for line in group.lines() {
+            if let [_, _, id, members] = line.split(':').collect::<Vec<_>>()[..]
+                && members.split(',').any(|member| member == name)
+            {
+                groups.extend(id.parse::<u32>().ok().filter(|id| *id != gid));
+            }
+        }
+        Some(User { name: Some(name.to_owned()), uid, gid, groups, identity })
+    }
+
+    /// The owner of files that the node sees as this user's.
+    pub(super) fn owner(&self) -> Owner {
+        match self.identity {
+            Identity::Full => Owner { uid: self.uid, gid: self.gid },
+            Identity::Single { .. } => Owner::default(),
+        }
+    }
+
+    /// Makes the calling process this user, and limits the capabilities that it has after exec.
+    pub(super) fn assume(&self) -> Result<(), Error> {
+        if self.identity != Identity::Full {
+            if (self.uid, self.gid) != (0, 0) {
+                sys::unshare(libc::CLONE_NEWUSER)
+                    .and_then(|()| fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid)))
+                    .and_then(|()| fs::write("/proc/self/gid_map", format!("{} 0 1", self.gid)))
+                    .map_err(|error| mounts::classify("create a nested user namespace", error))?;
+            }
+            return limit_capabilities();
+        }
+        limit_capabilities()?;
+        let (uid, gid) = (Uid::from_raw(self.uid), Gid::from_raw(self.gid));
+        let groups: Vec<Gid> = self.groups.iter().map(|id| Gid::from_raw(*id)).collect();
+        thread::set_thread_groups(&groups)
+            .and_then(|()| thread::set_thread_res_gid(gid, gid, gid))
+            .and_then(|()| thread::set_thread_res_uid(uid, uid, uid))
+            .during(format_args!("become user {}", self.uid))
+    }
+}
+
+fn limit_capabilities() -> Result<(), Error> {
+    for bit in 0..u64::BITS {
+        let capability = CapabilitySet::from_bits_retain(1 << bit);
+        if CAPABILITIES.contains(capability) {
+            continue;
+        }
+        match thread::remove_capability_from_bounding_set(capability) {
+            // The kernel has no capability with this number, or a higher one.
+            Err(rustix::io::Errno::INVAL) => break,
+            result => result.during("drop capabilities")?,
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parse(wanted: &str) -> Option<User> {
+        let passwd = "root:x:0:0::/root:/bin/sh\nbroken\ndb:x:101:104::/var/lib/db:/bin/sh\n";
+        User::parse(Identity::Full, wanted, passwd, "db:x:104:db\ntls:x:9:web,db\nx:x:7:dba\n")
+    }
+
+    #[test]
+    fn user_is_found_by_name_or_number_with_its_groups() {
+        let user = parse("db").unwrap();
+        assert_eq!((user.uid, user.gid, &user.groups[..]), (101, 104, &[104, 9][..]));
+        assert_eq!(parse("101"), Some(user));
+    }
+
+    #[test]
+    fn only_a_number_needs_no_passwd_entry() {
+        assert_eq!(parse("4242").unwrap().owner(), Owner { uid: 4242, gid: 4242 });
+        assert_eq!(parse("web"), None);
+        assert_eq!(parse("4294967295"), None);
+    }
+}

@@ -1,0 +1,241 @@
+//! The writable file systems of a node, which outlast its boots.
+
+use super::host::{Host, create_directory};
+use super::imports::{self, Import, Imports};
+use super::mounts;
+use super::tree::Tree;
+use super::user::{Owner, User};
+use crate::error::{During, Error};
+use crate::ipc::Boot;
+use rustix::fs::{Mode, OFlags};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+const PAGE_SIZE: u64 = 4096;
+
+/// A node's disk, and the tmpfs that a power loss empties.
+pub(crate) struct Volumes {
+    pub(super) directory: PathBuf,
+    disk: Tree,
+    memory: Tree,
+    /// The size of the disk in bytes, while it is not full.
+    size: u64,
+    is_full: Cell<bool>,
+    /// An unnamed file of one page. An empty tmpfs cannot be full, as a size of 0 means no limit.
+    ballast: File,
+    files: BTreeMap<String, Vec<u8>>,
+    imports: Imports,
+}
+
+impl Volumes {
+    pub(crate) fn create(host: &Host, boot: &Boot) -> Result<Volumes, Error> {
+        let directory = host.create_node_directory()?;
+        let size = boot.limits.disk.max(PAGE_SIZE);
+        let mount = |name| {
+            let path = directory.join(name);
+            create_directory(&path)?;
+            mounts::tmpfs(&path, size)?;
+            Tree::open(path).during("open a tmpfs")
+        };
+        let (disk, memory) = (mount("disk")?, mount("memory")?);
+        let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
+        let ballast = rustix::fs::open(disk.path(), flags, Mode::empty());
+        let mut volumes = Volumes {
+            ballast: ballast.during("create the disk")?.into(),
+            directory,
+            disk,
+            memory,
+            size,
+            is_full: Cell::new(false),
+            files: BTreeMap::new(),
+            imports: Imports::new(),
+        };
+        volumes.ballast.write_all(&[0]).during("create the disk")?;
+        volumes.reset_disk(host, boot)?;
+        volumes.reset_memory(host, boot)?;
+        Ok(volumes)
+    }
+
+    /// The tmpfs that contains `srv`, `tmp` and `var`.
+    pub(crate) fn disk(&self) -> &Path {
+        self.disk.path()
+    }
+
+    /// The tmpfs that contains `run` and `shm`.
+    pub(crate) fn memory(&self) -> &Path {
+        self.memory.path()
+    }
+
+    /// Gives the disk the contents of a new one.
+    pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
+        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        self.with_free_space(|volumes| {
+            create_disk_layout(&volumes.disk, host, owner).during("create the disk")?;
+            volumes.files.clear();
+            volumes.imports.retain(|path, _| in_memory(path).is_some());
+            volumes.install(host, boot).map(drop)
+        })
+    }
+
+    /// Empties `/run` and `/dev/shm`.
+    pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
+        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        create_memory_layout(&self.memory, host).during("create /run")?;
+        for (path, import) in &self.imports {
+            if let Some(relative) = in_memory(path) {
+                create_import(&self.memory, &relative, path, import, owner)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies what has changed since the previous boot, and returns the paths that this created,
+    /// replaced or removed. They are relative to the disk, and parents precede their children.
+    pub(crate) fn update(&mut self, host: &Host, boot: &Boot) -> Result<Vec<PathBuf>, Error> {
+        self.with_free_space(|volumes| volumes.install(host, boot))
+    }
+
+    /// Shrinks the disk to what it contains now, or restores its size.
+    pub(crate) fn set_full(&self, is_full: bool) -> Result<(), Error> {
+        let mut size = self.size;
+        if is_full {
+            let usage = rustix::fs::statvfs(self.disk()).during("measure the disk")?;
+            size = (usage.f_blocks - usage.f_bfree) * usage.f_frsize;
+        }
+        rustix::mount::mount_remount(self.disk(), mounts::FLAGS, format!("size={size}"))
+            .during("resize the disk")?;
+        self.is_full.set(is_full);
+        Ok(())
+    }
+
+    /// The host paths that each boot binds read-only, at the same path.
+    pub(super) fn binds(&self) -> impl Iterator<Item = &Path> {
+        let binds = self.imports.iter().filter(|(_, import)| matches!(import, Import::Bind { .. }));
+        binds.map(|(path, _)| path.as_path())
+    }
+
+    fn with_free_space<T>(
+        &mut self,
+        change: impl FnOnce(&mut Volumes) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        if !self.is_full.get() {
+            return change(self);
+        }
+        self.set_full(false)?;
+        let result = change(self);
+        self.set_full(true)?;
+        result
+    }
+
+    fn install(&mut self, host: &Host, boot: &Boot) -> Result<Vec<PathBuf>, Error> {
+        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        let mut changed = self.install_files(boot, owner)?;
+        for (path, import) in imports::select(&boot.referenced, &host.trees) {
+            let is_new = match (self.imports.get(&path), &import) {
+                (None, _) | (Some(Import::Bind { .. }), Import::Directory { .. }) => true,
+                (Some(_), _) => false,
+            };
+            let hides_file = |name: &String| Path::new("/srv").join(name).starts_with(&path);
+            if !is_new || self.files.keys().any(hides_file) {
+                continue;
+            }
+            if let Some(relative) = in_memory(&path) {
+                create_import(&self.memory, &relative, &path, &import, owner)?;
+            } else {
+                let relative: PathBuf = path.components().skip(1).collect();
+                if create_import(&self.disk, &relative, &path, &import, owner)? {
+                    changed.push(relative);
+                }
+            }
+            self.imports.insert(path, import);
+        }
+        Ok(changed)
+    }
+
+    fn install_files(&mut self, boot: &Boot, owner: Owner) -> Result<Vec<PathBuf>, Error> {
+        let files: BTreeMap<_, _> = boot.files.iter().cloned().collect();
+        let mut changed = Vec::new();
+        for name in self.files.keys().filter(|name| !files.contains_key(*name)) {
+            let path = Path::new("srv").join(name);
+            if self.disk.remove_file(&path) {
+                changed.push(path);
+            }
+        }
+        for (name, contents) in &files {
+            if self.files.get(name) == Some(contents) {
+                continue;
+            }
+            let path = Path::new("srv").join(name);
+            let mut parent = PathBuf::new();
+            for component in path.parent().into_iter().flat_map(Path::components) {
+                parent.push(component);
+                if self.disk.create_directory(&parent, 0o755, owner).is_ok() {
+                    changed.push(parent.clone());
+                }
+            }
+            self.disk.remove_file(&path);
+            let mode = if contents.starts_with(b"#!") { 0o755 } else { 0o644 };
+            let file = self.disk.create_file(&path, mode, owner);
+            file.and_then(|mut file| file.write_all(contents))
+                .during(format_args!("write /srv/{name}"))?;
+            changed.push(path);
+        }
+        self.files = files;
+        Ok(changed)
+    }
+}
+
+fn create_disk_layout(disk: &Tree, host: &Host, owner: Owner) -> io::Result<()> {
+    disk.clear()?;
+    disk.create_directory(Path::new("srv"), 0o755, owner)?;
+    disk.create_directory(Path::new("tmp"), 0o1777, Owner::default())?;
+    disk.create_directory(Path::new("var"), 0o755, Owner::default())?;
+    host.var.create_in(disk)?;
+    match disk.create_directory(Path::new("var/tmp"), 0o1777, Owner::default()) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(()),
+        result => result,
+    }
+}
+
+fn create_memory_layout(memory: &Tree, host: &Host) -> io::Result<()> {
+    memory.clear()?;
+    memory.create_directory(Path::new("run"), 0o755, Owner::default())?;
+    memory.create_directory(Path::new("shm"), 0o1777, Owner::default())?;
+    host.run.create_in(memory)
+}
+
+/// Converts a node's path to one that is relative to [`Volumes::memory`], if it is there.
+fn in_memory(path: &Path) -> Option<PathBuf> {
+    if path.starts_with("/run") {
+        return Some(path.components().skip(1).collect());
+    }
+    path.strip_prefix("/dev").ok().map(Path::to_owned)
+}
+
+/// Creates a copy or a mount point, unless the node has its own file there. Returns whether it did.
+fn create_import(
+    tree: &Tree,
+    path: &Path,
+    source: &Path,
+    import: &Import,
+    owner: Owner,
+) -> Result<bool, Error> {
+    let created = match import {
+        Import::Directory { mode } => tree.create_directory(path, *mode, owner),
+        Import::Symlink { target } => tree.create_symlink(path, target, owner),
+        Import::Bind { is_directory: true } => tree.create_directory(path, 0o755, owner),
+        Import::Bind { is_directory: false } => tree.create_file(path, 0o644, owner).map(drop),
+        Import::Copy { mode } => {
+            // The file may be unreadable, or another process may have removed it.
+            let Ok(contents) = fs::read(source) else { return Ok(false) };
+            tree.create_file(path, *mode, owner).and_then(|mut file| file.write_all(&contents))
+        }
+    };
+    match created.as_ref().map_err(io::Error::kind) {
+        Err(ErrorKind::AlreadyExists | ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(false),
+        _ => created.map(|()| true).during(format_args!("copy {}", source.display())),
+    }
+}
