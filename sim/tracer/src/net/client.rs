@@ -1,0 +1,94 @@
+//! The connections of the simulator's clients, which are sockets in the stack of their server.
+
+use super::socket::{Owner, Socket, State};
+use super::{Protocol, SocketId, Stack};
+use crate::ipc::{ClientAction, ClientEvent, ClientId};
+use std::collections::BTreeMap;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+#[derive(Debug, Default)]
+pub(super) struct Clients {
+    sockets: BTreeMap<ClientId, SocketId>,
+    events: Vec<(ClientId, ClientEvent)>,
+    /// The index of the `Data` event that takes each client's further bytes.
+    data_events: BTreeMap<ClientId, usize>,
+}
+
+impl Clients {
+    pub(super) fn connected(&mut self, client: ClientId) {
+        self.events.push((client, ClientEvent::Connected));
+    }
+
+    fn received(&mut self, client: ClientId, bytes: Vec<u8>) {
+        let index = *self.data_events.entry(client).or_insert(self.events.len());
+        match self.events.get_mut(index) {
+            Some((_, ClientEvent::Data(earlier))) => earlier.extend(bytes),
+            _ => self.events.push((client, ClientEvent::Data(bytes))),
+        }
+    }
+
+    fn remove(&mut self, client: ClientId) {
+        self.sockets.remove(&client);
+        self.data_events.remove(&client);
+    }
+}
+
+impl Stack {
+    /// Ignores actions on a closed connection: the client may not have seen `Closed` yet.
+    pub(crate) fn client(&mut self, client: ClientId, action: ClientAction) {
+        match (action, self.clients.sockets.get(&client).copied()) {
+            (ClientAction::Connect { from, port }, old) => {
+                assert!(old.is_none(), "{client:?} is already connected");
+                self.connect_client(client, from, SocketAddrV4::new(self.address, port));
+            }
+            (ClientAction::Send(bytes), Some(id)) => self.write(id, &bytes),
+            (ClientAction::Reset, Some(id)) => {
+                self.clients.remove(client);
+                self.sockets[id].options.reset_on_close = true;
+                self.orphan(id);
+            }
+            (_, None) => {}
+        }
+        self.deliver_loopback();
+    }
+
+    pub(crate) fn take_client_events(&mut self) -> Vec<(ClientId, ClientEvent)> {
+        self.clients.data_events.clear();
+        std::mem::take(&mut self.clients.events)
+    }
+
+    fn connect_client(&mut self, client: ClientId, from: Ipv4Addr, server: SocketAddrV4) {
+        assert!(self.is_in_stack(from), "the client address {from} is outside 10.1.0.0/16");
+        let is_free = |stack: &Stack, port| {
+            let local = SocketAddrV4::new(from, port);
+            !stack.tuples.contains_key(&(local, server))
+                && !stack.tuples.contains_key(&(server, local))
+        };
+        let Some(port) = self.ephemeral_port(Protocol::Tcp, is_free) else {
+            return self.clients.events.push((client, ClientEvent::Closed));
+        };
+        let mut socket = Socket::new(Protocol::Tcp, false, Owner::Client(client));
+        socket.local = SocketAddrV4::new(from, port);
+        socket.options.receive_buffer = usize::MAX / 4;
+        let id = self.sockets.insert(socket);
+        self.clients.sockets.insert(client, id);
+        self.start_handshake(id, server);
+    }
+
+    /// If the socket is a client's, reads it and closes it at the end of the stream. This happens
+    /// at once, because the server may be waiting for the client's FIN.
+    pub(super) fn serve_client(&mut self, id: SocketId) {
+        let socket = &mut self.sockets[id];
+        let Owner::Client(client) = socket.owner else { return };
+        if socket.receiver.available() > 0 {
+            let bytes = socket.receiver.peek(usize::MAX);
+            socket.receiver.consume(bytes.len());
+            self.clients.received(client, bytes);
+        }
+        if socket.receiver.finished || socket.state == State::Closed {
+            self.clients.remove(client);
+            self.clients.events.push((client, ClientEvent::Closed));
+            self.orphan(id);
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! The errors of socket operations.
+
+/// The discriminants are the errno values of Linux.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum NetError {
+    WouldBlock = 11,
+    Invalid = 22,
+    BrokenPipe = 32,
+    DestinationRequired = 89,
+    MessageSize = 90,
+    NotSupported = 95,
+    AddressInUse = 98,
+    AddressNotAvailable = 99,
+    NetworkUnreachable = 101,
+    Aborted = 103,
+    Reset = 104,
+    IsConnected = 106,
+    NotConnected = 107,
+    TimedOut = 110,
+    Refused = 111,
+    Already = 114,
+    InProgress = 115,
+}

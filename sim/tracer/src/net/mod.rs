@@ -1,0 +1,35 @@
+//! The IPv4 network stack of one node: TCP and UDP, in virtual time and without I/O.
+//!
+//! Every message between nodes is an event of the simulator, which costs CPU time and appears in
+//! reports. So the stack coalesces writes, delays ACKs, and bundles the segments for one host.
+
+mod address;
+mod client;
+mod errno;
+mod outbox;
+mod packet;
+mod proc;
+mod receiver;
+mod sender;
+mod socket;
+mod stack;
+mod tcp;
+mod tcp_input;
+mod tcp_output;
+mod tcp_timer;
+#[cfg(test)]
+mod tests;
+mod udp;
+
+pub(crate) use address::is_group_address;
+pub(crate) use errno::NetError;
+pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
+pub(crate) use socket::{Options, Protocol, SocketId};
+pub(crate) use stack::{Stack, Status};
+
+/// One second, in nanoseconds.
+const SECOND: u64 = 1_000_000_000;
+
+/// The maximum segment size of Ethernet with TCP timestamps. Segments may be larger, as with
+/// segmentation offload.
+pub(crate) const MSS: usize = 1448;

@@ -1,0 +1,56 @@
+//! Groups the packets for other nodes into messages.
+
+use super::Packet;
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+
+/// The most payload of one message, in bytes.
+pub(super) const MAX_MESSAGE: usize = 64 << 10;
+
+#[derive(Debug)]
+struct OpenMessage {
+    index: usize,
+    payload: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    messages: Vec<Vec<Packet>>,
+    /// The message that takes the next segment for each host.
+    open: BTreeMap<Ipv4Addr, OpenMessage>,
+}
+
+impl Outbox {
+    pub(super) fn push(&mut self, packet: Packet) {
+        if !matches!(packet, Packet::Tcp(_)) {
+            self.messages.push(vec![packet]);
+            return;
+        }
+        let (host, length) = (*packet.destination().ip(), packet.payload().len());
+        match self.open.get_mut(&host) {
+            Some(open) if open.payload + length <= MAX_MESSAGE => {
+                open.payload += length;
+                self.messages[open.index].push(packet);
+            }
+            _ => {
+                self.open.insert(host, OpenMessage { index: self.messages.len(), payload: length });
+                self.messages.push(vec![packet]);
+            }
+        }
+    }
+
+    /// Makes the next segment for `host` start a new message.
+    pub(super) fn seal(&mut self, host: Ipv4Addr) {
+        self.open.remove(&host);
+    }
+
+    /// Returns the hosts for which there is a message with TCP segments.
+    pub(super) fn tcp_hosts(&self) -> Vec<Ipv4Addr> {
+        self.open.keys().copied().collect()
+    }
+
+    pub(super) fn take(&mut self) -> Vec<Vec<Packet>> {
+        self.open.clear();
+        std::mem::take(&mut self.messages)
+    }
+}

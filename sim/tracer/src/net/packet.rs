@@ -1,0 +1,149 @@
+//! The packets that nodes exchange, and the parameters of TCP.
+
+use serde::{Deserialize, Serialize};
+use std::net::SocketAddrV4;
+
+/// An IPv4 packet. The network may lose, delay, reorder or duplicate it.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Packet {
+    /// A TCP segment.
+    Tcp(Segment),
+    /// A UDP datagram.
+    Udp(Datagram),
+    /// The ICMP reply to a datagram for a closed port.
+    PortUnreachable {
+        /// The closed port.
+        source: SocketAddrV4,
+        /// The sender of the datagram.
+        destination: SocketAddrV4,
+    },
+}
+
+impl Packet {
+    /// Returns the address of the sender.
+    #[must_use]
+    pub fn source(&self) -> SocketAddrV4 {
+        match self {
+            Packet::Tcp(Segment { source, .. })
+            | Packet::Udp(Datagram { source, .. })
+            | Packet::PortUnreachable { source, .. } => *source,
+        }
+    }
+
+    /// Returns the address of the receiver.
+    #[must_use]
+    pub fn destination(&self) -> SocketAddrV4 {
+        match self {
+            Packet::Tcp(Segment { destination, .. })
+            | Packet::Udp(Datagram { destination, .. })
+            | Packet::PortUnreachable { destination, .. } => *destination,
+        }
+    }
+
+    /// Returns the application's bytes.
+    #[must_use]
+    pub fn payload(&self) -> &[u8] {
+        match self {
+            Packet::Tcp(Segment { payload, .. }) | Packet::Udp(Datagram { payload, .. }) => payload,
+            Packet::PortUnreachable { .. } => &[],
+        }
+    }
+}
+
+/// A TCP segment. Sequence numbers count the bytes of the stream from 0, and a FIN counts as one.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Segment {
+    pub(super) source: SocketAddrV4,
+    pub(super) destination: SocketAddrV4,
+    pub(super) connection: ConnectionId,
+    pub(super) kind: SegmentKind,
+    pub(super) sequence: u64,
+    pub(super) ack: u64,
+    /// How long the ACK was held back, in nanoseconds. The RTT estimate excludes it.
+    pub(super) ack_delay: u64,
+    /// The first sequence number beyond the receive window.
+    pub(super) window_end: u64,
+    /// Whether this is a keepalive or window probe, which asks for an immediate ACK.
+    pub(super) probe: bool,
+    pub(super) payload: Vec<u8>,
+}
+
+impl Segment {
+    /// Returns the purpose of the segment.
+    #[must_use]
+    pub fn kind(&self) -> SegmentKind {
+        self.kind
+    }
+
+    /// Creates an empty segment in the opposite direction, for a sender that has no socket.
+    pub(super) fn reply(&self, kind: SegmentKind) -> Segment {
+        Segment {
+            source: self.destination,
+            destination: self.source,
+            connection: self.connection,
+            kind,
+            sequence: self.ack,
+            ack: 0,
+            ack_delay: 0,
+            window_end: 0,
+            probe: false,
+            payload: Vec::new(),
+        }
+    }
+}
+
+/// Distinguishes connections between the same two ports, as initial sequence numbers do. Each end
+/// chooses one half at random, so that old duplicates cannot replay a connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(super) struct ConnectionId {
+    pub(super) client: u32,
+    /// Zero in a SYN.
+    pub(super) server: u32,
+}
+
+/// The purpose of a TCP segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum SegmentKind {
+    /// Requests a connection.
+    Syn,
+    /// Accepts a connection.
+    SynAck,
+    /// Carries bytes of the stream.
+    Data,
+    /// Ends the stream in one direction.
+    Fin,
+    /// Refuses or aborts a connection.
+    Reset,
+    /// Only acknowledges, updates the window or probes the peer.
+    Ack,
+}
+
+/// A UDP datagram.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Datagram {
+    pub(crate) source: SocketAddrV4,
+    pub(crate) destination: SocketAddrV4,
+    pub(crate) payload: Vec<u8>,
+}
+
+/// The parameters of TCP. The default times are those of Linux.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TcpSettings {
+    /// The minimum retransmission timeout, in nanoseconds.
+    pub retransmit: u64,
+    /// How long data may stay unacknowledged before the connection fails, in nanoseconds.
+    pub timeout: u64,
+    /// The most unacknowledged segments of one connection.
+    pub max_in_flight: u32,
+}
+
+impl Default for TcpSettings {
+    fn default() -> TcpSettings {
+        TcpSettings { retransmit: 200_000_000, timeout: 924_600_000_000, max_in_flight: 1000 }
+    }
+}

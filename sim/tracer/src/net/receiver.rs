@@ -1,0 +1,93 @@
+//! The receiving half of a TCP connection: reassembly and the receive window.
+
+use super::MSS;
+use std::collections::{BTreeMap, VecDeque};
+
+#[derive(Debug, Default)]
+pub(super) struct Receiver {
+    /// The bytes that the program has not read. They end at `next`.
+    buffer: VecDeque<u8>,
+    next: u64,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
+    fin: Option<u64>,
+    advertised_ack: u64,
+    /// Never decreases, so reordered segments cannot shrink the window.
+    window_end: u64,
+    /// Whether the FIN and everything before it have arrived.
+    pub(super) finished: bool,
+    pub(super) last_arrival: u64,
+}
+
+impl Receiver {
+    pub(super) fn available(&self) -> usize {
+        self.buffer.len()
+    }
+
+    pub(super) fn next(&self) -> u64 {
+        self.next
+    }
+
+    /// Stores data or a FIN. Returns whether it calls for an immediate ACK.
+    pub(super) fn insert(&mut self, sequence: u64, payload: Vec<u8>, fin: bool, now: u64) -> bool {
+        let unexpected = sequence != self.next || self.finished || !self.out_of_order.is_empty();
+        self.last_arrival = now;
+        if fin {
+            self.fin = Some(sequence);
+        } else if sequence <= self.next {
+            self.append(sequence, &payload);
+        } else {
+            let stored = self.out_of_order.entry(sequence).or_default();
+            if payload.len() > stored.len() {
+                *stored = payload;
+            }
+        }
+        while let Some(entry) = self.out_of_order.first_entry()
+            && *entry.key() <= self.next
+        {
+            let (sequence, payload) = entry.remove_entry();
+            self.append(sequence, &payload);
+        }
+        self.finished = self.fin == Some(self.next);
+        unexpected || self.next.saturating_sub(self.advertised_ack) >= 2 * MSS as u64
+    }
+
+    fn append(&mut self, sequence: u64, payload: &[u8]) {
+        let new = payload.get((self.next - sequence) as usize..).unwrap_or_default();
+        self.buffer.extend(new);
+        self.next += new.len() as u64;
+    }
+
+    pub(super) fn peek(&self, limit: usize) -> Vec<u8> {
+        copy_range(&self.buffer, 0, limit.min(self.buffer.len()))
+    }
+
+    pub(super) fn consume(&mut self, count: usize) {
+        self.buffer.drain(..count);
+    }
+
+    fn possible_window_end(&self, capacity: usize) -> u64 {
+        self.window_end.max(self.next - self.buffer.len() as u64 + capacity as u64)
+    }
+
+    /// Returns the ACK and the end of the window for an outgoing segment.
+    pub(super) fn advertise(&mut self, capacity: usize) -> (u64, u64) {
+        self.advertised_ack = self.next + u64::from(self.finished);
+        self.window_end = self.possible_window_end(capacity);
+        (self.advertised_ack, self.window_end)
+    }
+
+    /// Whether reading has at least doubled a window that was half used, as Linux requires.
+    pub(super) fn needs_window_update(&self, capacity: usize) -> bool {
+        let known = self.window_end.saturating_sub(self.next) as usize;
+        let gain = (self.possible_window_end(capacity) - self.window_end) as usize;
+        !self.finished && known <= capacity / 2 && gain >= known.max(MSS.min(capacity / 2))
+    }
+}
+
+pub(super) fn copy_range(buffer: &VecDeque<u8>, start: usize, length: usize) -> Vec<u8> {
+    let (front, back) = buffer.as_slices();
+    let (end, split) = (start + length, front.len());
+    let front = &front[start.min(split)..end.min(split)];
+    let back = &back[start.saturating_sub(split)..end.saturating_sub(split)];
+    [front, back].concat()
+}

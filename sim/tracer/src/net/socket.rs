@@ -1,0 +1,273 @@
+//! The state of one socket, and its readiness.
+
+use super::packet::{ConnectionId, Datagram, Segment, SegmentKind};
+use super::receiver::Receiver;
+use super::sender::Sender;
+use super::{NetError, SECOND};
+use crate::ipc::ClientId;
+use std::collections::{BTreeMap, VecDeque};
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+pub(super) const IN: u32 = 0x1;
+pub(super) const OUT: u32 = 0x4;
+pub(super) const ERR: u32 = 0x8;
+pub(super) const HUP: u32 = 0x10;
+pub(super) const RDHUP: u32 = 0x2000;
+pub(super) const STATE_CHANGE: u32 = IN | OUT | ERR | HUP | RDHUP;
+
+pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
+
+/// `net.core.rmem_max` and `wmem_max`, which are also the default buffer sizes of UDP.
+const BUFFER_MAX: usize = 212_992;
+
+/// Identifies a socket of one stack. Ids are not reused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct SocketId(pub(super) u64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Protocol {
+    Tcp,
+    Udp,
+}
+
+/// The options of a socket. An accepted socket inherits those of its listener. Times are in
+/// nanoseconds.
+#[derive(Clone, Debug)]
+pub(crate) struct Options {
+    pub(crate) reuse_address: bool,
+    pub(crate) reuse_port: bool,
+    pub(crate) v6_only: bool,
+    pub(crate) keepalive: bool,
+    pub(crate) keepalive_idle: u64,
+    pub(crate) keepalive_interval: u64,
+    pub(crate) keepalive_count: u32,
+    pub(crate) syn_retries: u32,
+    pub(crate) user_timeout: Option<u64>,
+    /// `SO_LINGER` with a time of zero.
+    pub(crate) reset_on_close: bool,
+    pub(crate) send_buffer: usize,
+    pub(crate) receive_buffer: usize,
+    pub(crate) receive_low_water: usize,
+    /// Values that the stack itself does not use, by level and name.
+    pub(crate) stored: BTreeMap<(i32, i32), Vec<u8>>,
+}
+
+impl Options {
+    fn new(protocol: Protocol) -> Options {
+        let buffer = if protocol == Protocol::Tcp { 1 << 20 } else { BUFFER_MAX };
+        Options {
+            reuse_address: false,
+            reuse_port: false,
+            v6_only: false,
+            keepalive: false,
+            keepalive_idle: 7200 * SECOND,
+            keepalive_interval: 75 * SECOND,
+            keepalive_count: 9,
+            syn_retries: 6,
+            user_timeout: None,
+            reset_on_close: false,
+            send_buffer: buffer,
+            receive_buffer: buffer,
+            receive_low_water: 1,
+            stored: BTreeMap::new(),
+        }
+    }
+
+    /// Applies `SO_SNDBUF`, which Linux limits and then doubles.
+    pub(crate) fn request_send_buffer(&mut self, size: usize) {
+        self.send_buffer = (size.min(BUFFER_MAX) * 2).max(4608);
+    }
+
+    /// Applies `SO_RCVBUF`, which Linux limits and then doubles.
+    pub(crate) fn request_receive_buffer(&mut self, size: usize) {
+        self.receive_buffer = (size.min(BUFFER_MAX) * 2).max(2304);
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Owner {
+    Program,
+    /// The connection has not been accepted from this listener yet.
+    Listener(SocketId),
+    /// The program has closed the socket, which is still finishing its connection.
+    Orphan {
+        since: u64,
+    },
+    Client(ClientId),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum State {
+    /// Also the state of every UDP socket.
+    Closed,
+    Listen,
+    SynSent,
+    SynReceived,
+    /// ESTABLISHED and the closing states, which the sender and the receiver distinguish.
+    Open,
+}
+
+/// What `connect` has told the program so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    Unconnected,
+    Connecting,
+    Connected,
+}
+
+#[derive(Debug)]
+pub(super) struct Socket {
+    pub(super) protocol: Protocol,
+    pub(super) ipv6: bool,
+    pub(super) options: Options,
+    pub(super) owner: Owner,
+    pub(super) local: SocketAddrV4,
+    /// The argument of `bind`. Disconnecting keeps only the parts that it specifies.
+    pub(super) requested: SocketAddrV4,
+    pub(super) peer: Option<SocketAddrV4>,
+    pub(super) error: Option<NetError>,
+    pub(super) read_shut: bool,
+    pub(super) write_shut: bool,
+    /// The socket's entry in the stack's timer queue.
+    pub(super) deadline: Option<u64>,
+
+    pub(super) state: State,
+    pub(super) phase: Phase,
+    pub(super) connection: ConnectionId,
+    pub(super) outgoing: bool,
+    /// Whether the peer is in the same stack, so that segments arrive at once and are never lost.
+    pub(super) loopback: bool,
+    pub(super) sender: Sender,
+    pub(super) receiver: Receiver,
+    /// Whether this end shut down before the peer did, and so passes through TIME_WAIT.
+    pub(super) closed_first: bool,
+    /// Whether the program is owed an `OUT` edge.
+    pub(super) lacked_room: bool,
+    pub(super) last_heard: u64,
+    pub(super) keepalive_probes: u32,
+    pub(super) last_keepalive: u64,
+
+    pub(super) backlog: usize,
+    pub(super) accept_queue: VecDeque<SocketId>,
+
+    pub(super) datagrams: VecDeque<Datagram>,
+    /// The part of the receive buffer that `datagrams` occupy.
+    pub(super) datagram_bytes: usize,
+}
+
+impl Socket {
+    pub(super) fn new(protocol: Protocol, ipv6: bool, owner: Owner) -> Socket {
+        Socket {
+            protocol,
+            ipv6,
+            options: Options::new(protocol),
+            owner,
+            local: UNBOUND,
+            requested: UNBOUND,
+            peer: None,
+            error: None,
+            read_shut: false,
+            write_shut: false,
+            deadline: None,
+            state: State::Closed,
+            phase: Phase::Unconnected,
+            connection: ConnectionId::default(),
+            outgoing: false,
+            loopback: false,
+            sender: Sender::default(),
+            receiver: Receiver::default(),
+            closed_first: false,
+            lacked_room: false,
+            last_heard: 0,
+            keepalive_probes: 0,
+            last_keepalive: 0,
+            backlog: 0,
+            accept_queue: VecDeque::new(),
+            datagrams: VecDeque::new(),
+            datagram_bytes: 0,
+        }
+    }
+
+    pub(super) fn remote(&self) -> SocketAddrV4 {
+        self.peer.unwrap_or(UNBOUND)
+    }
+
+    pub(super) fn is_connecting(&self) -> bool {
+        matches!(self.state, State::SynSent | State::SynReceived)
+    }
+
+    pub(super) fn is_established(&self) -> bool {
+        self.state == State::Open && !self.sender.closed && !self.receiver.finished
+    }
+
+    pub(super) fn room(&self) -> usize {
+        self.options.send_buffer.saturating_sub(self.sender.queued())
+    }
+
+    /// Linux reports a socket as writable once a third of its send buffer is free.
+    pub(super) fn is_writable(&self) -> bool {
+        self.room() >= self.sender.queued() / 2
+    }
+
+    /// Follows `tcp_poll` and `udp_poll` of Linux.
+    pub(super) fn readiness(&self) -> u32 {
+        let bits = |condition: bool, bits: u32| if condition { bits } else { 0 };
+        if self.state == State::Listen {
+            return bits(!self.accept_queue.is_empty(), IN);
+        }
+        let common = bits(self.error.is_some(), ERR)
+            | bits(self.read_shut, IN | RDHUP)
+            | bits(self.read_shut && self.write_shut, HUP);
+        if self.protocol == Protocol::Udp {
+            return common | OUT | bits(!self.datagrams.is_empty(), IN);
+        }
+        if self.is_connecting() {
+            return common;
+        }
+        common
+            | bits(self.state == State::Closed, HUP)
+            | bits(self.receiver.available() >= self.low_water(), IN)
+            | bits(self.write_shut || self.is_writable(), OUT)
+    }
+
+    /// `SO_RCVLOWAT`, limited to what the window is sure to admit.
+    pub(super) fn low_water(&self) -> usize {
+        self.options.receive_low_water.clamp(1, self.options.receive_buffer / 2)
+    }
+
+    /// Returns the state as `/proc/net/tcp` and `TCP_INFO` number it.
+    pub(super) fn linux_state(&self) -> u8 {
+        match self.state {
+            State::Closed if self.protocol == Protocol::Udp && self.peer.is_some() => 1,
+            State::Closed => 7,
+            State::Listen => 10,
+            State::SynSent => 2,
+            State::SynReceived => 3,
+            State::Open => match (self.sender.closed, self.receiver.finished) {
+                (false, false) => 1,                             // ESTABLISHED
+                (true, false) if self.sender.is_finished() => 5, // FIN_WAIT2
+                (true, false) => 4,                              // FIN_WAIT1
+                (false, true) => 8,                              // CLOSE_WAIT
+                (true, true) if self.closed_first => 11,         // CLOSING
+                (true, true) => 9,                               // LAST_ACK
+            },
+        }
+    }
+
+    /// Creates an empty segment that acknowledges everything received and advertises the window.
+    pub(super) fn segment(&mut self, kind: SegmentKind, now: u64) -> Segment {
+        let (ack, window_end) = self.receiver.advertise(self.options.receive_buffer);
+        Segment {
+            source: self.local,
+            destination: self.remote(),
+            connection: self.connection,
+            kind,
+            sequence: self.sender.next(),
+            ack,
+            ack_delay: now - self.receiver.last_arrival,
+            window_end,
+            probe: false,
+            payload: Vec::new(),
+        }
+    }
+}

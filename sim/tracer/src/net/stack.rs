@@ -1,0 +1,317 @@
+//! The tables of a stack, its interface to the simulator, and the calls common to TCP and UDP.
+
+use super::client::Clients;
+use super::outbox::Outbox;
+use super::socket::{Owner, Socket, State};
+use super::tcp_output::DelayedAcks;
+use super::tcp_timer::TimeWaits;
+use super::{NetError, Options, Packet, Protocol, SocketId, TcpSettings};
+use crate::ipc::Connection;
+use crate::random::Random;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::mem::take;
+use std::net::{Ipv4Addr, SocketAddrV4};
+use std::ops::{Index, IndexMut};
+
+/// The local and the remote address of a connection.
+pub(super) type Tuple = (SocketAddrV4, SocketAddrV4);
+
+/// Indexing panics for a socket that has been freed.
+#[derive(Debug, Default)]
+pub(super) struct Sockets {
+    pub(super) all: BTreeMap<SocketId, Box<Socket>>,
+    created: u64,
+}
+
+impl Sockets {
+    pub(super) fn insert(&mut self, socket: Socket) -> SocketId {
+        self.created += 1;
+        self.all.insert(SocketId(self.created), Box::new(socket));
+        SocketId(self.created)
+    }
+}
+
+impl Index<SocketId> for Sockets {
+    type Output = Socket;
+
+    fn index(&self, id: SocketId) -> &Socket {
+        self.all.get(&id).expect("a socket is not used after it is freed")
+    }
+}
+
+impl IndexMut<SocketId> for Sockets {
+    fn index_mut(&mut self, id: SocketId) -> &mut Socket {
+        self.all.get_mut(&id).expect("a socket is not used after it is freed")
+    }
+}
+
+/// A snapshot of a socket, for `getsockname`, `getsockopt` and `ioctl`. Times are in nanoseconds.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Status {
+    pub(crate) protocol: Protocol,
+    pub(crate) ipv6: bool,
+    pub(crate) local: SocketAddrV4,
+    /// Present only while the socket is connected.
+    pub(crate) peer: Option<SocketAddrV4>,
+    pub(crate) listening: bool,
+    /// `TCP_ESTABLISHED` and so on.
+    pub(crate) state: u8,
+    /// The unread bytes of a stream, or the length of the next datagram.
+    pub(crate) readable: usize,
+    pub(crate) unacknowledged: usize,
+    pub(crate) unsent: usize,
+    pub(crate) backoff: u32,
+    pub(crate) rto: u64,
+    pub(crate) rtt: u64,
+    pub(crate) rtt_variance: u64,
+    pub(crate) congestion_window: u64,
+    pub(crate) accept_queue: usize,
+    pub(crate) backlog: usize,
+}
+
+#[derive(Debug)]
+pub(crate) struct Stack {
+    pub(super) address: Ipv4Addr,
+    pub(super) settings: TcpSettings,
+    pub(super) random: Random,
+    seed: u64,
+    pub(super) now: u64,
+    pub(super) sockets: Sockets,
+    /// The sockets that reserve a port. Accepted sockets and orphans do not.
+    pub(super) ports: BTreeSet<(Protocol, u16, SocketId)>,
+    pub(super) port_counter: u64,
+    pub(super) tuples: BTreeMap<Tuple, SocketId>,
+    pub(super) time_waits: TimeWaits,
+    pub(super) timers: BTreeSet<(u64, SocketId)>,
+    /// The sockets that may have something to send at the end of the request.
+    pub(super) pending_output: BTreeSet<SocketId>,
+    pub(super) delayed_acks: DelayedAcks,
+    pub(super) outbox: Outbox,
+    /// Packets for this stack. Every call that adds some delivers them before it returns.
+    loopback: VecDeque<Packet>,
+    pub(super) clients: Clients,
+    events: Vec<(SocketId, u32)>,
+    pub(super) listening: Vec<u16>,
+    connections: BTreeMap<SocketId, Connection>,
+    connections_changed: bool,
+}
+
+impl Stack {
+    pub(crate) fn new(address: Ipv4Addr, settings: TcpSettings, seed: u64) -> Stack {
+        let mut random = Random::new(seed);
+        Stack {
+            address,
+            // With zero, a timer would never advance or nothing would ever be sent.
+            settings: TcpSettings {
+                retransmit: settings.retransmit.max(1),
+                max_in_flight: settings.max_in_flight.max(1),
+                ..settings
+            },
+            port_counter: random.below(1 << 32),
+            random,
+            seed,
+            now: 0,
+            sockets: Sockets::default(),
+            ports: BTreeSet::new(),
+            tuples: BTreeMap::new(),
+            time_waits: TimeWaits::default(),
+            timers: BTreeSet::new(),
+            pending_output: BTreeSet::new(),
+            delayed_acks: DelayedAcks::default(),
+            outbox: Outbox::default(),
+            loopback: VecDeque::new(),
+            clients: Clients::default(),
+            events: Vec::new(),
+            listening: Vec::new(),
+            connections: BTreeMap::new(),
+            connections_changed: false,
+        }
+    }
+
+    pub(crate) fn address(&self) -> Ipv4Addr {
+        self.address
+    }
+
+    /// Hashes a peer's address with the seed, so that all packets of a flow get the same value.
+    pub(super) fn flow_hash(&self, peer: SocketAddrV4) -> u32 {
+        let flow = u64::from(peer.ip().to_bits()) << 16 | u64::from(peer.port());
+        Random::new(self.seed ^ flow).next() as u32
+    }
+
+    /// Advances the monotonic clock, and fires the timers that are due.
+    pub(crate) fn set_time(&mut self, now: u64) {
+        self.now = self.now.max(now);
+        self.time_waits.expire(self.now);
+        while let Some(&(deadline, id)) = self.timers.first()
+            && deadline <= self.now
+        {
+            self.fire_timer(id);
+            self.deliver_loopback();
+        }
+    }
+
+    /// Returns when the stack next needs to run. [`Stack::take_packets`] starts timers, so call
+    /// that first.
+    pub(crate) fn next_deadline(&self) -> Option<u64> {
+        let timer = self.timers.first().map(|&(deadline, _)| deadline);
+        timer.into_iter().chain(self.delayed_acks.next_deadline()).min()
+    }
+
+    pub(crate) fn receive(&mut self, packet: Packet) {
+        if *packet.destination().ip() == self.address {
+            self.loopback.push_back(packet);
+            self.deliver_loopback();
+        }
+    }
+
+    pub(super) fn emit(&mut self, packet: Packet) {
+        if self.is_in_stack(*packet.destination().ip()) {
+            self.loopback.push_back(packet);
+        } else {
+            self.outbox.push(packet);
+        }
+    }
+
+    pub(super) fn deliver_loopback(&mut self) {
+        while let Some(packet) = self.loopback.pop_front() {
+            match packet {
+                Packet::Tcp(segment) => self.receive_segment(segment),
+                Packet::Udp(datagram) => self.receive_datagram(datagram),
+                Packet::PortUnreachable { source, destination } => {
+                    self.receive_port_unreachable(destination, source);
+                }
+            }
+        }
+    }
+
+    /// Returns the messages for other nodes. Call it once, at the end of a request.
+    pub(crate) fn take_packets(&mut self) -> Vec<Vec<Packet>> {
+        for id in take(&mut self.pending_output) {
+            self.transmit(id);
+        }
+        self.send_delayed_acks();
+        self.outbox.take()
+    }
+
+    pub(super) fn notify(&mut self, id: SocketId, bits: u32) {
+        if self.sockets[id].owner != Owner::Program {
+            return;
+        }
+        match self.events.last_mut() {
+            Some((last, merged)) if *last == id => *merged |= bits,
+            _ => self.events.push((id, bits)),
+        }
+    }
+
+    /// Returns the wake-ups since the last call, as epoll bits. They may include bits that
+    /// [`Stack::readiness`] does not report.
+    pub(crate) fn take_events(&mut self) -> Vec<(SocketId, u32)> {
+        take(&mut self.events)
+    }
+
+    pub(crate) fn readiness(&self, id: SocketId) -> u32 {
+        self.sockets[id].readiness()
+    }
+
+    /// Returns the ports that have begun to accept connections from other nodes.
+    pub(crate) fn take_listening(&mut self) -> Vec<u16> {
+        take(&mut self.listening)
+    }
+
+    /// Returns the established connections with other nodes and clients, if they have changed.
+    pub(crate) fn take_connections(&mut self) -> Option<Vec<Connection>> {
+        if !take(&mut self.connections_changed) {
+            return None;
+        }
+        let mut connections: Vec<Connection> = self.connections.values().copied().collect();
+        connections.sort_unstable();
+        Some(connections)
+    }
+
+    /// Must follow every change of a connection's state.
+    pub(super) fn track_connection(&mut self, id: SocketId) {
+        let socket = &self.sockets[id];
+        let connection = Connection { peer: socket.remote(), outgoing: socket.outgoing };
+        let external = !self.is_own(*connection.peer.ip());
+        self.connections_changed |= if socket.is_established() && external {
+            self.connections.insert(id, connection).is_none()
+        } else {
+            self.connections.remove(&id).is_some()
+        };
+    }
+
+    pub(crate) fn open(&mut self, protocol: Protocol, ipv6: bool) -> SocketId {
+        self.sockets.insert(Socket::new(protocol, ipv6, Owner::Program))
+    }
+
+    /// Closes the last descriptor of a socket. A connection lives on until it has sent its data.
+    pub(crate) fn close(&mut self, id: SocketId) {
+        self.events.retain(|&(other, _)| other != id);
+        self.orphan(id);
+        self.deliver_loopback();
+    }
+
+    /// The first call on a TCP socket returns `InProgress`. Later calls return `Already`, and then
+    /// the outcome.
+    pub(crate) fn connect(&mut self, id: SocketId, peer: SocketAddrV4) -> Result<(), NetError> {
+        match self.sockets[id].protocol {
+            Protocol::Tcp => self.connect_stream(id, peer),
+            Protocol::Udp => self.connect_datagram(id, peer),
+        }
+    }
+
+    /// Connects to `AF_UNSPEC`.
+    pub(crate) fn disconnect(&mut self, id: SocketId) {
+        if self.sockets[id].protocol == Protocol::Tcp {
+            self.disconnect_stream(id);
+        } else {
+            self.release_implicit_port(id);
+            let socket = &mut self.sockets[id];
+            (socket.local, socket.peer) = (socket.requested, None);
+        }
+    }
+
+    pub(crate) fn options(&self, id: SocketId) -> &Options {
+        &self.sockets[id].options
+    }
+
+    pub(crate) fn set_options(&mut self, id: SocketId, options: Options) {
+        let before = self.readiness(id);
+        self.sockets[id].options = options;
+        let gained = self.readiness(id) & !before;
+        if gained != 0 {
+            self.notify(id, gained);
+        }
+        self.schedule(id);
+    }
+
+    /// Returns and clears the pending error, as `SO_ERROR` does.
+    pub(crate) fn take_error(&mut self, id: SocketId) -> Option<NetError> {
+        self.sockets[id].error.take()
+    }
+
+    pub(crate) fn status(&self, id: SocketId) -> Status {
+        let socket = &self.sockets[id];
+        let connected = socket.protocol == Protocol::Udp || socket.state == State::Open;
+        let datagram = socket.datagrams.front().map(|datagram| datagram.payload.len());
+        let (rtt, rtt_variance) = socket.sender.rtt();
+        Status {
+            protocol: socket.protocol,
+            ipv6: socket.ipv6,
+            local: socket.local,
+            peer: if connected { socket.peer } else { None },
+            listening: socket.state == State::Listen,
+            state: socket.linux_state(),
+            readable: datagram.unwrap_or(socket.receiver.available()),
+            unacknowledged: socket.sender.queued(),
+            unsent: socket.sender.unsent() - socket.sender.sendable(socket.loopback),
+            backoff: socket.sender.backoff,
+            rto: socket.sender.rto(self.settings.retransmit),
+            rtt,
+            rtt_variance,
+            congestion_window: socket.sender.congestion_window(),
+            accept_queue: socket.accept_queue.len(),
+            backlog: socket.backlog,
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! The timers of TCP: retransmission, probes, timeouts and TIME_WAIT.
+
+use super::packet::ConnectionId;
+use super::socket::{Owner, Socket, State};
+use super::stack::Tuple;
+use super::{NetError, SECOND, SocketId, Stack};
+use std::collections::{BTreeMap, VecDeque};
+
+/// The duration of TIME_WAIT, and of FIN_WAIT2 for an orphan.
+const LINGER: u64 = 60 * SECOND;
+
+/// The time that the eight retransmissions of an orphan take in Linux.
+const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
+
+/// `net.ipv4.tcp_synack_retries`.
+const SYN_ACK_RETRIES: u32 = 5;
+
+#[derive(Debug)]
+struct TimeWait {
+    connection: ConnectionId,
+    ack: u64,
+    expiry: u64,
+}
+
+/// The connections in TIME_WAIT. They only repeat their last ACK, and expire without a wake-up.
+#[derive(Debug, Default)]
+pub(super) struct TimeWaits {
+    entries: BTreeMap<Tuple, TimeWait>,
+    expiries: VecDeque<(u64, Tuple)>,
+}
+
+impl TimeWaits {
+    pub(super) fn insert(&mut self, tuple: Tuple, connection: ConnectionId, ack: u64, now: u64) {
+        self.entries.insert(tuple, TimeWait { connection, ack, expiry: now + LINGER });
+        self.expiries.push_back((now + LINGER, tuple));
+    }
+
+    pub(super) fn final_ack(&self, tuple: Tuple, connection: ConnectionId) -> Option<u64> {
+        let entry = self.entries.get(&tuple)?;
+        (entry.connection == connection).then_some(entry.ack)
+    }
+
+    pub(super) fn tuples(&self) -> impl Iterator<Item = Tuple> {
+        self.entries.keys().copied()
+    }
+
+    pub(super) fn expire(&mut self, now: u64) {
+        while let Some(&(expiry, tuple)) = self.expiries.front()
+            && expiry <= now
+        {
+            self.expiries.pop_front();
+            if self.entries.get(&tuple).is_some_and(|entry| entry.expiry == expiry) {
+                self.entries.remove(&tuple);
+            }
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Timer {
+    GiveUp,
+    Retransmit,
+    Keepalive,
+}
+
+fn give_up_time(socket: &Socket, default_timeout: u64) -> Option<u64> {
+    let timeout = match socket.owner {
+        _ if socket.is_connecting() => socket.options.user_timeout?,
+        Owner::Orphan { since } if socket.sender.is_finished() => {
+            return Some(since.max(socket.last_heard) + LINGER);
+        }
+        Owner::Orphan { .. } => socket.options.user_timeout.unwrap_or(ORPHAN_TIMEOUT),
+        _ => socket.options.user_timeout.unwrap_or(default_timeout),
+    };
+    Some(socket.sender.stalled_since?.saturating_add(timeout))
+}
+
+fn keepalive_time(socket: &Socket) -> Option<u64> {
+    let options = &socket.options;
+    if !options.keepalive || socket.state != State::Open || socket.sender.is_busy() {
+        None
+    } else if socket.keepalive_probes == 0 {
+        Some(socket.last_heard + options.keepalive_idle)
+    } else {
+        Some(socket.last_keepalive + options.keepalive_interval)
+    }
+}
+
+impl Stack {
+    fn next_timer(&self, id: SocketId) -> Option<(u64, Timer)> {
+        let socket = &self.sockets[id];
+        // Only a SYN can be lost on the loopback interface, when the backlog is full.
+        if socket.loopback && !socket.is_connecting() {
+            return None;
+        }
+        let timers = [
+            (give_up_time(socket, self.settings.timeout), Timer::GiveUp),
+            (socket.sender.retransmit_at, Timer::Retransmit),
+            (keepalive_time(socket), Timer::Keepalive),
+        ];
+        timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min()
+    }
+
+    /// Updates the socket's entry in the timer queue.
+    pub(super) fn schedule(&mut self, id: SocketId) {
+        let new = self.next_timer(id).map(|(time, _)| time);
+        let old = std::mem::replace(&mut self.sockets[id].deadline, new);
+        if old == new {
+            return;
+        }
+        if let Some(old) = old {
+            self.timers.remove(&(old, id));
+        }
+        if let Some(new) = new {
+            self.timers.insert((new, id));
+        }
+    }
+
+    pub(super) fn fire_timer(&mut self, id: SocketId) {
+        match self.next_timer(id) {
+            Some((time, timer)) if time <= self.now => match timer {
+                Timer::GiveUp => self.end_connection(id, Some(NetError::TimedOut)),
+                Timer::Retransmit => self.retransmit(id),
+                Timer::Keepalive => self.keep_alive(id),
+            },
+            _ => self.schedule(id),
+        }
+    }
+
+    fn retransmit(&mut self, id: SocketId) {
+        let socket = &mut self.sockets[id];
+        socket.sender.backoff += 1;
+        if socket.is_connecting() {
+            let retries =
+                if socket.outgoing { socket.options.syn_retries } else { SYN_ACK_RETRIES };
+            if socket.sender.backoff > retries {
+                return self.end_connection(id, Some(NetError::TimedOut));
+            }
+            return self.send_handshake(id);
+        }
+        let sender = &mut socket.sender;
+        sender.retransmit_at = Some(self.now + sender.rto(self.settings.retransmit));
+        sender.stalled_since.get_or_insert(self.now);
+        if sender.in_flight() == 0 {
+            self.send_probe(id);
+        } else {
+            sender.rewind();
+            self.request_output(id);
+        }
+        self.schedule(id);
+    }
+
+    fn keep_alive(&mut self, id: SocketId) {
+        let socket = &mut self.sockets[id];
+        let expired = match socket.options.user_timeout {
+            Some(timeout) => socket.keepalive_probes > 0 && self.now - socket.last_heard >= timeout,
+            None => socket.keepalive_probes >= socket.options.keepalive_count,
+        };
+        if expired {
+            return self.abort(id, NetError::TimedOut);
+        }
+        socket.keepalive_probes += 1;
+        socket.last_keepalive = self.now;
+        self.send_probe(id);
+        self.schedule(id);
+    }
+}
