@@ -1,0 +1,124 @@
+//! Tests of what survives a kill, a power loss and a restore, with `programs/disk.c`.
+
+use crate::harness::compiled;
+use crate::probe::{PROBE, Probe};
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+tests![
+    synced_data_survives_power_loss,
+    unsynced_changes_are_lost_in_power_loss,
+    unsynced_changes_survive_kill,
+    links_modes_and_times_survive_power_loss,
+    only_ext4_persists_name_of_fsynced_file,
+    dirty_data_is_written_back_after_configured_age,
+    tear_keeps_some_unsynced_pages,
+    retried_fsync_does_not_persist_data_of_failed_one,
+    wipe_restores_backup_of_given_age,
+    power_loss_empties_only_volatile_directories,
+];
+
+static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/disk.c"));
+
+/// Happens before ext4 would commit its journal by itself, which it does every 5 s.
+const POWER_LOSS: Probe<'static> = Probe {
+    faults: "{ at = '2s', nodes = 'n1', crash = { down = '1s', unsynced = 'drop' } }",
+    ..PROBE
+};
+const LATE_POWER_LOSS: &str =
+    "{ at = '10s', nodes = 'n1', crash = { down = '1s', unsynced = 'drop' } }";
+const KILL: Probe<'static> = Probe {
+    faults: "{ at = '2s', nodes = 'n1', crash = { down = '1s', unsynced = 'keep' } }",
+    ..PROBE
+};
+const POSIX: &str = "filesystem = 'posix'";
+
+/// Makes a change before the fault, and returns what the program finds after it.
+#[track_caller]
+fn state_after(test: &str, probe: Probe<'_>, change: &str) -> String {
+    let mut lines = probe.run(&format!("disk-{test}"), &[&PROGRAM, change]).lines("n1");
+    assert!(lines.len() == 2 && lines[0] == "changed", "{change}: {lines:?}");
+    lines.remove(1)
+}
+
+fn synced_data_survives_power_loss() {
+    let changes = "fsync fdatasync fsync-other-descriptor sync syncfs o-sync o-dsync rwf-dsync \
+                   msync mmap-fsync aio-fdsync rename-dir-sync";
+    for change in changes.split(' ') {
+        for config in ["", POSIX] {
+            let state = state_after("synced", Probe { config, ..POWER_LOSS }, change);
+            assert_eq!(state, "new", "{change} {config}");
+        }
+    }
+}
+
+fn unsynced_changes_are_lost_in_power_loss() {
+    let changes = "write close sync-file-range msync-async fsync-other-file write-after-fsync \
+                   rename unlink truncate";
+    for change in changes.split(' ') {
+        assert_eq!(state_after("unsynced", POWER_LOSS, change), "old", "{change}");
+    }
+}
+
+fn unsynced_changes_survive_kill() {
+    for (change, expected) in
+        [("write", "new"), ("msync-async", "new"), ("rename", "new"), ("unlink", "missing")]
+    {
+        assert_eq!(state_after("kill", KILL, change), expected, "{change}");
+    }
+}
+
+fn links_modes_and_times_survive_power_loss() {
+    let expected = "links 2, same inode 1, mode 640, mtime 1234567, symlink to file";
+    assert_eq!(state_after("metadata", POWER_LOSS, "metadata"), expected);
+}
+
+fn only_ext4_persists_name_of_fsynced_file() {
+    assert_eq!(state_after("name", POWER_LOSS, "create-fsync"), "new");
+    let strict = Probe { config: POSIX, ..POWER_LOSS };
+    assert_eq!(state_after("name", strict, "create-fsync"), "missing");
+    assert_eq!(state_after("name", strict, "create-dir-sync"), "new");
+}
+
+fn dirty_data_is_written_back_after_configured_age() {
+    let faults = LATE_POWER_LOSS.replace("10s", "45s");
+    let late = Probe { duration: "50s", faults: &faults, ..PROBE };
+    assert_eq!(state_after("writeback", late, "write"), "new");
+    let slow = Probe { config: "writeback = '2m'", ..late };
+    assert_eq!(state_after("writeback", slow, "write"), "old");
+    let fast = Probe { config: "writeback = '2s'", faults: LATE_POWER_LOSS, ..PROBE };
+    assert_eq!(state_after("writeback", fast, "write"), "new");
+}
+
+fn tear_keeps_some_unsynced_pages() {
+    let faults = POWER_LOSS.faults.replace("drop", "tear");
+    let state = |seed| state_after("tear", Probe { seed, faults: &faults, ..PROBE }, "pages");
+    let states: BTreeSet<String> = (1..=8).map(state).collect();
+    assert!(states.contains("mixed"), "{states:?}");
+    assert_eq!(state_after("tear", POWER_LOSS, "pages"), "old");
+}
+
+fn retried_fsync_does_not_persist_data_of_failed_one() {
+    let error = "{ at = '2s', for = '2s', nodes = 'n1', disk = { sync_error = '100%' } }";
+    let faults = format!("{error}, {LATE_POWER_LOSS}");
+    let probe = Probe { faults: &faults, ..PROBE };
+    assert_eq!(state_after("sync-error", probe, "retry-fsync"), "old");
+    assert_eq!(state_after("sync-error", probe, "retry-write"), "new");
+}
+
+fn wipe_restores_backup_of_given_age() {
+    // The program changes the file after 5 s.
+    for (age, expected) in [("7s", "old"), ("2s", "new")] {
+        let wipe = format!("wipe = {{ down = '1s', backup = '{age}' }}");
+        let faults = format!("{{ at = '10s', nodes = 'n1', {wipe} }}");
+        let probe = Probe { faults: &faults, ..PROBE };
+        assert_eq!(state_after("backup", probe, "late-fsync"), expected, "{age}");
+    }
+}
+
+fn power_loss_empties_only_volatile_directories() {
+    let synced = "/tmp new, /var/tmp new, /run missing, /dev/shm missing";
+    assert_eq!(state_after("dirs", POWER_LOSS, "dirs-synced"), synced);
+    assert_eq!(state_after("dirs", POWER_LOSS, "dirs"), synced.replace("new", "missing"));
+    assert_eq!(state_after("dirs", KILL, "dirs"), synced.replace("missing", "new"));
+}

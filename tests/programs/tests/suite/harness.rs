@@ -1,0 +1,82 @@
+//! Runs scenarios with `squall-trial`, and compiles the C test programs.
+
+use serde_json::Value;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+pub(crate) const TRIAL: &str = env!("CARGO_BIN_EXE_squall-trial");
+
+/// Returns the reason why this host cannot run programs. Any other failure is left to the tests,
+/// so that a bug in the tracer cannot cause them to be skipped.
+pub(crate) fn tracing_obstacle() -> Option<String> {
+    let scenario = "format = 1
+        scenario = { protocol = 'programs', duration = '1s' }
+        cluster.nodes = 1
+        config.programs.node.command = ['TRIAL', 'idle']";
+    // Some test runners start one process per test.
+    let name = format!("tracing-{}", std::process::id());
+    let output = printed(&name, 1, scenario);
+    fs::remove_file(scenario_path(&name)).expect("the scenario was written");
+    output.contains("programs cannot run here").then_some(output)
+}
+
+pub(crate) fn is_root() -> bool {
+    fs::metadata("/proc/self").is_ok_and(|process| process.uid() == 0)
+}
+
+fn scenario_path(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.toml"))
+}
+
+/// Runs a scenario and returns its report or its error message. `TRIAL` in the scenario stands for
+/// the path of `squall-trial`.
+pub(crate) fn printed(name: &str, seed: u64, scenario: &str) -> String {
+    let file = scenario_path(name);
+    fs::write(&file, scenario.replace("TRIAL", TRIAL)).expect("the scratch directory is writable");
+    let output = Command::new(TRIAL).arg("run").arg(&file).arg(seed.to_string()).output();
+    let output = output.expect("squall-trial starts");
+    let bytes = if output.stdout.is_empty() { output.stderr } else { output.stdout };
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+/// Runs a scenario and returns its JSON report. Panics if the scenario could not be run.
+pub(crate) fn run_ok(name: &str, seed: u64, scenario: &str) -> Value {
+    let output = printed(name, seed, scenario);
+    serde_json::from_str(&output).unwrap_or_else(|_| panic!("{name}: {output}"))
+}
+
+/// Compiles a C file in the `tests` directory and returns the path of the executable.
+pub(crate) fn compiled(source: &str) -> String {
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(source.replace(['/', '.'], "-"));
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
+    // Another test process may be executing the old file.
+    let partial = program.with_extension(std::process::id().to_string());
+    let mut compiler = Command::new("cc");
+    compiler.args(["-w", "-pthread", "-o"]).arg(&partial).arg(&source).arg("-lrt");
+    let status = compiler.status().expect("a C compiler is installed");
+    assert!(status.success(), "{} does not compile", source.display());
+    fs::rename(partial, &program).expect("the scratch directory is writable");
+    program.to_string_lossy().into_owned()
+}
+
+pub(crate) fn create_empty_dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
+    if dir.exists() {
+        fs::remove_dir_all(&dir).expect("an earlier test run created the directory");
+    }
+    fs::create_dir_all(&dir).expect("the scratch directory is writable");
+    dir
+}
+
+/// Counts the processes whose command line contains `text`.
+pub(crate) fn count_processes_matching(text: &str) -> usize {
+    let processes = fs::read_dir("/proc").expect("/proc is mounted").flatten();
+    let command = |path: &Path| fs::read(path.join("cmdline")).unwrap_or_default();
+    let matching = processes.filter(|process| {
+        let line = String::from_utf8_lossy(&command(&process.path())).replace('\0', " ");
+        line.contains(text)
+    });
+    matching.count()
+}
