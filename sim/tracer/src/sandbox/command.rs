@@ -29,7 +29,8 @@ const ENVIRONMENT: [(&str, &str); 4] = [
 /// Soft and hard limits. A lower hard limit of the host takes precedence.
 const LIMITS: [(Resource, u64); 13] = [
     (Resource::As, libc::RLIM_INFINITY),
-    (Resource::Core, 0),
+    // Unlike 0, a limit of 1 also disables a `core_pattern` that pipes to a program of the host.
+    (Resource::Core, 1),
     (Resource::Cpu, libc::RLIM_INFINITY),
     (Resource::Data, libc::RLIM_INFINITY),
     (Resource::Fsize, libc::RLIM_INFINITY),

@@ -1,0 +1,191 @@
+//! The files of `/proc` that describe a process or a thread.
+
+use super::{Contents, TICK, maps, mounts};
+use crate::node::{Node, Suspension, Tid};
+use procfs_core::FromRead;
+use procfs_core::process::{Stat, StatM};
+
+/// Resident memory depends on the host's page cache, so every process shows at most this much.
+pub(super) const RESIDENT_KIB: u64 = 16 << 10;
+
+/// The size of init's address space. The real one is a copy of the tracer's.
+const INIT_KIB: u64 = 1024;
+
+const PAGE_KIB: u64 = 4;
+
+/// Entries that depend only on what the node has done.
+const REAL: [&str; 18] = [
+    "",
+    "auxv",
+    "children",
+    "cmdline",
+    "comm",
+    "coredump_filter",
+    "environ",
+    "exe",
+    "fdinfo",
+    "gid_map",
+    "limits",
+    "mem",
+    "net",
+    "ns",
+    "personality",
+    "setgroups",
+    "task",
+    "uid_map",
+];
+
+const IO: &str = "rchar: 0\nwchar: 0\nsyscr: 0\nsyscw: 0\nread_bytes: 0\nwrite_bytes: 0\n\
+                  cancelled_write_bytes: 0\n";
+
+/// `name` is relative to the directory of the process or thread.
+pub(super) fn contents(name: &str) -> Contents {
+    match name {
+        "cgroup" => Contents::Generated("0::/\n".into()),
+        "cpuset" => Contents::Generated("/\n".into()),
+        "io" => Contents::Generated(IO.into()),
+        "oom_adj" | "oom_score" | "oom_score_adj" => Contents::Generated("0\n".into()),
+        "schedstat" => Contents::Generated("0 0 0\n".into()),
+        "wchan" => Contents::Generated("0".into()),
+        "maps" | "smaps" => Contents::Rewritten(maps::rewrite),
+        "smaps_rollup" => Contents::Rewritten(maps::rewrite_rollup),
+        "mountinfo" => Contents::Rewritten(|_, real| mounts::rewrite_mountinfo(real)),
+        "mounts" => Contents::Rewritten(|_, real| mounts::rewrite_mounts(real)),
+        "stat" => Contents::Rewritten(stat),
+        "statm" => Contents::Rewritten(|_, real| statm(real)),
+        "status" => Contents::Rewritten(status),
+        _ if name.starts_with("fdinfo/") => Contents::Rewritten(|_, real| Some(fdinfo(real))),
+        _ if REAL.contains(&name) || name.starts_with("ns/") => Contents::Real,
+        _ => Contents::Hidden,
+    }
+}
+
+/// The virtual CPU time of something that has existed for `nanoseconds`.
+pub(super) fn cpu_ticks(nanoseconds: u64) -> u64 {
+    nanoseconds / 100 / TICK
+}
+
+/// The state of a live thread. The kernel shows every thread as stopped by its tracer.
+pub(super) fn state(node: &Node, tid: Tid) -> Option<char> {
+    Some(match node.threads.get(&tid)?.suspension {
+        Some(Suspension::Stopped) => 'T',
+        Some(Suspension::Vfork) => 'D',
+        Some(Suspension::Exited) => 'Z',
+        None if node.scheduler.wait_of(tid).is_some() => 'S',
+        None => 'R',
+    })
+}
+
+/// Like [`state`], but also for init and for zombies.
+fn state_of_any(node: &Node, tid: i32) -> char {
+    state(node, Tid(tid)).unwrap_or(if tid == 1 { 'S' } else { 'Z' })
+}
+
+fn stat(node: &mut Node, real: &str) -> Option<String> {
+    let stat = Stat::from_read(real.as_bytes()).ok()?;
+    let process = node.threads.get(&Tid(stat.pid)).and_then(|it| node.processes.get(&it.pid));
+    let started = process.map_or(0, |process| process.started);
+    let user_time = process.map_or(0, |_| cpu_ticks(node.clock.monotonic.saturating_sub(started)));
+    let size = if stat.pid == 1 { INIT_KIB << 10 } else { stat.vsize };
+    let resident = (size >> 10).min(RESIDENT_KIB) / PAGE_KIB;
+    let addresses = |values: &[u64]| {
+        let shown = values.iter().map(|value| if stat.pid == 1 { 0 } else { *value });
+        shown.map(|value| value.to_string()).collect::<Vec<_>>().join(" ")
+    };
+    let code = addresses(&[stat.startcode, stat.endcode, stat.startstack]);
+    let data = [stat.start_data?, stat.end_data?, stat.start_brk?];
+    let strings = [stat.arg_start?, stat.arg_end?, stat.env_start?, stat.env_end?];
+    let (data, strings) = (addresses(&data), addresses(&strings));
+    let (state, start_time) = (state_of_any(node, stat.pid), started / TICK);
+    let exit_code = if state == 'Z' { stat.exit_code? } else { 0 };
+    let Stat { pid, comm, ppid, pgrp, session, tty_nr, tpgid, num_threads, .. } = &stat;
+    let Stat { signal, blocked, sigignore, sigcatch, .. } = stat;
+    Some(format!(
+        "{pid} ({comm}) {state} {ppid} {pgrp} {session} {tty_nr} {tpgid} 0 0 0 0 0 {user_time} \
+         0 0 0 20 0 {num_threads} 0 {start_time} {size} {resident} {unlimited} {code} 0 0 {signal} \
+         {blocked} {sigignore} {sigcatch} 0 0 0 {exit_signal} 0 0 0 0 0 0 {data} {strings} \
+         {exit_code}\n",
+        unlimited = u64::MAX,
+        exit_signal = stat.exit_signal?,
+    ))
+}
+
+fn statm(real: &str) -> Option<String> {
+    let StatM { size, text, data, .. } = StatM::from_read(real.as_bytes()).ok()?;
+    Some(format!("{size} {} 0 {text} 0 {data} 0\n", size.min(RESIDENT_KIB / PAGE_KIB)))
+}
+
+fn status(node: &mut Node, real: &str) -> Option<String> {
+    let tid = number(real, "Pid")? as i32;
+    Some(rewrite_status(real, state_of_any(node, tid), tid == 1))
+}
+
+/// The number in the line of a status file that has this key.
+fn number(status: &str, key: &str) -> Option<u64> {
+    let value = status.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'))?;
+    value.split_whitespace().next()?.parse().ok()
+}
+
+/// Lines with unknown keys are dropped, since a newer kernel may add counters.
+fn rewrite_status(real: &str, state: char, is_init: bool) -> String {
+    let size = if is_init { INIT_KIB } else { number(real, "VmSize").unwrap_or(0) };
+    let kib = |value: u64| format!("{value:8} kB");
+    let mut text = String::new();
+    for (key, value) in real.lines().filter_map(|line| line.split_once(":\t")) {
+        let value = match key {
+            "State" => format!("{state} ({})", state_name(state)),
+            "VmPeak" | "VmSize" => kib(size),
+            "VmHWM" | "VmRSS" | "RssAnon" => kib(size.min(RESIDENT_KIB)),
+            "VmData" | "VmStk" | "VmExe" | "VmLib" if is_init => kib(0),
+            "VmPin" | "RssFile" | "RssShmem" | "VmPTE" | "VmSwap" | "HugetlbPages" => kib(0),
+            "FDSize" => "256".into(),
+            "SigQ" => "0/16384".into(),
+            "Cpus_allowed" | "Mems_allowed" => "1".into(),
+            "Cpus_allowed_list" | "Mems_allowed_list" | "Ngid" | "TracerPid" | "Seccomp" => {
+                "0".into()
+            }
+            "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => "0".into(),
+            "Name" | "Umask" | "Tgid" | "Pid" | "PPid" | "Uid" | "Gid" | "Groups" | "Threads"
+            | "VmLck" | "VmData" | "VmStk" | "VmExe" | "VmLib" | "ShdPnd" | "NoNewPrivs" => {
+                value.into()
+            }
+            _ if ["NS", "Sig", "Cap"].iter().any(|prefix| key.starts_with(prefix)) => value.into(),
+            _ => continue,
+        };
+        text += &format!("{key}:\t{value}\n");
+    }
+    text
+}
+
+fn state_name(state: char) -> &'static str {
+    match state {
+        'R' => "running",
+        'D' => "disk sleep",
+        'T' => "stopped",
+        'Z' => "zombie",
+        _ => "sleeping",
+    }
+}
+
+/// Drops the mount id, the inode number and the details of special files.
+fn fdinfo(real: &str) -> String {
+    let is_kept = |line: &&str| ["pos:", "flags:", "Pid:"].iter().any(|key| line.starts_with(key));
+    real.split_inclusive('\n').filter(is_kept).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use procfs_core::process::Status;
+
+    #[test]
+    fn status_keeps_capabilities_and_hides_the_host() {
+        let real = std::fs::read_to_string("/proc/self/status").unwrap();
+        let before = Status::from_read(real.as_bytes()).unwrap();
+        let after = Status::from_read(rewrite_status(&real, 'T', false).as_bytes()).unwrap();
+        assert_eq!((after.pid, after.capbnd), (before.pid, before.capbnd));
+        assert_eq!(after.state, "T (stopped)");
+        assert_eq!(after.vmrss, before.vmsize.map(|size| size.min(RESIDENT_KIB)));
+        assert_eq!(after.cpus_allowed_list, Some(vec![(0, 0)]));
+    }
+}

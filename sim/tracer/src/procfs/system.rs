@@ -1,0 +1,216 @@
+//! The files of `/proc` that describe the whole machine.
+
+use super::process::{cpu_ticks, state};
+use super::{Contents, TICK};
+use crate::node::Node;
+
+/// Files that are the same on every host, or that belong to the node's namespaces.
+const REAL: [&str; 15] = [
+    "filesystems",
+    "sys/kernel/cap_last_cap",
+    "sys/kernel/domainname",
+    "sys/kernel/hostname",
+    "sys/kernel/msgmax",
+    "sys/kernel/msgmnb",
+    "sys/kernel/msgmni",
+    "sys/kernel/ngroups_max",
+    "sys/kernel/osrelease",
+    "sys/kernel/ostype",
+    "sys/kernel/sem",
+    "sys/kernel/shmall",
+    "sys/kernel/shmmax",
+    "sys/kernel/shmmni",
+    "version",
+];
+
+/// Files with one constant line.
+const CONSTANTS: [(&str, &str); 39] = [
+    ("cgroups", "#subsys_name\thierarchy\tnum_cgroups\tenabled"),
+    ("cmdline", "root=/dev/sda1 ro"),
+    ("diskstats", "   8       0 sda 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0"),
+    ("partitions", "major minor  #blocks  name\n"),
+    ("swaps", "Filename\t\t\t\tType\t\tSize\t\tUsed\t\tPriority"),
+    ("sys/fs/aio-max-nr", "1048576"),
+    ("sys/fs/aio-nr", "0"),
+    ("sys/fs/file-max", "1048576"),
+    ("sys/fs/file-nr", "1024\t0\t1048576"),
+    ("sys/fs/inotify/max_user_watches", "65536"),
+    ("sys/fs/nr_open", "1048576"),
+    ("sys/fs/pipe-max-size", "1048576"),
+    ("sys/kernel/core_pattern", "core"),
+    ("sys/kernel/overflowgid", "65534"),
+    ("sys/kernel/overflowuid", "65534"),
+    ("sys/kernel/pid_max", "4194304"),
+    ("sys/kernel/random/entropy_avail", "256"),
+    ("sys/kernel/random/poolsize", "256"),
+    ("sys/kernel/random/urandom_min_reseed_secs", "60"),
+    ("sys/kernel/random/write_wakeup_threshold", "256"),
+    ("sys/kernel/randomize_va_space", "0"),
+    ("sys/kernel/threads-max", "65536"),
+    ("sys/net/core/rmem_default", "212992"),
+    ("sys/net/core/rmem_max", "212992"),
+    ("sys/net/core/somaxconn", "4096"),
+    ("sys/net/core/wmem_default", "212992"),
+    ("sys/net/core/wmem_max", "212992"),
+    ("sys/net/ipv4/ip_local_port_range", "32768\t60999"),
+    ("sys/net/ipv4/tcp_fastopen", "0"),
+    ("sys/net/ipv4/tcp_max_syn_backlog", "4096"),
+    ("sys/net/ipv4/tcp_rmem", "4096\t131072\t6291456"),
+    ("sys/net/ipv4/tcp_wmem", "4096\t16384\t4194304"),
+    ("sys/net/ipv6/bindv6only", "0"),
+    ("sys/vm/max_map_count", "1048576"),
+    ("sys/vm/nr_hugepages", "0"),
+    ("sys/vm/overcommit_memory", "1"),
+    ("sys/vm/overcommit_ratio", "50"),
+    ("sys/vm/swappiness", "0"),
+    ("sys/vm/zone_reclaim_mode", "0"),
+];
+
+/// The flags are those of x86-64-v2. Programs that want more use `cpuid`.
+const CPUINFO: &str = "\
+processor\t: 0
+vendor_id\t: GenuineIntel
+cpu family\t: 6
+model\t\t: 85
+model name\t: Virtual CPU @ 2.00GHz
+stepping\t: 4
+cpu MHz\t\t: 2000.000
+cache size\t: 16384 KB
+physical id\t: 0
+siblings\t: 1
+core id\t\t: 0
+cpu cores\t: 1
+apicid\t\t: 0
+fpu\t\t: yes
+flags\t\t: fpu tsc cx8 cmov clflush mmx fxsr sse sse2 syscall nx lm constant_tsc nonstop_tsc pni \
+ssse3 cx16 sse4_1 sse4_2 popcnt lahf_lm
+bogomips\t: 4000.00
+clflush size\t: 64
+cache_alignment\t: 64
+address sizes\t: 46 bits physical, 48 bits virtual
+
+";
+
+/// `name` is relative to `/proc`.
+pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
+    if let Some((_, line)) = CONSTANTS.iter().find(|(constant, _)| *constant == name) {
+        return Contents::Generated(format!("{line}\n"));
+    }
+    Contents::Generated(match name {
+        "cpuinfo" => CPUINFO.into(),
+        "loadavg" => loadavg(node),
+        "meminfo" => meminfo(node.boot.limits.memory),
+        "stat" => stat(node),
+        "sys/kernel/random/boot_id" => uuid(node.boot_id),
+        "sys/kernel/random/uuid" => uuid([node.random.next(), node.random.next()]),
+        "uptime" => uptime(node),
+        "vmstat" => vmstat(node.boot.limits.memory),
+        _ if REAL.contains(&name) || name.starts_with("sys/fs/mqueue/") => return Contents::Real,
+        _ => return Contents::Hidden,
+    })
+}
+
+/// Memory use is not simulated: a constant part of the memory is free.
+fn free_memory(total: u64) -> u64 {
+    total / 4 * 3
+}
+
+fn meminfo(total: u64) -> String {
+    let free = free_memory(total);
+    let sizes = [
+        ("MemTotal:", total),
+        ("MemFree:", free),
+        ("MemAvailable:", free),
+        ("Buffers:", 0),
+        ("Cached:", 0),
+        ("SwapCached:", 0),
+        ("Active:", total - free),
+        ("Inactive:", 0),
+        ("SwapTotal:", 0),
+        ("SwapFree:", 0),
+        ("Dirty:", 0),
+        ("Writeback:", 0),
+        ("AnonPages:", total - free),
+        ("Mapped:", 0),
+        ("Shmem:", 0),
+        ("Slab:", 0),
+        ("SReclaimable:", 0),
+        ("CommitLimit:", total),
+        ("Committed_AS:", total - free),
+        ("VmallocTotal:", 1 << 45),
+        ("VmallocUsed:", 0),
+        ("VmallocChunk:", 0),
+        ("AnonHugePages:", 0),
+    ];
+    let sizes = sizes.map(|(name, bytes)| format!("{name:16}{:8} kB\n", bytes >> 10)).concat();
+    sizes + "HugePages_Total:       0\nHugePages_Free:        0\nHugepagesize:       2048 kB\n"
+}
+
+fn vmstat(total: u64) -> String {
+    let counters = ["pgpgin", "pgpgout", "pswpin", "pswpout", "pgfault", "pgmajfault", "oom_kill"];
+    let counters = counters.map(|name| format!("{name} 0\n")).concat();
+    format!("nr_free_pages {}\n{counters}", free_memory(total) >> 12)
+}
+
+fn running_threads(node: &Node) -> usize {
+    node.threads.keys().filter(|tid| state(node, **tid) == Some('R')).count()
+}
+
+fn last_pid(node: &Node) -> i32 {
+    node.threads.keys().next_back().map_or(1, |tid| tid.0)
+}
+
+fn loadavg(node: &Node) -> String {
+    // Init is not among the threads.
+    let (running, all) = (running_threads(node), node.threads.len() + 1);
+    format!("0.00 0.00 0.00 {running}/{all} {}\n", last_pid(node))
+}
+
+/// The busy and the idle ticks of the CPU.
+fn cpu_times(node: &Node) -> (u64, u64) {
+    let busy = cpu_ticks(node.clock.monotonic);
+    (busy, node.clock.monotonic / TICK - busy)
+}
+
+fn stat(node: &Node) -> String {
+    let (busy, idle) = cpu_times(node);
+    let times = format!("{busy} 0 0 {idle} 0 0 0 0 0 0");
+    let boot_time = node.clock.wall.saturating_sub(node.clock.monotonic) / 1_000_000_000;
+    format!(
+        "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {boot_time}\nprocesses {}\n\
+         procs_running {}\nprocs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n",
+        last_pid(node),
+        running_threads(node),
+    )
+}
+
+fn uptime(node: &Node) -> String {
+    let (busy, idle) = cpu_times(node);
+    let seconds = |ticks: u64| format!("{}.{:02}", ticks / 100, ticks % 100);
+    format!("{} {}\n", seconds(busy + idle), seconds(idle))
+}
+
+/// Formats random bits as a version 4 UUID (RFC 9562).
+fn uuid([high, low]: [u64; 2]) -> String {
+    let (high, low) = (high & !0xf000 | 0x4000, low >> 2 | 1 << 63);
+    let hex = format!("{high:016x}{low:016x}");
+    format!("{}-{}-{}-{}-{}\n", &hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use procfs_core::{CpuInfo, FromRead, Meminfo};
+
+    #[test]
+    fn generated_files_parse_like_the_kernels() {
+        let memory = Meminfo::from_read(meminfo(1 << 30).as_bytes()).unwrap();
+        assert_eq!((memory.mem_total, memory.mem_available), (1 << 30, Some(768 << 20)));
+        assert_eq!(CpuInfo::from_read(CPUINFO.as_bytes()).unwrap().num_cores(), 1);
+    }
+
+    #[test]
+    fn uuid_has_version_and_variant() {
+        assert_eq!(uuid([u64::MAX; 2]), "ffffffff-ffff-4fff-bfff-ffffffffffff\n");
+    }
+}
