@@ -4,6 +4,7 @@
 import argparse
 import json
 import shlex
+import signal
 import subprocess
 import sys
 import tempfile
@@ -93,6 +94,8 @@ def main():
     parser.add_argument("modules", nargs="*", default=MODULES, help=f"default: {' '.join(MODULES)}")
     parser.add_argument("--out", type=Path, help="where to create the directory for the logs")
     arguments = parser.parse_args()
+    # A shell starts background jobs with SIGINT ignored, and the native tests would inherit that.
+    signal.signal(signal.SIGINT, signal.default_int_handler)
     excluded = read_exclusions()
     sys.stdout.reconfigure(line_buffering=True)
     out = Path(tempfile.mkdtemp(prefix="cpython-", dir=arguments.out)).resolve()
