@@ -1,74 +1,81 @@
-//! What a machine lacks to run programs, and the command that gives it.
+//! Checks whether the host can run programs, and suggests the command that fixes it.
 
-use crate::machine::{PACKAGES, installed, trial};
+use crate::address::address_of;
+use crate::executable::{PACKAGES, check_installed};
 use squall::engine::subject::Finding;
+use squall::prelude::NodeId;
+use squall_tracer::ipc::{Boot, Command, Input, JobId, Request, Settings};
+use squall_tracer::{Error, Tracer};
 use std::fs;
 
-/// The programs of the scenarios that squall ships.
+/// The programs that the shipped scenarios run.
 const SHIPPED: [&str; 6] =
     ["etcd", "haproxy", "nginx", "python3", "redis-sentinel", "redis-server"];
 
-/// The device that gives nodes their networks.
-const TUN: &str = "/dev/net/tun";
+/// A file below `/proc/sys`, the value that forbids tracing, and the remedy.
+type Sysctl = (&'static str, &'static str, &'static str);
 
-/// The folders over which a run puts its files, with the command that makes each.
-const FOLDERS: [(&str, &str); 2] = [("/mnt", "sudo mkdir /mnt"), ("/srv", "sudo mkdir /srv")];
+const NAMESPACE_SYSCTLS: [Sysctl; 3] = [
+    (
+        "kernel/apparmor_restrict_unprivileged_userns",
+        "1",
+        "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0",
+    ),
+    ("kernel/unprivileged_userns_clone", "0", "sudo sysctl kernel.unprivileged_userns_clone=1"),
+    ("user/max_user_namespaces", "0", "sudo sysctl user.max_user_namespaces=10000"),
+];
 
-/// Looks at this machine.
+const PTRACE_SYSCTLS: [Sysctl; 2] = [
+    ("kernel/yama/ptrace_scope", "2", "sudo sysctl kernel.yama.ptrace_scope=1"),
+    ("kernel/yama/ptrace_scope", "3", "sudo sysctl kernel.yama.ptrace_scope=1, after a restart"),
+];
+
 pub(crate) fn findings() -> Vec<Finding> {
-    let runs = match trial() {
+    let tracing = match trace_trivial_program() {
         Ok(()) => Finding::satisfied("programs run here in namespaces of their own"),
         Err(error) => {
-            let error = error.to_string();
             Finding::missing(&format!("programs cannot run here: {error}"), remedy(&error))
         }
     };
-    let is_shipped = |(name, _): &&(&str, &str)| SHIPPED.contains(name);
-    let missing = PACKAGES.iter().filter(is_shipped);
-    let missing: Vec<_> = missing.filter(|(name, _)| installed(name).is_err()).collect();
-    let names: Vec<&str> = missing.iter().map(|(name, _)| *name).collect();
-    let packages: Vec<&str> = missing.iter().map(|(_, package)| *package).collect();
-    let shipped = match missing.is_empty() {
-        true => Finding::satisfied("the servers of the shipped scenarios are installed"),
-        false => {
-            let remedy = format!("apt-get install {}", packages.join(" "));
-            Finding::missing(&format!("not installed: {}", names.join(", ")), &remedy)
-        }
-    };
-    vec![runs, shipped]
+    vec![tracing, check_shipped_programs()]
 }
 
-/// The switch that brings the error, with the command that turns it.
-fn remedy(error: &str) -> &'static str {
-    if !cfg!(all(target_os = "linux", target_arch = "x86_64")) {
-        return "run squall on Linux on x86-64";
+fn trace_trivial_program() -> Result<(), Error> {
+    let mut command = Command::default();
+    command.words = vec!["true".to_string()];
+    let boot = Boot::new("n1".to_string(), address_of(NodeId::node(0)), 0);
+    let mut request = Request::default();
+    request.inputs = vec![Input::Boot(Box::new(boot)), Input::Spawn(JobId(0), Box::new(command))];
+    Tracer::start(&Settings::default())?.request(&request).map(drop)
+}
+
+fn check_shipped_programs() -> Finding {
+    let is_missing = |name: &str| SHIPPED.contains(&name) && check_installed(name).is_err();
+    let (names, packages): (Vec<&str>, Vec<&str>) =
+        PACKAGES.into_iter().filter(|(name, _)| is_missing(name)).unzip();
+    if names.is_empty() {
+        return Finding::satisfied("the servers of the shipped scenarios are installed");
     }
-    let is_missing = |(folder, _): &&(&str, &str)| !fs::exists(folder).unwrap_or(true);
-    if let Some((_, remedy)) = FOLDERS.iter().find(is_missing) {
-        return remedy;
-    }
-    if error.starts_with(TUN) {
-        return match fs::exists(TUN) {
-            Ok(true) => "sudo chmod 666 /dev/net/tun",
-            _ => "sudo modprobe tun; in a container: start it with `--device /dev/net/tun`",
-        };
-    }
-    let says =
-        |path: &str, value: &str| fs::read_to_string(path).is_ok_and(|text| text.trim() == value);
+    let remedy = format!("apt-get install {}", packages.join(" "));
+    Finding::missing(&format!("not installed: {}", names.join(", ")), &remedy)
+}
+
+fn remedy(error: &Error) -> &'static str {
+    let sysctls: &[Sysctl] = match error {
+        Error::Platform => return "run squall on Linux on x86-64",
+        Error::OldKernel(_) => return "upgrade to Linux 5.12 or later",
+        Error::Exec { .. } => return "install coreutils",
+        Error::Namespaces(_) => &NAMESPACE_SYSCTLS,
+        Error::Ptrace(_) => &PTRACE_SYSCTLS,
+        _ => return "report this error as a bug in squall",
+    };
     if fs::exists("/.dockerenv").unwrap_or(false) {
         return "start the container with `--privileged`";
     }
-    if says("/proc/sys/kernel/apparmor_restrict_unprivileged_userns", "1") {
-        return "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0";
-    }
-    if says("/proc/sys/kernel/unprivileged_userns_clone", "0") {
-        return "sudo sysctl kernel.unprivileged_userns_clone=1";
-    }
-    if says("/proc/sys/user/max_user_namespaces", "0") {
-        return "sudo sysctl user.max_user_namespaces=10000";
-    }
-    if says("/proc/sys/kernel/yama/ptrace_scope", "3") {
-        return "sudo sysctl kernel.yama.ptrace_scope=1, after a restart";
+    for (file, value, remedy) in sysctls {
+        if fs::read_to_string(format!("/proc/sys/{file}")).is_ok_and(|text| text.trim() == *value) {
+            return remedy;
+        }
     }
     "run squall as root"
 }

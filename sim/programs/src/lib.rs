@@ -1,44 +1,36 @@
-//! Real programs, unmodified, as nodes of a run: etcd, Redis, a server of one's own.
+//! Runs unmodified programs, such as etcd, Redis or your own server, as the nodes of a simulation.
 //!
-//! They run in virtual time on this machine: each node in namespaces of its own, one thread of all
-//! at a time, and every byte between them is an event of the simulation. So cuts, crashes, power
-//! losses and clocks of a scenario strike them as they strike any node.
+//! The programs run under [`squall_tracer`] in virtual time, one thread at a time. This crate
+//! connects the tracer to the simulator: packets become messages, syncs take the time of the
+//! simulated disk, and a scenario's faults become kills, power losses and clock changes.
 //!
-//! A program that offers them has to call [`take_part`] first of all in its `main`: the processes
-//! that hold the programs are this program again.
+//! A binary that offers these protocols must call [`take_part`] at the start of `main`, because the
+//! tracer is a second process of the same executable.
 
+mod address;
+mod client;
 mod config;
-mod crash;
 mod doctor;
-mod fits;
-mod held;
-mod hop;
-#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod inside;
-mod machine;
+mod executable;
+mod host;
 pub mod maelstrom;
-mod milestones;
-mod node;
-mod order;
-mod protocol;
-mod runner;
-mod service;
-mod speak;
+mod placeholders;
+mod preview;
+mod process;
+mod server;
+mod subject;
 mod transcript;
-mod words;
+mod validate;
 
-pub use config::{Client, Config, Program as ProgramConfig, Ready, Role, Threads};
-pub use node::{Message, Program, Said, Timer};
-pub use order::Bytes;
-pub use protocol::{Programs, subject};
-pub use service::{Answer, Operation, Service};
+pub use config::{
+    Client, Config, Filesystem, Limits, Program as ProgramConfig, Ready, Role, Threads,
+};
+pub use process::Timer;
+pub use server::{Answer, Bytes, Message, Operation, Program, Programs, Said, Service, subject};
 
-/// Does what this process is for, if squall started it to hold programs, and says how it ended.
-/// For any other process it does nothing.
+/// Runs the tracer and returns its exit code, if squall started this process as a tracer. Returns
+/// `None` immediately in any other process.
 #[must_use]
 pub fn take_part() -> Option<std::process::ExitCode> {
-    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-    return inside::take_part();
-    #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
-    None
+    squall_tracer::take_part()
 }

@@ -1,87 +1,127 @@
-//! All that programs say, kept beside their files: a line of JSON for each chunk. In `said` every
-//! letter is a byte.
+//! Writes the programs' logs and everything that they send into the `keep` directory.
 
-use crate::order::{Signal, Told};
+use crate::address::{connection_owner, participant_at};
+use crate::process::StdoutUse;
 use serde::Serialize;
 use squall::engine::scenario::Roster;
-use squall::prelude::*;
-use std::cell::RefCell;
+use squall::prelude::NodeId;
+use squall_tracer::ipc::{ClientEvent, Packet, Response, Stream};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, BufWriter, Write};
+use std::io::{self, Write};
+use std::net::SocketAddrV4;
 use std::path::Path;
 
-/// The file in the folder that `keep` names.
-const FILE: &str = "said.jsonl";
-/// The folder beside it, with a log for each node.
-pub(crate) const LOGS: &str = "printed";
+const TRANSCRIPT_FILE: &str = "said.jsonl";
+/// The directory with a log file for each node.
+const LOG_DIRECTORY: &str = "printed";
 
-/// What programs said so far.
-pub(crate) struct Transcript(RefCell<BufWriter<File>>);
+/// The files are unbuffered, because a hang or a signal can end the process at any time. Write
+/// errors are ignored, so that a full disk does not change the run.
+pub(crate) struct Transcript {
+    file: File,
+    /// The log of each node, by index.
+    logs: Vec<File>,
+    stdout: StdoutUse,
+    /// The ports on which nodes have listened, which identify the server's end of a connection.
+    listening: BTreeSet<(NodeId, u16)>,
+}
 
-/// What a program said to somebody until it waited.
+/// A line of the transcript: consecutive bytes that a node sent to one receiver.
 #[derive(Serialize)]
 struct Chunk<'c> {
-    /// How long after its node first started, by that node's clock.
+    /// The time since the run began, by the sender's clock.
     at_ns: u64,
     from: &'c str,
-    to: &'c str,
+    to: String,
+    /// One character for each byte, as in Latin-1.
     said: String,
 }
 
 impl Transcript {
-    /// Starts a transcript in `folder`, after removing what an earlier run kept there.
-    pub(crate) fn new(folder: &Path, roster: &Roster) -> io::Result<Transcript> {
-        fs::create_dir_all(folder)?;
-        remove_earlier_run(folder, roster)?;
-        Ok(Transcript(BufWriter::new(File::create(folder.join(FILE))?).into()))
+    /// Creates the files in `directory`, after removing what an earlier run kept there.
+    pub(crate) fn create(
+        directory: &Path,
+        roster: &Roster,
+        stdout: StdoutUse,
+    ) -> io::Result<Transcript> {
+        fs::create_dir_all(directory)?;
+        remove_earlier_run(directory, roster)?;
+        let file = File::create(directory.join(TRANSCRIPT_FILE))?;
+        let log_directory = directory.join(LOG_DIRECTORY);
+        fs::create_dir(&log_directory)?;
+        let logs = roster.nodes().map(|id| File::create(log_directory.join(roster.name(id))));
+        let logs = logs.collect::<io::Result<_>>()?;
+        Ok(Transcript { file, logs, stdout, listening: BTreeSet::new() })
     }
 
-    /// Writes down what a node said.
-    pub(crate) fn add(&self, at_ns: u64, node: NodeId, roster: &Roster, told: &Told) {
+    pub(crate) fn record(&mut self, node: NodeId, at_ns: u64, sent: &Response, roster: &Roster) {
+        self.listening.extend(sent.listening.iter().map(|port| (node, *port)));
         let from = roster.name(node);
-        let add = |to: &str, said: &[u8]| {
-            if said.is_empty() {
-                return;
+        let mut chunks: Vec<Chunk<'_>> = Vec::new();
+        let mut add = |to: String, bytes: &[u8]| {
+            let said = bytes.iter().copied().map(char::from);
+            match chunks.last_mut() {
+                Some(last) if last.to == to => last.said.extend(said),
+                _ => chunks.push(Chunk { at_ns, from: &from, to, said: said.collect() }),
             }
-            let said = said.iter().map(|byte| char::from(*byte)).collect();
-            let chunk = Chunk { at_ns, from: &from, to, said };
-            let line = serde_json::to_string(&chunk).expect("it is plain data");
-            // A disk without room keeps less.
-            let _ = writeln!(self.0.borrow_mut(), "{line}");
         };
-        for (to, link, signal) in &told.said {
-            if let Signal::Data(bytes) = signal {
-                let to = roster.name((*to).into());
-                add(&if link.opener.client { to } else { format!("{to}:{}", link.port) }, &bytes.0);
+        for (connection, event) in &sent.clients {
+            if let ClientEvent::Data(bytes) = event {
+                add(roster.name(connection_owner(*connection)), bytes);
             }
         }
-        for (to, packet) in &told.packets {
-            add(&roster.name((*to).into()), packet.payload());
+        for packet in sent.packets.iter().flatten().filter(|it| !it.payload().is_empty()) {
+            add(self.describe_receiver(node, packet, roster), packet.payload());
         }
-        add("its standard output", told.lines.as_bytes());
-        add("its log", told.printed.as_bytes());
-        // The process may end at any time, after a hang or a signal.
-        let _ = self.0.borrow_mut().flush();
+        for output in &sent.output {
+            if self.stdout == StdoutUse::Messages && output.stream == Stream::Stdout {
+                add("its standard output".to_string(), &output.bytes);
+            } else {
+                add("its log".to_string(), &output.bytes);
+                let _ = self.logs[node.index()].write_all(&output.bytes);
+            }
+        }
+        for chunk in chunks {
+            let line = serde_json::to_string(&chunk).expect("a chunk is plain data") + "\n";
+            let _ = self.file.write_all(line.as_bytes());
+        }
+    }
+
+    /// Returns the receiver's name. For TCP, it is followed by the port of the server's end.
+    fn describe_receiver(&self, sender: NodeId, packet: &Packet, roster: &Roster) -> String {
+        let name = |address: SocketAddrV4| match participant_at(*address.ip(), roster) {
+            Some(id) => roster.name(id),
+            None => address.ip().to_string(),
+        };
+        let (source, destination) = (packet.source(), packet.destination());
+        if !matches!(packet, Packet::Tcp(_)) {
+            return name(destination);
+        }
+        let is_server = self.listening.contains(&(sender, source.port()));
+        let port = if is_server { source.port() } else { destination.port() };
+        format!("{}:{port}", name(destination))
     }
 }
 
-/// Removes the logs and node folders of an earlier run. If something else has a name that this run
-/// needs, it fails and removes nothing.
-fn remove_earlier_run(folder: &Path, roster: &Roster) -> io::Result<()> {
+/// Removes the logs and node directories of an earlier run. If anything else has a name that this
+/// run needs, it fails and removes nothing.
+fn remove_earlier_run(directory: &Path, roster: &Roster) -> io::Result<()> {
     let mut earlier: Vec<OsString> = Vec::new();
-    if folder.join(FILE).is_file() && folder.join(LOGS).is_dir() {
-        for log in fs::read_dir(folder.join(LOGS))? {
+    if directory.join(TRANSCRIPT_FILE).is_file() && directory.join(LOG_DIRECTORY).is_dir() {
+        for log in fs::read_dir(directory.join(LOG_DIRECTORY))? {
             earlier.push(log?.file_name());
         }
-        earlier.push(LOGS.into());
+        earlier.push(LOG_DIRECTORY.into());
     }
-    for name in roster.node_names().into_iter().chain([LOGS.to_string()]) {
-        if folder.join(&name).exists() && !earlier.contains(&OsString::from(&name)) {
-            let message = format!("`{name}` in it is not from an earlier run; name another folder");
-            return Err(io::Error::other(message));
+    for name in roster.node_names().into_iter().chain([LOG_DIRECTORY.to_string()]) {
+        if directory.join(&name).exists() && !earlier.contains(&OsString::from(&name)) {
+            return Err(io::Error::other(format!(
+                "`{name}` in it is not from an earlier run; name another directory"
+            )));
         }
     }
-    let folders = earlier.iter().map(|name| folder.join(name));
-    folders.filter(|path| path.is_dir()).try_for_each(fs::remove_dir_all)
+    let paths = earlier.iter().map(|name| directory.join(name));
+    paths.filter(|path| path.is_dir()).try_for_each(fs::remove_dir_all)
 }

@@ -1,177 +1,68 @@
-//! Maelstrom's programs as they are: JSON over standard input and output, its workloads, services
-//! and verdicts.
+//! Runs unmodified Maelstrom programs, which exchange JSON over standard input and output, with
+//! Maelstrom's workloads, services and checkers.
 
+mod config;
 mod judge;
 mod node;
 mod operation;
 mod rpc;
 mod service;
-mod stage;
+mod shared;
 mod wire;
 mod workload;
 
+pub use config::{Config, Topology};
 pub use node::{Message, Node};
 pub use operation::{Answer, Clients, Operation};
-pub(crate) use stage::Stage;
 pub use workload::Workload;
 
-use crate::config::{Client, Config as Programs, Program, ROLES, Role, Threads, paths};
-use crate::machine::Run;
-use crate::runner::{Holds, Machine};
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use crate::config::{ROLES, Role};
+use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
+use crate::process::{self, StdoutUse, Timer};
+use crate::subject::ProgramSubject;
+use crate::validate::{InvalidSetting, invalid, validate_faults};
+use shared::{RunFacts, Shared};
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
+use squall::engine::scenario::Document;
 use squall::engine::scenario::schema::{TableDoc, config_key_docs};
 use squall::engine::scenario::tables::{Arrivals, Phase, Scenario};
 use squall::engine::subject::{ProtocolSubject, Subject};
+use squall::engine::units::Rate;
 use squall::prelude::*;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::rc::Rc;
 
-/// How long a transaction can get, and how often a key can be written.
-const MOST: u32 = 1000;
+const PAGE: &str = "Each node runs a program that reads messages from standard input and prints \
+messages to standard output, one JSON object per line, as in Maelstrom. Messages between nodes \
+travel over the simulated network; a client is right next to its node. The services `lin-kv`, \
+`seq-kv`, `lww-kv` and `lin-tso` answer like Maelstrom's, and no fault cuts them off.
 
-/// `[config]` of a scenario with Maelstrom's programs.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Config {
-    /// What clients do, and how their history is checked.
-    pub workload: Workload,
-    /// The program that every node runs, and its arguments, as typed in a shell; no shell is
-    /// involved.
-    pub command: Vec<String>,
-    /// Environment variables, in addition to `PATH`, `HOME` and `LANG`.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub environment: BTreeMap<String, String>,
-    /// Files for the node's own folder, in which the program starts.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub files: BTreeMap<String, String>,
-    /// Roles that are read from its standard error, so that faults can select nodes by role.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub roles: BTreeMap<String, Role>,
-    /// Which nodes are neighbours, for `broadcast`.
-    pub topology: Topology,
-    /// The isolation of transactions: a level of `squall check`. Default: `strict-serializable`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub consistency_model: Option<String>,
-    /// The largest number of operations in a transaction.
-    pub max_txn_length: u32,
-    /// How many times transactions write a key before they switch to another one.
-    pub max_writes_per_key: u32,
-    /// How long nodes have to agree after all faults have ended. What is read later must be right.
-    pub recovery: Span,
-    /// Which thread continues if several can.
-    pub threads: Threads,
-    /// A folder that receives each node's files and output when the run is over.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub keep: Option<String>,
-}
+Left out: computing takes no time, and programs cannot reach each other through sockets.";
 
-impl Default for Config {
-    fn default() -> Config {
-        Config {
-            workload: Workload::default(),
-            command: Vec::new(),
-            environment: BTreeMap::new(),
-            files: BTreeMap::new(),
-            roles: BTreeMap::new(),
-            topology: Topology::default(),
-            consistency_model: None,
-            max_txn_length: 4,
-            max_writes_per_key: 16,
-            recovery: Span::secs(10),
-            threads: Threads::default(),
-            keep: None,
-        }
-    }
-}
-
-/// Who is whose neighbour.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "kebab-case")]
-pub enum Topology {
-    /// Each node has one before and one after it.
-    Line,
-    /// Rows and columns: up to four neighbours.
-    #[default]
-    Grid,
-    /// The same as `tree2`.
-    Tree,
-    /// A tree in which each node has two below it.
-    Tree2,
-    /// A tree in which each node has three below it.
-    Tree3,
-    /// A tree in which each node has four below it.
-    Tree4,
-    /// Everybody is everybody's neighbour.
-    Total,
-}
-
-impl Topology {
-    /// Whether two of `count` nodes are neighbours.
-    fn joins(self, one: usize, other: usize, count: usize) -> bool {
-        let (low, high) = (one.min(other), one.max(other));
-        if low == high {
-            return false;
-        }
-        let below = |width: usize| (high - 1) / width == low;
-        match self {
-            Topology::Line => high == low + 1,
-            Topology::Grid => {
-                let side = (1..).find(|side| side * side >= count).unwrap_or(1);
-                high == low + side || high == low + 1 && high % side != 0
-            }
-            Topology::Tree | Topology::Tree2 => below(2),
-            Topology::Tree3 => below(3),
-            Topology::Tree4 => below(4),
-            Topology::Total => true,
-        }
-    }
-}
-
-impl Config {
-    fn level(&self) -> Level {
-        let named = self.consistency_model.as_deref().and_then(Level::from_name);
-        named.unwrap_or(Level::StrictSerializable)
-    }
-
-    /// The same as a configuration of any programs.
-    fn programs(&self) -> Programs {
-        let program = Program {
-            command: self.command.clone(),
-            environment: self.environment.clone(),
-            files: self.files.clone(),
-            roles: self.roles.clone(),
-            ready: None,
-        };
-        Programs {
-            client: Client::Lines,
-            keep: self.keep.clone(),
-            programs: BTreeMap::from([("node".to_string(), program)]),
-            ..Programs::default()
-        }
-    }
-}
-
-/// Maelstrom's programs as a protocol.
+/// The protocol whose nodes are Maelstrom programs. Run it through [`subject`].
 #[derive(Debug)]
 pub struct Maelstrom;
 
-/// Clients are where their node is: what they say takes no time and is not lost. Only a cut that
-/// names them keeps it.
-struct Beside;
+/// Returns the `maelstrom` protocol for a command line.
+#[must_use]
+pub fn subject() -> &'static dyn Subject {
+    const { &ProgramSubject::<Maelstrom>(ProtocolSubject::new()) }
+}
 
-impl NetworkModel<Message> for Beside {
+/// Delivers the messages between a client and its node at once, unless a cut names the client.
+struct ColocatedClients;
+
+impl NetworkModel<Message> for ColocatedClients {
     fn fate(
         &mut self,
         envelope: Envelope<'_, Message>,
         _: [u32; 4],
-        fate: DeliveryDecision<Message>,
+        decision: DeliveryDecision<Message>,
     ) -> DeliveryDecision<Message> {
-        if !envelope.from.is_client() && !envelope.to.is_client() || fate.arrival == Err(Loss::Cut)
-        {
-            return fate;
+        let involves_client = envelope.from.is_client() || envelope.to.is_client();
+        if !involves_client || decision.arrival == Err(Loss::Cut) {
+            return decision;
         }
         DeliveryDecision { arrival: Ok(0), copy: None, replace: None }
     }
@@ -184,7 +75,7 @@ impl Protocol for Maelstrom {
     const ROLES: &'static [&'static str] = ROLES;
     const CONSISTENCY: Consistency = Consistency::None;
     const PROCESSES: Option<Processes<Self>> =
-        Some(Processes::new(|node: &Node| node.held.is_starting()));
+        Some(Processes::new(|node: &Node| node.process.is_starting(), || Timer::Wake));
     const MEASURES: &'static [Measure] = &[
         Measure {
             name: "stable-latencies",
@@ -214,13 +105,13 @@ impl Protocol for Maelstrom {
     type Node = Node;
     type Model = Clients;
 
-    fn node(config: &Config, boot: Boot) -> Node {
-        Node::new(config, &boot)
+    fn node(_: &Config, _: Boot) -> Node {
+        panic!("{NEEDS_SUBJECT}")
     }
 
-    fn ask(request: Request<Clients>, _: &Cluster<'_>) -> (NodeId, Message) {
-        let own = node_of(request.process, Run::current().roster.node_count());
-        (own, Message::Ask(request))
+    fn ask(request: Request<Clients>, cluster: &Cluster<'_>) -> (NodeId, Message) {
+        let nodes = cluster.members(config::KIND);
+        (nodes[node_index(request.process, nodes.len())], Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Clients>> {
@@ -230,155 +121,140 @@ impl Protocol for Maelstrom {
         }
     }
 
-    fn network(_: &Config) -> Option<Box<dyn NetworkModel<Message>>> {
-        Some(Box::new(Beside))
-    }
-
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        if config.command.first().is_none_or(String::is_empty) {
-            return Err(ConfigError::new("command", "which program do the nodes run?"));
-        }
-        if let Some(name) = &config.consistency_model
-            && Level::from_name(name).is_none()
-        {
-            let names = Level::ALL.map(Level::name).join(", ");
-            let message = format!("no isolation is called `{name}`; there are {names}");
-            return Err(ConfigError::new("consistency_model", message));
-        }
-        for (key, value) in [
-            ("max_txn_length", config.max_txn_length),
-            ("max_writes_per_key", config.max_writes_per_key),
-        ] {
-            if !(1..=MOST).contains(&value) {
-                return Err(ConfigError::new(
-                    key,
-                    format!("`{key}` goes from 1 to {MOST}, not {value}"),
-                ));
-            }
-        }
-        config.programs().check().map_err(|error| ConfigError::new("command", error.message))
+        config.check()
     }
 
     fn properties(_: &Config) -> Properties<Maelstrom> {
-        let told = "every line on standard output is a message, and every answer has its shape";
-        Properties::<Self>::none()
-            .always(
-                "runs",
-                "every program starts, answers `init` and keeps running",
-                |world, at| {
-                    let failed =
-                        at.node_at_rest(world).and_then(|(_, node)| node.held.failed.as_ref());
-                    failed.map_or(Ok(()), |(reason, sentence)| {
-                        Err(PropertyFailure::new(reason, sentence))
-                    })
-                },
-            )
-            .always("messages", told, |world, at| {
-                let wrong = at.node_at_rest(world).and_then(|(_, node)| node.wrong.as_ref());
-                wrong.map_or(Ok(()), |wrong| {
-                    Err(PropertyFailure::new(wrong.reason, &wrong.sentence))
-                })
-            })
-            .check_history(
-                "workload",
-                "clients get answers that the workload allows",
-                judge::opinion,
-            )
-            .measure(|_, _, gauge| {
-                let sent = Run::current().stage.between_servers.take();
-                if sent > 0 {
-                    gauge.count("server-messages", sent);
-                }
-            })
+        properties(Rc::default())
     }
 }
 
-/// The node that a client asks, of so many.
-fn node_of(process: Process, nodes: u32) -> NodeId {
-    NodeId::node((process.client - 1) % nodes)
+impl ProgramProtocol for Maelstrom {
+    type Shared = Shared;
+
+    const STDOUT: StdoutUse = StdoutUse::Messages;
+
+    fn programs(config: &Config) -> crate::Config {
+        config.to_programs()
+    }
+
+    fn command_pointer(_: &str) -> String {
+        "/command".to_string()
+    }
+
+    fn nested_tables() -> Vec<(&'static str, TableDoc)> {
+        vec![("roles.ROLE", config_key_docs::<Role>())]
+    }
+
+    fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+        let Config { workload, recovery, .. } = config;
+        if workload.settles() && scenario.scenario.calm <= *recovery {
+            let message = format!(
+                "`{workload}` is judged by what is read {recovery} after the last fault: let \
+                 `scenario.calm` be longer, or `config.recovery` shorter"
+            );
+            return invalid(&["scenario", "calm"], message);
+        }
+        if let Nodes::Kinds(_) = scenario.cluster.nodes {
+            let message = "all nodes run the same program: `cluster.nodes` is a number";
+            return invalid(&["cluster", "nodes"], message);
+        }
+        validate_faults(scenario)
+    }
+
+    fn apply_defaults(_: &Document, scenario: &mut Scenario, config: &mut Config) {
+        if scenario.workload.mix.is_empty() {
+            let mix = config.workload.mix().iter();
+            scenario.workload.mix = mix.map(|(name, weight)| (name.to_string(), *weight)).collect();
+        }
+        if scenario.workload.phases.is_empty()
+            && scenario.scenario.calm > config.recovery
+            && scenario.cluster.clients > 0
+        {
+            scenario.workload.phases = final_phases(scenario, config);
+        }
+    }
+
+    fn shared_state(plan: &Plan, config: &Config) -> Shared {
+        Shared::new(plan, config)
+    }
+
+    fn create_node(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Node {
+        Node::new(config, boot, run, shared)
+    }
+
+    fn process(node: &mut Node) -> &mut process::Process {
+        &mut node.process
+    }
+
+    fn monitors(shared: Rc<Shared>) -> Properties<Maelstrom> {
+        properties(shared.facts.clone())
+    }
+
+    fn network_model(_: &Shared) -> Option<Box<dyn NetworkModel<Message>>> {
+        Some(Box::new(ColocatedClients))
+    }
+
+    fn complete_operation(shared: &Shared, operation: Operation) -> Operation {
+        shared.pool.borrow_mut().expand(operation)
+    }
+}
+
+fn properties(facts: Rc<RunFacts>) -> Properties<Maelstrom> {
+    let runs = "every program starts, answers `init` and keeps running";
+    let messages = "every line on standard output is a message, and every answer has its shape";
+    let workload = "clients get answers that the workload allows";
+    let measured = facts.clone();
+    Properties::<Maelstrom>::none()
+        .always("runs", runs, |world, moment| {
+            moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
+        })
+        .always("messages", messages, |world, moment| {
+            match moment.node_at_rest(world).and_then(|(_, node)| node.protocol_error.as_ref()) {
+                Some(error) => Err(PropertyFailure::new(error.reason, &error.message)),
+                None => Ok(()),
+            }
+        })
+        .check_history("workload", workload, move |run, gauge| judge::check(run, &facts, gauge))
+        .measure(move |_, _, gauge| {
+            let sent = measured.server_messages.take();
+            if sent > 0 {
+                gauge.count("server-messages", sent);
+            }
+        })
+}
+
+/// Returns the index of the node that a client sends its requests to.
+fn node_index(process: Process, node_count: usize) -> usize {
+    (process.client as usize - 1) % node_count
 }
 
 const fn count(name: &'static str, about: &'static str) -> Measure {
     Measure { name, about, unit: Unit::Number }
 }
 
-const PAGE: &str = "Each node runs a program that reads messages from standard input and prints \
-messages to standard output, one JSON object per line, as in Maelstrom. Messages between nodes \
-travel over the simulated network; a client is right next to its node. The services `lin-kv`, \
-`seq-kv`, `lww-kv` and `lin-tso` answer like Maelstrom's, and no fault cuts them off.
-
-Left out: computing takes no time, and programs cannot reach each other through sockets.";
-
-/// Maelstrom's programs as the subject of a command line.
-#[must_use]
-pub fn subject() -> &'static dyn Subject {
-    const { &Machine::<Maelstrom>(ProtocolSubject::new()) }
+/// Divides the calm into a quiet recovery period, one final read by each client, and a quiet end.
+fn final_phases(scenario: &Scenario, config: &Config) -> Vec<Phase> {
+    let (calm, recovery) = (scenario.scenario.calm, config.recovery);
+    let start = scenario.scenario.duration.saturating_sub(calm);
+    let half = calm.saturating_sub(recovery) / 2;
+    let phase = |name: &str, at: Span, lasts: Span, operations: u32| Phase {
+        name: name.to_string(),
+        at,
+        lasts,
+        arrivals: rate(operations, lasts).map(Arrivals::Even),
+        mix: BTreeMap::from([(config.workload.last().to_string(), 1)]),
+    };
+    vec![
+        phase("recovery", start, recovery, 1),
+        phase("last-reads", start + recovery, half, scenario.cluster.clients),
+        phase("end", start + recovery + half, half, 1),
+    ]
 }
 
-impl Holds for Maelstrom {
-    fn programs(config: &Config) -> Programs {
-        config.programs()
-    }
-
-    fn paths<'c>(config: &'c mut Config, beside: &Path) -> Vec<&'c mut String> {
-        paths(&mut config.command, &config.files, beside).chain(&mut config.keep).collect()
-    }
-
-    fn stage(plan: &Plan, config: &Config) -> Stage {
-        Stage::new(plan, config)
-    }
-
-    fn misfit(scenario: &Scenario, config: &Config) -> Option<String> {
-        if config.workload.settles() && scenario.scenario.calm <= config.recovery {
-            let Config { workload, recovery, .. } = config;
-            return Some(format!(
-                "`{workload}` is judged by what is read {recovery} after the last fault: let \
-                 `scenario.calm` be longer, or `config.recovery` shorter"
-            ));
-        }
-        match &scenario.cluster.nodes {
-            Nodes::Count(_) => crate::fits::faults(scenario),
-            Nodes::Kinds(_) => {
-                Some("all nodes run the same program: `cluster.nodes` is a number".into())
-            }
-        }
-    }
-
-    fn tables() -> Vec<(&'static str, TableDoc)> {
-        vec![("roles.ROLE", config_key_docs::<Role>())]
-    }
-
-    fn complete(scenario: &mut Scenario, config: &Config) {
-        let workload = &mut scenario.workload;
-        if workload.mix.is_empty() {
-            let mix = config.workload.mix().iter();
-            workload.mix = mix.map(|(name, weight)| ((*name).to_string(), *weight)).collect();
-        }
-        let (calm, recovery) = (scenario.scenario.calm, config.recovery);
-        if !workload.phases.is_empty() || calm <= recovery || scenario.cluster.clients == 0 {
-            return;
-        }
-        let begins = scenario.scenario.duration.saturating_sub(calm);
-        let half = Span::nanos(calm.saturating_sub(recovery).as_nanos() / 2);
-        let mix = BTreeMap::from([(config.workload.last().to_string(), 1)]);
-        // One operation for each of so many clients.
-        let phase = |name: &str, at: Span, lasts: Span, clients: u32| Phase {
-            name: name.to_string(),
-            at,
-            lasts,
-            arrivals: rate(clients, lasts).map(Arrivals::Even),
-            mix: mix.clone(),
-        };
-        workload.phases = vec![
-            phase("recovery", begins, recovery, 1),
-            phase("last-reads", begins + recovery, half, scenario.cluster.clients),
-            phase("end", begins + recovery + half, half, 1),
-        ];
-    }
-}
-
-/// The rate at which so many operations come in a span.
-fn rate(count: u32, span: Span) -> Option<squall::engine::units::Rate> {
+/// Returns the rate of `count` operations in `span`.
+fn rate(count: u32, span: Span) -> Option<Rate> {
     let millis = u128::from(count) * 1_000_000_000_000 / u128::from(span.as_nanos().max(1));
     format!("{}.{:03}/s", millis / 1000, millis % 1000).parse().ok()
 }

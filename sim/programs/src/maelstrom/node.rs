@@ -1,326 +1,311 @@
-//! A node: a program that speaks Maelstrom's protocol over its standard input and output.
+//! A node whose program speaks Maelstrom's protocol over its standard input and output.
 
-use super::operation::Clients;
-use super::rpc;
+use super::operation::{Answer, Clients};
 use super::service::Service;
-use super::wire::{Heard, Wrong};
-use super::{Config, Topology};
-use crate::config::{Program as Spec, Threads};
-use crate::held::{Held, Timer};
-use crate::order::{Start, Told, What};
-use crate::words;
+use super::shared::Shared;
+use super::wire::{self, Envelope, ProtocolError};
+use super::{Config, Topology, Workload, rpc};
+use crate::host::Run;
+use crate::preview;
+use crate::process::{Process, StdoutUse, Timer};
 use serde_json::{Value, json};
 use squall::prelude::*;
+use squall_tracer::ipc::{Input, Stream};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Debug};
 use std::rc::Rc;
 
-/// How long a node may take to answer `init`, and `topology`.
-const PATIENCE: Span = Span::secs(10);
+/// How long a node may take to respond to `init` and `topology`.
+const INIT_TIMEOUT: Span = Span::secs(10);
+/// The client that sends `init` and `topology`.
+const SETUP_CLIENT: &str = "c0";
 
-/// What travels between nodes and clients.
+/// A message between nodes, or between a node and a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// What a node says to another: a line, as it was printed.
+    /// A message from one node to another, as it was printed.
     Line(Rc<str>),
-    /// What a client asks.
+    /// A client's request.
     Ask(Request<Clients>),
-    /// What it is told.
+    /// The response to a client's request.
     Answer(Reply<Clients>),
 }
 
 impl Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Message::Line(line) => f.write_str(&words::short(&super::wire::shown(line))),
+            Message::Line(line) => f.write_str(&preview::short(&wire::summarize(line))),
             Message::Ask(request) => request.fmt(f),
             Message::Answer(reply) => reply.fmt(f),
         }
     }
 }
 
-/// What a request of ours to the program is for.
-enum Asked {
+/// The purpose of an RPC to the program.
+enum Rpc {
     Init,
     Topology,
-    /// Where to begin, for a consumer that has just come.
-    Offsets(Request<Clients>),
-    /// An operation.
+    /// Fetches the committed offsets for a new consumer, before its poll.
+    ListOffsets(Request<Clients>),
     Operation(Request<Clients>),
-    /// How far a consumer is; its poll is answered with this.
-    Commit(Request<Clients>, super::operation::Answer),
+    /// Commits a consumer's offsets. Its poll then completes with this result.
+    Commit(Request<Clients>, Answer),
 }
 
-/// Since when a node takes what.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    /// It does not know its name: nothing.
+    /// The node has not responded to `init`, and receives nothing else.
     Started,
-    /// It knows its name: messages of other nodes.
-    Named,
-    /// It knows all: clients' requests.
+    /// It receives messages from other nodes.
+    Initialized,
+    /// It also receives clients' requests.
     Ready,
 }
 
-/// A program as a node.
+/// A Maelstrom program as a node.
 pub struct Node {
-    pub(super) held: Held,
-    shuffled: bool,
-    workload: super::Workload,
+    pub(super) process: Process,
+    /// The first line of its output that broke the protocol.
+    pub(super) protocol_error: Option<ProtocolError>,
+    shared: Rc<Shared>,
+    workload: Workload,
     topology: Topology,
     phase: Phase,
-    /// What came before its phase.
-    early: Vec<Message>,
-    /// Lines that it is told next.
-    untold: VecDeque<String>,
-    /// The number of our last request, and those that are under way, with what was asked.
-    last: u64,
-    asked: BTreeMap<u64, (Asked, Value)>,
-    /// How many lines it has printed.
-    lines: u64,
-    /// What was wrong with one of them.
-    pub(super) wrong: Option<Wrong>,
+    /// Messages that must wait for a later phase.
+    deferred: Vec<Message>,
+    /// Lines for its standard input.
+    stdin: VecDeque<String>,
+    last_rpc_id: u64,
+    /// RPCs without a response, with their request bodies.
+    pending: BTreeMap<u64, (Rpc, Value)>,
+    lines_printed: u64,
 }
 
 impl Debug for Node {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Node").field("name", &self.held.name).finish_non_exhaustive()
+        f.debug_struct("Node").field("name", &self.process.name).finish_non_exhaustive()
     }
 }
 
 impl Node {
-    pub(super) fn new(config: &Config, boot: &Boot) -> Node {
-        let spec = Spec {
-            command: config.command.clone(),
-            environment: config.environment.clone(),
-            files: config.files.clone(),
-            roles: config.roles.clone(),
-            ready: None,
-        };
+    pub(super) fn new(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Node {
         Node {
-            held: Held::new(boot, spec),
-            shuffled: config.threads == Threads::Shuffled,
+            process: Process::new(run, boot, config.program(), StdoutUse::Messages),
+            protocol_error: None,
+            shared,
             workload: config.workload,
             topology: config.topology,
             phase: Phase::Started,
-            early: Vec::new(),
-            untold: VecDeque::new(),
-            last: 0,
-            asked: BTreeMap::new(),
-            lines: 0,
-            wrong: None,
+            deferred: Vec::new(),
+            stdin: VecDeque::new(),
+            last_rpc_id: 0,
+            pending: BTreeMap::new(),
+            lines_printed: 0,
         }
     }
 
-    /// Lets something happen to the program, and tells it what follows from what it says.
-    fn order(&mut self, cx: &mut Context<'_, Self>, what: What) {
-        let mut next = Some(what);
-        while let Some(what) = next {
-            let Some(told) = self.held.order(cx, what) else { return };
-            self.hear(cx, &told);
-            next = self.untold.pop_front().map(What::Line);
-        }
-    }
-
-    fn hear(&mut self, cx: &mut Context<'_, Self>, told: &Told) {
-        self.held.logs(cx, told.printed.lines());
-        for line in told.lines.lines() {
-            self.lines += 1;
-            let said = Heard::of(line).and_then(|heard| self.says(cx, line, &heard));
-            if let Err(wrong) = said {
-                let (node, number) = (&self.held.name, self.lines);
-                let sentence = format!("line {number} that {node} printed {}", wrong.sentence);
-                self.wrong.get_or_insert(Wrong { sentence, ..wrong });
+    fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
+        let Some((response, lines)) = self.process.run(cx, inputs) else { return };
+        let printed = |stream: Stream| {
+            lines.iter().filter(move |line| line.stream == stream).map(|line| line.text.as_str())
+        };
+        self.process.log(cx, printed(Stream::Stderr));
+        for line in printed(Stream::Stdout) {
+            self.lines_printed += 1;
+            if let Err(error) = self.route(cx, line) {
+                let (node, number) = (&self.process.name, self.lines_printed);
+                let message = format!("line {number} that {node} printed {}", error.message);
+                self.protocol_error.get_or_insert(ProtocolError { message, ..error });
             }
         }
-        self.held.waits(cx, told);
+        self.process.finish(cx, &response);
     }
 
-    /// The program says something to somebody.
-    fn says(
-        &mut self,
-        cx: &mut Context<'_, Self>,
-        line: &str,
-        heard: &Heard<'_>,
-    ) -> Result<(), Wrong> {
-        let run = self.held.run.clone();
-        let stage = &run.stage;
-        if let Some(to) = run.roster.find(&heard.dest).filter(|to| !to.is_client()) {
-            stage.between_servers.set(stage.between_servers.get() + 1);
+    /// Writes the queued lines one at a time, and lets the program handle each before the next.
+    fn flush_stdin(&mut self, cx: &mut Context<'_, Self>) {
+        while let Some(line) = self.stdin.pop_front() {
+            self.run(cx, vec![self.process.stdin_line(line)]);
+        }
+    }
+
+    /// Passes a message that the program printed to a node, a service or a client.
+    fn route(&mut self, cx: &mut Context<'_, Self>, line: &str) -> Result<(), ProtocolError> {
+        let envelope = Envelope::parse(line)?;
+        let roster = &self.process.run.roster;
+        if let Some(to) = roster.find(&envelope.dest).filter(|to| !to.is_client()) {
+            self.shared.count_server_messages(1);
             cx.send(to, Message::Line(line.into()));
             return Ok(());
         }
-        if let Some(service) = Service::named(&heard.dest) {
-            stage.between_servers.set(stage.between_servers.get() + 2);
-            return self.asks_service(cx, service, heard.body(line)?);
+        if let Some(service) = Service::named(&envelope.dest) {
+            self.shared.count_server_messages(2);
+            return self.call_service(cx, service, envelope.body(line)?);
         }
-        if !heard.dest.starts_with('c') {
-            return Err(Wrong::stranger(heard, &run.roster.node_names()));
+        if !envelope.dest.starts_with('c') {
+            return Err(ProtocolError::unknown_destination(&envelope, &roster.node_names()));
         }
-        let body = heard.body(line)?;
+        let body = envelope.body(line)?;
         let Some(id) = body.get("in_reply_to").and_then(Value::as_u64) else {
-            return Err(Wrong::no_reply(heard, &body));
+            return Err(ProtocolError::no_reply(&envelope, &body));
         };
-        // Whoever answers twice, or too late, is not heard.
-        match self.asked.remove(&id) {
-            Some((asked, request)) => self.answers(cx, asked, &request, &body),
+        // Duplicate responses are ignored.
+        match self.pending.remove(&id) {
+            Some((rpc, request)) => self.on_response(cx, rpc, &request, &body),
             None => Ok(()),
         }
     }
 
-    fn asks_service(
+    fn call_service(
         &mut self,
         cx: &mut Context<'_, Self>,
         service: Service,
         body: Value,
-    ) -> Result<(), Wrong> {
-        if let Some(why) = service.refuses(&body) {
-            return Err(Wrong::refused(&body, &why));
+    ) -> Result<(), ProtocolError> {
+        if let Some(problem) = service.refuses(&body) {
+            return Err(ProtocolError::refused(&body, &problem));
         }
-        let stage = &self.held.run.stage;
-        let [there, back] = [(); 2].map(|()| stage.latency.sample(cx.random().next_u32()));
-        let arrives = cx.now().as_nanos() + there;
-        let number = stage.services.borrow_mut().ask(service, &self.held.name, body, arrives);
+        let [there, back] = [(); 2].map(|()| self.shared.latency.sample(cx.random().next_u32()));
+        let arrival = cx.now().as_nanos() + there;
+        let mut services = self.shared.services.borrow_mut();
+        let number = services.submit(service, &self.process.name, body, arrival);
         cx.set_timer(Timer::Service(number), Span::nanos(there + back));
         Ok(())
     }
 
-    /// Asks the program something as a client does.
-    fn ask(&mut self, client: &str, asked: Asked, mut body: Value) {
-        self.last += 1;
-        body["msg_id"] = self.last.into();
-        let line = json!({ "id": self.last, "src": client, "dest": self.held.name, "body": body });
-        self.untold.push_back(line.to_string());
-        self.asked.insert(self.last, (asked, body));
+    fn send_rpc(&mut self, client: &str, rpc: Rpc, mut body: Value) {
+        self.last_rpc_id += 1;
+        let id = self.last_rpc_id;
+        body["msg_id"] = id.into();
+        let line = json!({ "id": id, "src": client, "dest": self.process.name, "body": body });
+        self.stdin.push_back(line.to_string());
+        self.pending.insert(id, (rpc, body));
     }
 
-    /// Asks it for an operation of a client.
-    fn operate(&mut self, request: Request<Clients>) {
+    fn start_operation(&mut self, request: Request<Clients>) {
         let (process, operation) = (request.process, request.operation());
-        let stage = &self.held.run.stage;
-        let keys = || (0..stage.keys).map(|key| key.to_string());
-        if operation.begins_anew() {
-            stage.consumers.borrow_mut().insert(process, keys().map(|key| (key, 0)).collect());
+        let Shared { consumers, keys, .. } = &*self.shared;
+        let keys = || (0..*keys).map(|key| key.to_string());
+        if operation.resets_offsets() {
+            consumers.borrow_mut().insert(process, keys().map(|key| (key, 0)).collect());
         }
-        let offsets = stage.consumers.borrow().get(&process).cloned();
+        let offsets = consumers.borrow().get(&process).cloned();
         if operation.polls() && offsets.is_none() {
             let keys: Vec<String> = keys().collect();
             let body = json!({ "type": "list_committed_offsets", "keys": keys });
-            return self.ask(&process.to_string(), Asked::Offsets(request), body);
+            return self.send_rpc(&process.to_string(), Rpc::ListOffsets(request), body);
         }
         let body = rpc::request(operation, self.workload, &offsets.unwrap_or_default());
-        self.ask(&process.to_string(), Asked::Operation(request), body);
+        self.send_rpc(&process.to_string(), Rpc::Operation(request), body);
     }
 
-    /// The program answers a request of ours.
-    fn answers(
+    fn on_response(
         &mut self,
         cx: &mut Context<'_, Self>,
-        asked: Asked,
+        rpc: Rpc,
         request: &Value,
         body: &Value,
-    ) -> Result<(), Wrong> {
-        let wrong =
-            |why: &str| Wrong::shape(request, body, why, &rpc::example(request, self.workload));
-        let (kind, wanted) =
-            (&body["type"], format!("{}_ok", request["type"].as_str().unwrap_or("")));
-        let failed = *kind == "error";
-        if !failed && *kind != wanted {
-            let why = if kind.is_null() {
-                "`type` is missing".into()
-            } else {
-                format!("`type` is {kind}")
-            };
-            return Err(wrong(&why));
-        }
-        let code = body["code"].as_u64();
-        if failed && code.is_none() {
-            return Err(wrong("an error has a number as its `code`"));
-        }
-        match asked {
-            Asked::Init | Asked::Topology if failed => {
-                return Err(wrong("it refuses to take part"));
+    ) -> Result<(), ProtocolError> {
+        let result = match error_code(request, body) {
+            Ok(None) => self.on_success(cx, rpc, body),
+            Ok(Some(code)) => on_error(cx, rpc, code),
+            Err(problem) => Err(problem),
+        };
+        result.map_err(|problem| {
+            ProtocolError::shape(request, body, &problem, &rpc::example(request, self.workload))
+        })
+    }
+
+    fn on_success(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        rpc: Rpc,
+        body: &Value,
+    ) -> Result<(), String> {
+        match rpc {
+            Rpc::Init if self.workload.needs_topology() => {
+                let topology = rpc::topology(self.topology, &self.process.run.roster.node_names());
+                let body = json!({ "type": "topology", "topology": topology });
+                self.send_rpc(SETUP_CLIENT, Rpc::Topology, body);
+                self.enter_phase(Phase::Initialized);
             }
-            Asked::Init => self.reach(cx, Phase::Named),
-            Asked::Topology => self.reach(cx, Phase::Ready),
-            Asked::Offsets(ask) | Asked::Operation(ask) | Asked::Commit(ask, _) if failed => {
-                let definite = code.is_some_and(rpc::is_definite);
-                let reply = if definite { ask.failed() } else { ask.unknown() };
-                cx.send(client(&ask), Message::Answer(reply));
+            Rpc::Init | Rpc::Topology => {
+                self.process.set_ready(cx);
+                self.enter_phase(Phase::Ready);
             }
-            Asked::Offsets(ask) => {
-                let stage = &self.held.run.stage;
-                let offsets = rpc::committed(body, stage.keys).map_err(|why| wrong(&why))?;
-                stage.consumers.borrow_mut().insert(ask.process, offsets);
-                self.operate(ask);
+            Rpc::ListOffsets(request) => {
+                let offsets = rpc::committed(body, self.shared.keys)?;
+                self.shared.consumers.borrow_mut().insert(request.process, offsets);
+                self.start_operation(request);
             }
-            Asked::Operation(ask) => {
-                let answer = rpc::answer(ask.operation(), self.workload, body);
-                let answer = answer.map_err(|why| wrong(&why))?;
+            Rpc::Operation(request) => {
+                let answer = rpc::answer(request.operation(), self.workload, body)?;
                 let processed = rpc::processed(&answer);
                 if processed.is_empty() {
-                    cx.send(client(&ask), Message::Answer(ask.reply(answer)));
-                    return Ok(());
+                    respond(cx, &request, request.reply(answer));
+                } else {
+                    let body = json!({ "type": "commit_offsets", "offsets": processed });
+                    self.send_rpc(&request.process.to_string(), Rpc::Commit(request, answer), body);
                 }
-                let body = json!({ "type": "commit_offsets", "offsets": processed });
-                self.ask(&ask.process.to_string(), Asked::Commit(ask, answer), body);
             }
-            Asked::Commit(ask, answer) => {
-                let mut consumers = self.held.run.stage.consumers.borrow_mut();
-                let offsets = consumers.entry(ask.process).or_default();
+            Rpc::Commit(request, answer) => {
+                let mut consumers = self.shared.consumers.borrow_mut();
+                let offsets = consumers.entry(request.process).or_default();
                 for (key, last) in rpc::processed(&answer) {
                     let next = offsets.entry(key).or_default();
                     *next = (*next).max(last + 1);
                 }
-                cx.send(client(&ask), Message::Answer(ask.reply(answer)));
+                respond(cx, &request, request.reply(answer));
             }
         }
         Ok(())
     }
 
-    /// The node has come to another phase, and takes what came before.
-    fn reach(&mut self, cx: &mut Context<'_, Self>, phase: Phase) {
+    fn enter_phase(&mut self, phase: Phase) {
         self.phase = phase;
-        if phase == Phase::Named {
-            if !self.workload.is_told_topology() {
-                return self.reach(cx, Phase::Ready);
-            }
-            let names = self.held.run.roster.node_names();
-            let topology = rpc::topology(self.topology, &names);
-            self.ask("c0", Asked::Topology, json!({ "type": "topology", "topology": topology }));
-        } else {
-            self.held.ready = true;
-            cx.cancel_timer(Timer::Patience);
-        }
-        for message in std::mem::take(&mut self.early) {
-            self.take(message);
+        for message in std::mem::take(&mut self.deferred) {
+            self.accept_or_defer(message);
         }
     }
 
-    /// Takes a message, or keeps it for later.
-    fn take(&mut self, message: Message) {
+    fn accept_or_defer(&mut self, message: Message) {
         match message {
-            Message::Line(line) if self.phase >= Phase::Named => {
-                self.untold.push_back(line.to_string());
+            Message::Line(line) if self.phase >= Phase::Initialized => {
+                self.stdin.push_back(line.to_string());
             }
-            Message::Ask(request) if self.phase == Phase::Ready => self.operate(request),
+            Message::Ask(request) if self.phase == Phase::Ready => self.start_operation(request),
             Message::Answer(_) => {}
-            early => self.early.push(early),
-        }
-    }
-
-    /// Tells the program what is yet to be told.
-    fn tell(&mut self, cx: &mut Context<'_, Self>) {
-        if let Some(line) = self.untold.pop_front() {
-            self.order(cx, What::Line(line));
+            early => self.deferred.push(early),
         }
     }
 }
 
-/// The client that asks.
-fn client(request: &Request<Clients>) -> NodeId {
-    NodeId::client(request.process.client - 1)
+/// Returns the code of an `error` response, or `None` for the `_ok` type that matches the request.
+fn error_code(request: &Value, response: &Value) -> Result<Option<u64>, String> {
+    match &response["type"] {
+        Value::Null => Err("`type` is missing".to_string()),
+        Value::String(kind) if kind == "error" => match response["code"].as_u64() {
+            Some(code) => Ok(Some(code)),
+            None => Err("an error has a number as its `code`".to_string()),
+        },
+        Value::String(kind) if kind.strip_suffix("_ok") == request["type"].as_str() => Ok(None),
+        kind => Err(format!("`type` is {kind}")),
+    }
+}
+
+fn on_error(cx: &mut Context<'_, Node>, rpc: Rpc, code: u64) -> Result<(), String> {
+    match rpc {
+        Rpc::Init | Rpc::Topology => Err("it refuses to take part".to_string()),
+        Rpc::ListOffsets(request) | Rpc::Operation(request) | Rpc::Commit(request, _) => {
+            let reply = if rpc::is_definite(code) { request.failed() } else { request.unknown() };
+            respond(cx, &request, reply);
+            Ok(())
+        }
+    }
+}
+
+fn respond(cx: &mut Context<'_, Node>, request: &Request<Clients>, reply: Reply<Clients>) {
+    cx.send(NodeId::client(request.process.client - 1), Message::Answer(reply));
 }
 
 impl squall::prelude::Node for Node {
@@ -328,51 +313,53 @@ impl squall::prelude::Node for Node {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        let start = self.held.start(cx);
-        let start = Start { listens: true, speaks: true, shuffled: self.shuffled, ..start };
-        let names = self.held.run.roster.node_names();
-        let init = json!({ "type": "init", "node_id": self.held.name, "node_ids": names });
-        cx.set_timer(Timer::Patience, PATIENCE);
-        self.ask("c0", Asked::Init, init);
-        self.order(cx, What::Start(Box::new(start)));
+        let inputs = self.process.start(cx, true, Some(INIT_TIMEOUT));
+        let names = self.process.run.roster.node_names();
+        let init = json!({ "type": "init", "node_id": self.process.name, "node_ids": names });
+        self.send_rpc(SETUP_CLIENT, Rpc::Init, init);
+        self.run(cx, inputs);
+        self.flush_stdin(cx);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, message: Message) {
-        self.take(message);
-        self.tell(cx);
+        self.accept_or_defer(message);
+        self.flush_stdin(cx);
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
         match timer {
             Timer::Wake => {
-                self.held.woken();
-                self.order(cx, What::Wake);
+                self.process.on_wake();
+                self.run(cx, Vec::new());
             }
-            Timer::Patience if !self.held.readiness_expired(cx) => {}
             Timer::Patience => {
-                let what = if self.phase == Phase::Started { "init" } else { "topology" };
-                let sentence = format!("did not answer `{what}` within {PATIENCE}");
-                self.held.fail(cx, "not-ready", &sentence);
+                if self.process.on_timeout(cx) {
+                    let rpc = if self.phase == Phase::Started { "init" } else { "topology" };
+                    let problem = format!("did not answer `{rpc}` within {INIT_TIMEOUT}");
+                    self.process.fail(cx, "not-ready", &problem);
+                }
             }
-            Timer::Ended => cx.halt("its program has ended"),
+            Timer::Ended => self.process.halt(cx),
             Timer::Service(number) => {
                 let now = cx.now().as_nanos();
-                let answer = self.held.run.stage.services.borrow_mut().answer(number, now);
-                self.untold.extend(answer);
-                self.tell(cx);
+                self.stdin.extend(self.shared.services.borrow_mut().take_response(number, now));
             }
+        }
+        self.flush_stdin(cx);
+    }
+
+    fn on_disk(&mut self, cx: &mut Context<'_, Self>, sync: Ticket, result: Result<(), DiskError>) {
+        if let Some(input) = self.process.sync_done(sync, result.is_ok()) {
+            self.run(cx, vec![input]);
+            self.flush_stdin(cx);
         }
     }
 
-    fn on_disk(&mut self, cx: &mut Context<'_, Self>, _: Ticket, result: Result<(), DiskError>) {
-        self.order(cx, What::Synced(result.is_ok()));
-    }
-
     fn view(&self, view: &mut View) {
-        self.held.view_role(view);
-        view.field("lines printed", self.lines);
-        view.field("requests", self.asked.len());
-        self.held.view_log(view);
+        self.process.view_status(view);
+        view.field("lines printed", self.lines_printed);
+        view.field("requests", self.pending.len());
+        self.process.view_log(view);
     }
 
     fn size(message: &Message) -> u64 {
@@ -384,7 +371,7 @@ impl squall::prelude::Node for Node {
 
     fn kind(message: &Message) -> Cow<'static, str> {
         match message {
-            Message::Line(line) => Cow::Owned(super::wire::kind(line)),
+            Message::Line(line) => Cow::Owned(wire::kind(line)),
             Message::Ask(_) => Cow::Borrowed("request"),
             Message::Answer(_) => Cow::Borrowed("answer"),
         }

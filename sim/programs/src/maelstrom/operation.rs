@@ -1,69 +1,69 @@
-//! What clients ask in all workloads, and what they are told.
+//! The operations and results of all Maelstrom workloads.
 
-use crate::machine::Run;
 use serde::{Deserialize, Serialize};
 use squall::check_histories::{
     Kafka, KafkaAnswer, KafkaOp, KafkaStep, List, Single, TransactAnswer, TransactOp, TransactStep,
 };
+use squall::engine::stream::StreamKind;
 use squall::prelude::*;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
 
-/// What a client asks.
+/// A client's operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// Say this.
+    /// Echo this number.
     Echo(u64),
-    /// A new id.
+    /// Generate a unique id.
     Generate,
-    /// Tell everybody this.
+    /// Broadcast this message.
     Broadcast(u64),
-    /// Add this to the set.
+    /// Add this element to the set.
     Add(u64),
-    /// Count this much further.
+    /// Add this delta to the counter.
     Count(i64),
-    /// All messages, all elements, or the count.
+    /// Read all messages, all elements or the counter.
     Read,
-    /// Something of a key.
+    /// A key-value operation.
     Key(KvOp),
-    /// Something of the logs.
+    /// A Kafka operation.
     Log(KafkaOp),
     /// A transaction.
     Txn(TransactOp),
 }
 
 impl Operation {
-    /// Whether it asks for what comes next in the logs.
+    /// Whether the operation ends with a Kafka poll.
     pub(super) fn polls(&self) -> bool {
         matches!(self, Operation::Log(KafkaOp(steps)) if steps.last() == Some(&KafkaStep::Poll))
     }
 
-    /// Whether it asks for that from the beginning.
-    pub(super) fn begins_anew(&self) -> bool {
+    /// Whether the operation polls from the start of every log.
+    pub(super) fn resets_offsets(&self) -> bool {
         self.polls() && matches!(self, Operation::Log(KafkaOp(steps)) if steps.len() > 1)
     }
 }
 
-/// What it is told.
+/// The result of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// Done.
+    /// An acknowledgement without a value.
     Done,
-    /// What was to be said, or an id, as JSON.
+    /// The echoed value or the generated id, as JSON.
     Said(String),
-    /// What the node knows.
+    /// The messages or elements that a read returned.
     Elements(BTreeSet<u64>),
-    /// The count.
+    /// The counter's value.
     Sum(i64),
-    /// Of a key.
+    /// The result of a key-value operation.
     Key(KvAnswer),
-    /// Of the logs.
+    /// The result of a Kafka operation.
     Log(KafkaAnswer),
-    /// What a transaction over lists has read.
+    /// The reads of a list-append transaction.
     Lists(TransactAnswer<List>),
-    /// What a transaction over registers has read.
+    /// The reads of a register transaction.
     Registers(TransactAnswer<Single>),
 }
 
@@ -98,8 +98,8 @@ impl Display for Answer {
     }
 }
 
-/// What Maelstrom's clients do. What is right depends on the workload, and is judged at the end of
-/// a run; in this model every answer is.
+/// Generates the operations of Maelstrom's clients. This model accepts every result; the workload's
+/// checker examines the history at the end of the run.
 #[derive(Clone, Copy, Debug)]
 pub struct Clients;
 
@@ -134,69 +134,74 @@ impl Generate for Clients {
     ];
     const READS: &'static [&'static str] = &["read", "get", "poll", "poll-all"];
 
-    fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> Operation {
         match Self::KINDS[kind].name {
-            "echo" => Operation::Echo(draws.unique_value()),
+            "echo" => Operation::Echo(source.unique_value()),
             "generate" => Operation::Generate,
-            "broadcast" => Operation::Broadcast(draws.unique_value()),
-            "add" => Operation::Add(draws.unique_value()),
-            "increase" => Operation::Count(i64::from(draws.below(5))),
-            "change" => Operation::Count(i64::from(draws.below(10)) - 5),
+            "broadcast" => Operation::Broadcast(source.unique_value()),
+            "add" => Operation::Add(source.unique_value()),
+            "increase" => Operation::Count(i64::from(source.below(5))),
+            "change" => Operation::Count(i64::from(source.below(10)) - 5),
             "read" => Operation::Read,
-            "get" => Operation::Key(Kv::generate(0, draws)),
-            "write" => Operation::Key(Kv::generate(1, draws)),
-            "cas" => Operation::Key(Kv::generate(2, draws)),
-            "send" => Operation::Log(Kafka::generate(0, draws)),
-            "poll" => Operation::Log(Kafka::generate(1, draws)),
-            // Whoever reads no log any more reads each from its beginning when it polls again.
+            "get" => Operation::Key(Kv::generate(0, source)),
+            "write" => Operation::Key(Kv::generate(1, source)),
+            "cas" => Operation::Key(Kv::generate(2, source)),
+            "send" => Operation::Log(Kafka::generate(0, source)),
+            "poll" => Operation::Log(Kafka::generate(1, source)),
+            // An empty assignment resets the consumer, so the poll starts at the beginning of each
+            // log.
             "poll-all" => {
                 Operation::Log(KafkaOp(vec![KafkaStep::Assign(Vec::new()), KafkaStep::Poll]))
             }
-            _ => Operation::Txn(Run::current().stage.pool.borrow_mut().transaction(draws)),
+            // The keys depend on the run's earlier transactions; see `Pool::expand`.
+            _ => Operation::Txn(TransactOp(vec![TransactStep::Write {
+                key: Key(source.below(u32::MAX)),
+                value: source.unique_value(),
+            }])),
         }
     }
 }
 
-/// The keys that all clients use in transactions, as in Maelstrom: so many at a time, and each
-/// until it was written so often. So no list gets long.
+/// The transaction keys shared by all clients. As in Maelstrom, a fixed number is active, and a key
+/// is retired after `max_writes` writes, which keeps lists short.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Pool {
-    /// The largest number of operations in a transaction.
-    steps: u32,
-    /// How often a key is written at most.
-    writes: u32,
-    /// The next key that nobody has used.
-    next: u32,
-    /// The keys in use, and how often each was written.
+    max_steps: u32,
+    max_writes: u32,
+    next_key: u32,
+    /// The active keys with their write counts.
     active: Vec<(Key, u32)>,
 }
 
 impl Pool {
-    pub(super) fn new(keys: u32, steps: u32, writes: u32) -> Pool {
+    pub(super) fn new(keys: u32, max_steps: u32, max_writes: u32) -> Pool {
         let active = (0..keys).map(|key| (Key(key), 0)).collect();
-        Pool { steps, writes, next: keys, active }
+        Pool { max_steps, max_writes, next_key: keys, active }
     }
 
-    fn transaction(&mut self, draws: &mut OperationSource<'_>) -> TransactOp {
-        let value = draws.unique_value() * u64::from(self.steps);
-        let steps = (0..=draws.below(self.steps)).map(|step| {
-            let place = draws.below(self.active.len() as u32) as usize;
-            match draws.below(2) {
-                0 => TransactStep::Read { key: self.active[place].0 },
-                _ => {
-                    TransactStep::Write { key: self.written(place), value: value + u64::from(step) }
-                }
+    /// Turns a generated transaction into one on the active keys. The generated one is a single
+    /// write whose key is a random seed and whose value is unique. Other operations are unchanged.
+    pub(super) fn expand(&mut self, operation: Operation) -> Operation {
+        let Operation::Txn(TransactOp(steps)) = &operation else { return operation };
+        let [TransactStep::Write { key: Key(seed), value }] = steps[..] else { return operation };
+        let mut random = Stream::new(u64::from(seed), StreamKind::Workload, value);
+        let max_steps = u64::from(self.max_steps);
+        let steps = (0..=random.below(max_steps)).map(|step| {
+            let slot = random.below(self.active.len() as u64) as usize;
+            if random.below(2) == 0 {
+                return TransactStep::Read { key: self.active[slot].0 };
             }
+            TransactStep::Write { key: self.key_for_write(slot), value: value * max_steps + step }
         });
-        TransactOp(steps.collect())
+        Operation::Txn(TransactOp(steps.collect()))
     }
 
-    /// A key to write: that in this place, or a new one if it was written often enough.
-    fn written(&mut self, place: usize) -> Key {
-        let (key, writes) = &mut self.active[place];
-        if *writes == self.writes {
-            (*key, *writes) = (Key(self.next), 0);
-            self.next += 1;
+    /// Returns the key in this slot, first replacing it if it has reached `max_writes`.
+    fn key_for_write(&mut self, slot: usize) -> Key {
+        let (key, writes) = &mut self.active[slot];
+        if *writes == self.max_writes {
+            (*key, *writes) = (Key(self.next_key), 0);
+            self.next_key += 1;
         }
         *writes += 1;
         *key

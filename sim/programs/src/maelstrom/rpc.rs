@@ -1,4 +1,4 @@
-//! What clients ask as JSON, and what answers have to look like.
+//! Encodes client requests as JSON and validates the responses.
 
 use super::operation::{Answer, Operation};
 use super::workload::Workload;
@@ -10,7 +10,7 @@ use squall::check_histories::{
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Where a consumer goes on in each log.
+/// A consumer's next offset in each log.
 pub(crate) type Offsets = BTreeMap<String, u64>;
 
 /// The body of the request for an operation; a consumer polls from its offsets.
@@ -48,7 +48,7 @@ pub(super) fn request(operation: &Operation, workload: Workload, offsets: &Offse
     }
 }
 
-/// The answer to a request as an example, for whoever gave another.
+/// A valid response to a request, quoted in errors.
 pub(super) fn example(request: &Value, workload: Workload) -> Value {
     let kind = request["type"].as_str().unwrap_or_default();
     let mut example = json!({ "type": format!("{kind}_ok") });
@@ -69,37 +69,35 @@ pub(super) fn example(request: &Value, workload: Workload) -> Value {
     example
 }
 
-/// Something that an answer has to have.
 fn field<'b>(body: &'b Value, key: &str) -> Result<&'b Value, String> {
     body.get(key).ok_or_else(|| format!("`{key}` is missing"))
 }
 
-fn number(value: &Value, what: &str) -> Result<u64, String> {
-    value.as_u64().ok_or_else(|| format!("{what} is {value}, not a number from 0"))
+fn number(value: &Value, label: &str) -> Result<u64, String> {
+    value.as_u64().ok_or_else(|| format!("{label} is {value}, not a number from 0"))
 }
 
-fn list<'v>(value: &'v Value, what: &str) -> Result<&'v Vec<Value>, String> {
-    value.as_array().ok_or_else(|| format!("{what} is {value}, not a list"))
+fn list<'v>(value: &'v Value, label: &str) -> Result<&'v Vec<Value>, String> {
+    value.as_array().ok_or_else(|| format!("{label} is {value}, not a list"))
 }
 
-fn map<'v>(value: &'v Value, what: &str) -> Result<&'v Map<String, Value>, String> {
-    value.as_object().ok_or_else(|| format!("{what} is {value}, not an object"))
+fn map<'v>(value: &'v Value, label: &str) -> Result<&'v Map<String, Value>, String> {
+    value.as_object().ok_or_else(|| format!("{label} is {value}, not an object"))
 }
 
-/// A value that may be absent.
-fn perhaps(value: &Value, what: &str) -> Result<Option<u64>, String> {
-    if value.is_null() { Ok(None) } else { number(value, what).map(Some) }
+fn optional_number(value: &Value, label: &str) -> Result<Option<u64>, String> {
+    if value.is_null() { Ok(None) } else { number(value, label).map(Some) }
 }
 
-fn numbers<T: FromIterator<u64>>(value: &Value, what: &str) -> Result<T, String> {
-    let element = format!("something in {what}");
-    list(value, what)?.iter().map(|one| number(one, &element)).collect()
+fn numbers<T: FromIterator<u64>>(value: &Value, label: &str) -> Result<T, String> {
+    let element = format!("something in {label}");
+    list(value, label)?.iter().map(|item| number(item, &element)).collect()
 }
 
-/// What a client is told by the body of an answer that is no error.
+/// Parses the body of a successful response.
 ///
 /// # Errors
-/// What is wrong with it.
+/// The body does not match the operation's schema.
 pub(super) fn answer(
     operation: &Operation,
     workload: Workload,
@@ -114,104 +112,107 @@ pub(super) fn answer(
             Workload::GSet => elements(field(body, "value")?, "`value`")?,
             _ => {
                 let value = field(body, "value")?;
-                let whole = value.as_i64().or_else(|| whole(value.as_f64()?));
-                Answer::Sum(whole.ok_or_else(|| format!("`value` is {value}, not a number"))?)
+                let sum = value.as_i64().or_else(|| to_integer(value.as_f64()?));
+                Answer::Sum(sum.ok_or_else(|| format!("`value` is {value}, not a number"))?)
             }
         },
         Operation::Key(KvOp::Read { .. }) => {
-            Answer::Key(KvAnswer::Value(perhaps(field(body, "value")?, "`value`")?))
+            Answer::Key(KvAnswer::Value(optional_number(field(body, "value")?, "`value`")?))
         }
         Operation::Key(KvOp::Write { .. }) => Answer::Key(KvAnswer::Written),
         Operation::Key(KvOp::Cas { .. }) => Answer::Key(KvAnswer::Swapped(true)),
-        Operation::Log(asked) => {
-            let told = |step: &KafkaStep| {
+        Operation::Log(request) => {
+            let result = |step: &KafkaStep| {
                 Ok(match step {
                     KafkaStep::Send { .. } => {
                         KafkaStepResult::Sent(Some(number(field(body, "offset")?, "`offset`")?))
                     }
-                    KafkaStep::Poll => KafkaStepResult::Polled(polled(field(body, "msgs")?)?),
+                    KafkaStep::Poll => KafkaStepResult::Polled(parse_polled(field(body, "msgs")?)?),
                     KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaStepResult::Assigned,
                 })
             };
-            Answer::Log(KafkaAnswer(asked.0.iter().map(told).collect::<Result<_, String>>()?))
+            Answer::Log(KafkaAnswer(request.0.iter().map(result).collect::<Result<_, String>>()?))
         }
         Operation::Txn(TransactOp(steps)) => {
-            let told = list(field(body, "txn")?, "`txn`")?;
-            if told.len() != steps.len() {
-                let noun = if told.len() == 1 { "step" } else { "steps" };
-                return Err(format!("`txn` has {} {noun}, not {}", told.len(), steps.len()));
+            let results = list(field(body, "txn")?, "`txn`")?;
+            if results.len() != steps.len() {
+                let noun = if results.len() == 1 { "step" } else { "steps" };
+                return Err(format!("`txn` has {} {noun}, not {}", results.len(), steps.len()));
             }
             if let Some(step) =
-                told.iter().find(|step| step.as_array().is_none_or(|it| it.len() != 3))
+                results.iter().find(|step| step.as_array().is_none_or(|parts| parts.len() != 3))
             {
                 return Err(format!("{step} in `txn` is no step: a name, a key and a value"));
             }
             let reads = || {
-                let both = steps.iter().zip(told);
-                both.filter(|(step, _)| matches!(step, TransactStep::Read { .. }))
-                    .map(|(_, told)| &told[2])
+                let pairs = steps.iter().zip(results);
+                pairs
+                    .filter(|(step, _)| matches!(step, TransactStep::Read { .. }))
+                    .map(|(_, result)| &result[2])
             };
-            let what = "what a step of `txn` has read";
+            let label = "what a step of `txn` has read";
             if workload == Workload::TxnListAppend {
                 let read = |value: &Value| match value {
                     Value::Null => Ok(Vec::new()),
-                    value => numbers(value, what),
+                    value => numbers(value, label),
                 };
                 let found = reads().map(read).collect::<Result<_, _>>()?;
                 Answer::Lists(TransactAnswer { found })
             } else {
-                let found = reads().map(|value| perhaps(value, what)).collect::<Result<_, _>>()?;
+                let found =
+                    reads().map(|value| optional_number(value, label)).collect::<Result<_, _>>()?;
                 Answer::Registers(TransactAnswer { found })
             }
         }
     })
 }
 
-/// A whole number that came as one with decimals, as some languages write all of them.
-fn whole(number: f64) -> Option<i64> {
+/// Some languages print every number with decimals.
+fn to_integer(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() < 9e15).then_some(number as i64)
 }
 
-/// Elements; who names one twice still knows it once.
-fn elements(value: &Value, what: &str) -> Result<Answer, String> {
-    numbers::<BTreeSet<u64>>(value, what).map(Answer::Elements)
+/// Duplicate elements are allowed and ignored.
+fn elements(value: &Value, label: &str) -> Result<Answer, String> {
+    numbers::<BTreeSet<u64>>(value, label).map(Answer::Elements)
 }
 
 /// A key with its messages, each with its offset.
 type Log = (Datum, Vec<(u64, Datum)>);
 
-fn polled(value: &Value) -> Result<Vec<Log>, String> {
+fn parse_polled(value: &Value) -> Result<Vec<Log>, String> {
     let mut logs = Vec::new();
     for (key, entries) in map(value, "`msgs`")? {
-        let known =
+        let key_number =
             key.parse::<u64>().map_err(|_| format!("`{key}` in `msgs` was not asked for"))?;
         let entry = |entry: &Value| {
-            let what = "an entry of `msgs`";
-            let [offset, message] = &list(entry, what)?[..] else {
-                return Err(format!("{what} is {entry}, not an offset and a message"));
+            let label = "an entry of `msgs`";
+            let [offset, message] = &list(entry, label)?[..] else {
+                return Err(format!("{label} is {entry}, not an offset and a message"));
             };
             Ok((number(offset, "an offset")?, number(message, "a message")?.into()))
         };
         let entries = list(entries, "a log of `msgs`")?.iter().map(entry);
-        logs.push((known.into(), entries.collect::<Result<_, String>>()?));
+        logs.push((key_number.into(), entries.collect::<Result<_, String>>()?));
     }
     Ok(logs)
 }
 
-/// The offsets from which a consumer goes on: those that were committed, else the beginning.
+/// The offsets at which a consumer resumes: the committed ones, or 0.
 pub(super) fn committed(body: &Value, keys: u32) -> Result<Offsets, String> {
-    let told = map(field(body, "offsets")?, "`offsets`")?;
+    let offsets = map(field(body, "offsets")?, "`offsets`")?;
     let start = |key: String| {
-        let offset = told.get(&key).map_or(Ok(None), |offset| perhaps(offset, "an offset"))?;
+        let offset =
+            offsets.get(&key).map_or(Ok(None), |offset| optional_number(offset, "an offset"))?;
         Ok((key, offset.unwrap_or(0)))
     };
     (0..keys).map(|key| start(key.to_string())).collect()
 }
 
-/// Where a consumer has come to by what it polled; empty if it got nothing.
+/// The highest offset that a poll returned for each log that had messages.
 pub(super) fn processed(answer: &Answer) -> Offsets {
-    let Answer::Log(KafkaAnswer(told)) = answer else { return Offsets::new() };
-    let logs = told.iter().flat_map(|told| match told {
+    let Answer::Log(KafkaAnswer(results)) = answer else { return Offsets::new() };
+    let logs = results.iter().flat_map(|result| match result {
         KafkaStepResult::Polled(logs) => &logs[..],
         _ => &[],
     });
@@ -222,17 +223,19 @@ pub(super) fn processed(answer: &Answer) -> Offsets {
     logs.filter_map(last).collect()
 }
 
-/// Whether an error says for certain that nothing has happened.
+/// Whether a Maelstrom error code means that the operation did not take effect.
 pub(super) fn is_definite(code: u64) -> bool {
     matches!(code, 1 | 10..=12 | 14 | 20..=22 | 30)
 }
 
-/// Who is whose neighbour.
+/// Maps each node to its neighbours.
 pub(super) fn topology(shape: super::Topology, names: &[String]) -> Value {
-    let neighbours = |own: usize| -> Vec<&String> {
-        let others = (0..names.len()).filter(|other| shape.joins(own, *other, names.len()));
+    let neighbours = |node: usize| -> Vec<&String> {
+        let others =
+            (0..names.len()).filter(|other| shape.are_neighbours(node, *other, names.len()));
         others.map(|other| &names[other]).collect()
     };
-    let pairs = names.iter().enumerate().map(|(own, name)| (name.clone(), json!(neighbours(own))));
+    let pairs =
+        names.iter().enumerate().map(|(node, name)| (name.clone(), json!(neighbours(node))));
     Value::Object(pairs.collect())
 }

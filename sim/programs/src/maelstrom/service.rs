@@ -1,8 +1,7 @@
-//! The services that Maelstrom's network has beside the nodes: `lin-kv`, `seq-kv`, `lww-kv` and
-//! `lin-tso`.
+//! Maelstrom's built-in services: `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso`.
 //!
-//! The invariant: requests take effect in the order in which they arrive, and each between its call
-//! and its answer, whatever becomes of who asked.
+//! Requests take effect in arrival order, each between its invocation and its response, even if the
+//! sender crashes.
 
 use serde_json::{Value, json};
 use squall::engine::stream::{StreamKind, name_id};
@@ -10,16 +9,16 @@ use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-/// How many of its states `seq-kv` remembers.
-const STATES: u64 = 32;
+/// The number of past states that `seq-kv` keeps.
+const MAX_STATES: u64 = 32;
 /// How many replicas `lww-kv` has.
 const REPLICAS: u64 = 2;
 
-/// What stores know of a request: an answer, and a change if there is one.
-type Done = (Value, Option<(String, Value)>);
+/// A response body, and the key and value to store, if any.
+type Response = (Value, Option<(String, Value)>);
 type Map = BTreeMap<String, Value>;
 
-/// A service by its name on the network.
+/// A built-in service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {
     LinKv,
@@ -44,9 +43,9 @@ impl Service {
         Service::ALL.iter().find(|(_, service)| *service == self).map_or("", |(name, _)| name)
     }
 
-    /// What is wrong with a request, if anything is.
+    /// Returns the reason why a request is invalid, if it is.
     pub(super) fn refuses(self, body: &Value) -> Option<String> {
-        let (known, wanted): (&[&str], &[&str]) = match (self, body["type"].as_str()) {
+        let (known, expected): (&[&str], &[&str]) = match (self, body["type"].as_str()) {
             (Service::LinTso, Some("ts")) => (&["ts"], &[]),
             (Service::LinTso, _) => (&["ts"], &["type"]),
             (_, Some("read")) => (&["read"], &["key"]),
@@ -58,13 +57,12 @@ impl Service {
         if !known.contains(&kind) {
             return Some(format!("it knows {}, not `{kind}`", known.join(", ")));
         }
-        let missing = wanted.iter().find(|key| body.get(**key).is_none());
+        let missing = expected.iter().find(|key| body.get(**key).is_none());
         missing.map(|key| format!("`{key}` is missing"))
     }
 }
 
-/// A request under way.
-struct Asked {
+struct Request {
     number: u64,
     service: Service,
     from: String,
@@ -73,12 +71,12 @@ struct Asked {
 
 /// All services of a run.
 pub(crate) struct Services {
-    chance: Stream,
-    count: u64,
-    /// By the instant at which they arrive.
-    under_way: BTreeMap<(u64, u64), Asked>,
+    random: Stream,
+    last_request: u64,
+    /// Keyed by arrival time and request number.
+    in_flight: BTreeMap<(u64, u64), Request>,
     answers: BTreeMap<u64, String>,
-    linear: Map,
+    linearizable: Map,
     sequential: Sequential,
     replicas: Vec<Replica>,
     timestamp: u64,
@@ -87,29 +85,35 @@ pub(crate) struct Services {
 impl Services {
     pub(crate) fn new(seed: u64) -> Services {
         Services {
-            chance: Stream::new(seed, StreamKind::Node, name_id("services")),
-            count: 0,
-            under_way: BTreeMap::new(),
+            random: Stream::new(seed, StreamKind::Node, name_id("services")),
+            last_request: 0,
+            in_flight: BTreeMap::new(),
             answers: BTreeMap::new(),
-            linear: Map::new(),
+            linearizable: Map::new(),
             sequential: Sequential::default(),
             replicas: vec![Replica::default(); REPLICAS as usize],
             timestamp: 0,
         }
     }
 
-    /// A request that arrives at an instant; its number, for [`Services::answer`].
-    pub(super) fn ask(&mut self, service: Service, from: &str, body: Value, arrives: u64) -> u64 {
-        self.count += 1;
-        let (number, from) = (self.count, from.to_string());
-        self.under_way.insert((arrives, number), Asked { number, service, from, body });
+    /// Queues a request and returns its number for [`Services::answer`].
+    pub(super) fn submit(
+        &mut self,
+        service: Service,
+        from: &str,
+        body: Value,
+        arrival: u64,
+    ) -> u64 {
+        self.last_request += 1;
+        let (number, from) = (self.last_request, from.to_string());
+        self.in_flight.insert((arrival, number), Request { number, service, from, body });
         number
     }
 
-    /// The message that answers a request, once it has arrived.
-    pub(super) fn answer(&mut self, number: u64, now: u64) -> Option<String> {
-        while let Some(entry) = self.under_way.first_entry().filter(|entry| entry.key().0 <= now) {
-            let Asked { number, service, from, body } = entry.remove();
+    /// Returns the response to a request, or `None` if the request has not arrived yet.
+    pub(super) fn take_response(&mut self, number: u64, now: u64) -> Option<String> {
+        while let Some(entry) = self.in_flight.first_entry().filter(|entry| entry.key().0 <= now) {
+            let Request { number, service, from, body } = entry.remove();
             let mut answer = self.serve(service, &from, &body);
             if let Some(id) = body.get("msg_id") {
                 answer["in_reply_to"] = id.clone();
@@ -127,21 +131,21 @@ impl Services {
                 json!({ "type": "ts_ok", "ts": self.timestamp - 1 })
             }
             Service::LinKv => {
-                let (answer, change) = handle(|key| self.linear.get(key), body, true);
-                self.linear.extend(change);
+                let (answer, change) = handle(|key| self.linearizable.get(key), body, true);
+                self.linearizable.extend(change);
                 answer
             }
-            Service::SeqKv => self.sequential.serve(from, body, &mut self.chance),
-            Service::LwwKv => self.serve_eventually(body),
+            Service::SeqKv => self.sequential.serve(from, body, &mut self.random),
+            Service::LwwKv => self.serve_lww(body),
         }
     }
 
-    /// Merges one replica into another, and lets any of them answer.
-    fn serve_eventually(&mut self, body: &Value) -> Value {
-        let [source, to, own] = [(); 3].map(|()| self.chance.below(REPLICAS) as usize);
-        let merged = self.replicas[source].merged(&self.replicas[to]);
-        self.replicas[to] = merged;
-        let Replica { clock, values } = &mut self.replicas[own];
+    /// Merges one random replica into another, then serves the request from a random replica.
+    fn serve_lww(&mut self, body: &Value) -> Value {
+        let [source, target, serving] = [(); 3].map(|()| self.random.below(REPLICAS) as usize);
+        let merged = self.replicas[source].merged(&self.replicas[target]);
+        self.replicas[target] = merged;
+        let Replica { clock, values } = &mut self.replicas[serving];
         let (answer, change) = handle(|key| values.get(key).map(|(_, value)| value), body, false);
         if let Some((key, value)) = change {
             values.insert(key, (*clock, value));
@@ -151,8 +155,8 @@ impl Services {
     }
 }
 
-/// What a store answers, and what it changes.
-fn handle<'m>(get: impl Fn(&str) -> Option<&'m Value>, body: &Value, creates: bool) -> Done {
+/// Evaluates a key-value request without applying its write.
+fn handle<'m>(get: impl Fn(&str) -> Option<&'m Value>, body: &Value, may_create: bool) -> Response {
     let key = body["key"].to_string();
     let error =
         |code: u32, text: String| (json!({ "type": "error", "code": code, "text": text }), None);
@@ -162,22 +166,23 @@ fn handle<'m>(get: impl Fn(&str) -> Option<&'m Value>, body: &Value, creates: bo
         (Some("cas"), Some(value)) if *value != body["from"] => {
             error(22, format!("current value {value} is not {}", body["from"]))
         }
-        (Some("cas"), held) if held.is_some() || creates && makes_keys(body) => {
+        (Some("cas"), current) if current.is_some() || may_create && requests_creation(body) => {
             (json!({ "type": "cas_ok" }), Some((key, body["to"].clone())))
         }
         _ => error(20, "key does not exist".to_string()),
     }
 }
 
-fn makes_keys(body: &Value) -> bool {
+fn requests_creation(body: &Value) -> bool {
     !matches!(body.get("create_if_not_exists"), None | Some(Value::Null | Value::Bool(false)))
 }
 
-/// A store that may answer from its past, as long as nothing changes and nobody goes back.
+/// A sequentially consistent store: requests that change nothing may see an old state, but no
+/// client sees an older state than it saw before.
 struct Sequential {
-    /// The last states, the newest at the end.
+    /// Recent states, oldest first.
     states: VecDeque<Rc<Map>>,
-    /// The number of the newest state, and of the one that each client saw last.
+    /// The version of the newest state. `seen` holds the version that each client saw last.
     last: u64,
     seen: BTreeMap<String, u64>,
 }
@@ -189,24 +194,24 @@ impl Default for Sequential {
 }
 
 impl Sequential {
-    fn serve(&mut self, client: &str, body: &Value, chance: &mut Stream) -> Value {
+    fn serve(&mut self, client: &str, body: &Value, random: &mut Stream) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0);
-        // The newest state is seen only by who has changed something since the one before it: so it
-        // is in Maelstrom, and whoever reads without writing may never see the last write.
-        let place = seen + chance.below((self.last - seen).max(1));
-        let back = (self.last - place) % STATES;
-        let state = &self.states[self.states.len() - 1 - back as usize];
+        // As in Maelstrom, only the client that wrote the newest state sees it, so a client that
+        // only reads may never see the last write.
+        let version = seen + random.below((self.last - seen).max(1));
+        let age = (self.last - version) % MAX_STATES;
+        let state = &self.states[self.states.len() - 1 - age as usize];
         let (answer, change) = handle(|key| state.get(key), body, true);
         if change.is_none_or(|(key, value)| state.get(&key) == Some(&value)) {
-            self.seen.insert(client.to_string(), place);
+            self.seen.insert(client.to_string(), version);
             return answer;
         }
-        let newest = self.states.back().expect("there is always one");
+        let newest = self.states.back().expect("the history is never empty");
         let (answer, change) = handle(|key| newest.get(key), body, true);
         let mut next = Map::clone(newest);
         next.extend(change);
         self.states.push_back(Rc::new(next));
-        if self.states.len() as u64 > STATES {
+        if self.states.len() as u64 > MAX_STATES {
             self.states.pop_front();
         }
         self.last += 1;
@@ -215,7 +220,7 @@ impl Sequential {
     }
 }
 
-/// A store that merges what others have by time stamps.
+/// A last-write-wins replica; each value carries its timestamp.
 #[derive(Clone, Debug, Default)]
 struct Replica {
     clock: u64,
@@ -226,9 +231,9 @@ impl Replica {
     fn merged(&self, other: &Replica) -> Replica {
         let mut values = self.values.clone();
         for (key, theirs) in &other.values {
-            let own = values.entry(key.clone()).or_insert_with(|| theirs.clone());
-            if own.0 < theirs.0 {
-                *own = theirs.clone();
+            let ours = values.entry(key.clone()).or_insert_with(|| theirs.clone());
+            if ours.0 < theirs.0 {
+                *ours = theirs.clone();
             }
         }
         Replica { clock: self.clock.max(other.clock), values }
@@ -239,16 +244,16 @@ impl Replica {
 mod tests {
     use super::*;
 
-    /// What a service answers to one request after another, all at once.
-    fn told(service: Service, requests: &[(&str, Value)]) -> Vec<Value> {
+    /// Sends the requests in order at time 0 and returns the response bodies.
+    fn exchange(service: Service, requests: &[(&str, Value)]) -> Vec<Value> {
         let mut services = Services::new(1);
-        let tell = |(from, body): &(&str, Value)| {
-            let number = services.ask(service, from, body.clone(), 0);
-            let answer = services.answer(number, 0).expect("it has arrived");
+        let send = |(from, body): &(&str, Value)| {
+            let number = services.submit(service, from, body.clone(), 0);
+            let answer = services.take_response(number, 0).expect("the request has arrived");
             let answer: Value = serde_json::from_str(&answer).expect("it is JSON");
             answer["body"].clone()
         };
-        requests.iter().map(tell).collect()
+        requests.iter().map(send).collect()
     }
 
     fn read(key: &str) -> Value {
@@ -260,51 +265,54 @@ mod tests {
     }
 
     #[test]
-    fn a_linearizable_store_answers_as_maelstrom_does() {
+    fn lin_kv_matches_maelstrom() {
         let cas = |from, to| json!({ "type": "cas", "key": "x", "from": from, "to": to });
-        let mut makes = cas(0, 1);
-        makes["create_if_not_exists"] = true.into();
-        let asked = [read("x"), cas(0, 1), makes, cas(0, 2), cas(1, 2), read("x")];
-        let told = told(Service::LinKv, &asked.map(|body| ("n0", body)));
-        let codes: Vec<&Value> = told.iter().map(|body| &body["code"]).collect();
+        let mut create = cas(0, 1);
+        create["create_if_not_exists"] = true.into();
+        let requests = [read("x"), cas(0, 1), create, cas(0, 2), cas(1, 2), read("x")];
+        let responses = exchange(Service::LinKv, &requests.map(|body| ("n0", body)));
+        let codes: Vec<&Value> = responses.iter().map(|body| &body["code"]).collect();
         assert_eq!(
             codes,
             [&json!(20), &json!(20), &Value::Null, &json!(22), &Value::Null, &Value::Null]
         );
-        assert_eq!(told[5], json!({ "type": "read_ok", "value": 2 }));
+        assert_eq!(responses[5], json!({ "type": "read_ok", "value": 2 }));
     }
 
     #[test]
-    fn who_only_reads_a_sequential_store_may_never_see_the_last_write() {
-        let mut asked = vec![("n0", write("x", 1)), ("n0", write("x", 2))];
-        asked.extend((0..100).map(|_| ("n1", read("x"))));
-        asked.extend([("n0", read("x")), ("n1", write("y", 1)), ("n1", read("x"))]);
-        let told = told(Service::SeqKv, &asked);
-        assert!(told[2..102].iter().all(|body| body["value"] != 2));
-        assert!(told[2..102].iter().any(|body| body["value"] == 1));
-        assert_eq!((&told[102]["value"], &told[104]["value"]), (&json!(2), &json!(2)));
+    fn seq_kv_readers_may_never_see_the_last_write() {
+        let mut requests = vec![("n0", write("x", 1)), ("n0", write("x", 2))];
+        requests.extend((0..100).map(|_| ("n1", read("x"))));
+        requests.extend([("n0", read("x")), ("n1", write("y", 1)), ("n1", read("x"))]);
+        let responses = exchange(Service::SeqKv, &requests);
+        assert!(responses[2..102].iter().all(|body| body["value"] != 2));
+        assert!(responses[2..102].iter().any(|body| body["value"] == 1));
+        assert_eq!((&responses[102]["value"], &responses[104]["value"]), (&json!(2), &json!(2)));
     }
 
     #[test]
-    fn the_last_write_wins_on_all_replicas_in_the_end() {
-        let mut asked = vec![("n0", write("x", 1)), ("n0", write("x", 2))];
-        asked.extend((0..100).map(|_| ("n1", read("x"))));
-        let told = told(Service::LwwKv, &asked);
-        let last = &told[101]["value"];
-        assert!(told[50..].iter().all(|body| body["value"] == *last));
-        assert!(told[2..].iter().any(|body| body["value"] != *last), "replicas differ at first");
+    fn lww_kv_replicas_converge() {
+        let mut requests = vec![("n0", write("x", 1)), ("n0", write("x", 2))];
+        requests.extend((0..100).map(|_| ("n1", read("x"))));
+        let responses = exchange(Service::LwwKv, &requests);
+        let last = &responses[101]["value"];
+        assert!(responses[50..].iter().all(|body| body["value"] == *last));
+        assert!(
+            responses[2..].iter().any(|body| body["value"] != *last),
+            "replicas differ at first"
+        );
     }
 
     #[test]
-    fn time_stamps_begin_at_0_and_requests_take_effect_as_they_arrive() {
+    fn lin_tso_counts_from_0_in_arrival_order() {
         let mut services = Services::new(1);
         let ask = json!({ "type": "ts", "msg_id": 7 });
-        let late = services.ask(Service::LinTso, "n0", ask.clone(), 20);
-        let early = services.ask(Service::LinTso, "n1", ask, 10);
-        let wanted =
+        let late = services.submit(Service::LinTso, "n0", ask.clone(), 20);
+        let early = services.submit(Service::LinTso, "n1", ask, 10);
+        let expected =
             r#"{"body":{"in_reply_to":7,"ts":0,"type":"ts_ok"},"dest":"n1","src":"lin-tso"}"#;
-        assert_eq!(services.answer(early, 15).as_deref(), Some(wanted));
-        assert_eq!(services.answer(late, 15), None);
-        assert!(services.answer(late, 25).is_some_and(|answer| answer.contains("\"ts\":1")));
+        assert_eq!(services.take_response(early, 15).as_deref(), Some(expected));
+        assert_eq!(services.take_response(late, 15), None);
+        assert!(services.take_response(late, 25).is_some_and(|answer| answer.contains("\"ts\":1")));
     }
 }

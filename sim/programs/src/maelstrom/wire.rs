@@ -1,12 +1,12 @@
-//! Lines of JSON between programs, and what to say of those that are none.
+//! Parses Maelstrom's JSON messages and describes protocol errors.
 
 use serde::Deserialize;
 use serde_json::Value;
 use std::borrow::Cow;
 
-/// To whom a line goes.
+/// A message's envelope.
 #[derive(Deserialize)]
-pub(super) struct Heard<'l> {
+pub(super) struct Envelope<'l> {
     #[serde(borrow)]
     pub(super) dest: Cow<'l, str>,
     #[serde(borrow, rename = "src")]
@@ -19,139 +19,146 @@ pub(super) struct Heard<'l> {
 #[derive(Deserialize)]
 struct Body {}
 
-/// What is wrong with a line that a node printed.
+/// A protocol error in a line that a node printed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Wrong {
+pub(super) struct ProtocolError {
     pub(super) reason: &'static str,
-    pub(super) sentence: String,
+    pub(super) message: String,
 }
 
-/// How a message looks, for whoever printed something else.
+/// A valid message, quoted in errors.
 const EXAMPLE: &str =
     r#"{"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1,"echo":"hi"}}"#;
 
-impl<'l> Heard<'l> {
-    /// The addressee of a line.
+impl<'l> Envelope<'l> {
+    /// Parses the envelope of a line.
     ///
     /// # Errors
-    /// It is no message.
-    pub(super) fn of(line: &'l str) -> Result<Heard<'l>, Wrong> {
-        serde_json::from_str(line).map_err(|_| Wrong::line(line))
+    /// The line is not a message.
+    pub(super) fn parse(line: &'l str) -> Result<Envelope<'l>, ProtocolError> {
+        serde_json::from_str(line).map_err(|_| ProtocolError::line(line))
     }
 
-    /// What the line says.
+    /// Parses the body of the line.
     ///
     /// # Errors
-    /// It is no JSON after all.
-    pub(super) fn body(&self, line: &str) -> Result<Value, Wrong> {
-        let mut message: Value = serde_json::from_str(line).map_err(|_| Wrong::line(line))?;
+    /// The line is not valid JSON.
+    pub(super) fn body(&self, line: &str) -> Result<Value, ProtocolError> {
+        let mut message: Value =
+            serde_json::from_str(line).map_err(|_| ProtocolError::line(line))?;
         Ok(message["body"].take())
     }
 }
 
-impl Wrong {
-    fn new(reason: &'static str, sentence: String) -> Wrong {
-        Wrong { reason, sentence }
+impl ProtocolError {
+    fn new(reason: &'static str, message: String) -> ProtocolError {
+        ProtocolError { reason, message }
     }
 
-    /// A line that is no message.
-    fn line(line: &str) -> Wrong {
-        let shown = crate::words::short(line);
+    /// Explains why a line is not a message.
+    fn line(line: &str) -> ProtocolError {
+        let preview = crate::preview::short(line);
         let message: Value = match serde_json::from_str(line) {
             Ok(message @ Value::Object(_)) => message,
             Ok(_) => {
-                let sentence = format!("is `{shown}`, not an object such as {EXAMPLE}.");
-                return Wrong::new("not-a-message", sentence);
+                let message = format!("is `{preview}`, not an object such as {EXAMPLE}.");
+                return ProtocolError::new("not-a-message", message);
             }
             Err(error) => {
-                let sentence = format!(
-                    "is `{shown}`, which is no JSON ({error}). Standard output is for messages \
+                let message = format!(
+                    "is `{preview}`, which is no JSON ({error}). Standard output is for messages \
                      such as {EXAMPLE}; a log goes to standard error."
                 );
-                return Wrong::new("not-json", sentence);
+                return ProtocolError::new("not-json", message);
             }
         };
-        for (key, what) in [
+        for (key, meaning) in [
             ("dest", "whom it is for, such as \"n1\" or \"c1\""),
             ("src", "who says it, such as \"n1\""),
         ] {
             match &message[key] {
                 Value::String(_) => {}
                 Value::Null => {
-                    let sentence = format!("has no `{key}`, {what}: `{shown}`.");
-                    return Wrong::new("not-a-message", sentence);
+                    let message = format!("has no `{key}`, {meaning}: `{preview}`.");
+                    return ProtocolError::new("not-a-message", message);
                 }
                 other => {
-                    let sentence = format!("has {other} as its `{key}`, not {what}: `{shown}`.");
-                    return Wrong::new("not-a-message", sentence);
+                    let message =
+                        format!("has {other} as its `{key}`, not {meaning}: `{preview}`.");
+                    return ProtocolError::new("not-a-message", message);
                 }
             }
         }
-        Wrong::new("not-a-message", format!("has no object as its `body`: `{shown}`."))
+        ProtocolError::new("not-a-message", format!("has no object as its `body`: `{preview}`."))
     }
 
-    /// A line for somebody who does not exist.
-    pub(super) fn stranger(heard: &Heard<'_>, nodes: &[String]) -> Wrong {
-        let there = match nodes {
+    /// A message to an unknown destination.
+    pub(super) fn unknown_destination(envelope: &Envelope<'_>, nodes: &[String]) -> ProtocolError {
+        let node_range = match nodes {
             [first, .., last] => format!("{first} to {last}"),
             _ => nodes.join(""),
         };
         let services = super::service::Service::ALL.map(|(name, _)| name).join(", ");
-        let sentence = format!(
-            "is for `{}`, who does not exist; there are {there}, the clients, {services}.",
-            heard.dest
+        let message = format!(
+            "is for `{}`, who does not exist; there are {node_range}, the clients, {services}.",
+            envelope.dest
         );
-        Wrong::new("no-such-node", sentence)
+        ProtocolError::new("no-such-node", message)
     }
 
-    /// A line for a client that answers nothing.
-    pub(super) fn no_reply(heard: &Heard<'_>, body: &Value) -> Wrong {
-        let sentence = format!(
+    /// A message to a client without `in_reply_to`.
+    pub(super) fn no_reply(envelope: &Envelope<'_>, body: &Value) -> ProtocolError {
+        let message = format!(
             "tells {} {body} without `in_reply_to`, the `msg_id` of the request that it answers.",
-            heard.dest
+            envelope.dest
         );
-        Wrong::new("answers-nothing", sentence)
+        ProtocolError::new("answers-nothing", message)
     }
 
-    /// A request that a service does not know.
-    pub(super) fn refused(body: &Value, why: &str) -> Wrong {
-        Wrong::new("refused-by-service", format!("asks a service for {body}: {why}."))
+    /// A request that a service does not support.
+    pub(super) fn refused(body: &Value, problem: &str) -> ProtocolError {
+        ProtocolError::new("refused-by-service", format!("asks a service for {body}: {problem}."))
     }
 
-    /// An answer of another shape than was asked for.
-    pub(super) fn shape(request: &Value, body: &Value, why: &str, example: &Value) -> Wrong {
-        let sentence = format!(
-            "answers {request} with {body}: {why}. It should look like {example}, with \
+    /// A response that does not match its request's schema.
+    pub(super) fn shape(
+        request: &Value,
+        body: &Value,
+        problem: &str,
+        example: &Value,
+    ) -> ProtocolError {
+        let message = format!(
+            "answers {request} with {body}: {problem}. It should look like {example}, with \
              `in_reply_to`."
         );
-        Wrong::new("wrong-shape", sentence)
+        ProtocolError::new("wrong-shape", message)
     }
 }
 
-/// What kind of message a line is.
+/// The `type` of a message's body.
 pub(super) fn kind(line: &str) -> String {
     #[derive(Deserialize)]
     struct Line<'l> {
         #[serde(borrow)]
-        body: Typed<'l>,
+        body: TypedBody<'l>,
     }
     #[derive(Deserialize)]
-    struct Typed<'l> {
+    struct TypedBody<'l> {
         #[serde(borrow, rename = "type")]
         kind: Cow<'l, str>,
     }
     serde_json::from_str::<Line<'_>>(line)
-        .map_or_else(|_| "message".into(), |it| it.body.kind.into())
+        .map_or_else(|_| "message".into(), |message| message.body.kind.into())
 }
 
-/// A message for people: its type, and what else it says.
-pub(super) fn shown(line: &str) -> String {
+/// Formats a message for the trace: its type, then its other fields.
+pub(super) fn summarize(line: &str) -> String {
     let message: Value = serde_json::from_str(line).unwrap_or_default();
     let Value::Object(fields) = &message["body"] else { return line.to_string() };
-    let mut shown = fields.get("type").and_then(Value::as_str).unwrap_or("message").to_string();
+    let mut text = fields.get("type").and_then(Value::as_str).unwrap_or("message").to_string();
     for (key, value) in fields.iter().filter(|(key, _)| !["type", "msg_id"].contains(&key.as_str()))
     {
-        shown += &format!(" {key}={value}");
+        text += &format!(" {key}={value}");
     }
-    shown
+    text
 }

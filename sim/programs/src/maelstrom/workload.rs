@@ -1,29 +1,29 @@
-//! The workloads of Maelstrom: what clients ask in each, and what the checks of each are about.
+//! Maelstrom's workloads and their operation mixes.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
-/// A workload of Maelstrom.
+/// A Maelstrom workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Workload {
-    /// A node says what it was told.
+    /// A node echoes each request.
     #[default]
     Echo,
-    /// No id is handed out twice.
+    /// Generated ids are globally unique.
     UniqueIds,
-    /// What one node is told all know in the end.
+    /// Every broadcast message eventually reaches every node.
     Broadcast,
-    /// A set that only grows.
+    /// A grow-only set.
     GSet,
-    /// A counter that only grows.
+    /// A grow-only counter.
     GCounter,
-    /// A counter.
+    /// A counter with increments and decrements.
     PnCounter,
-    /// A linearizable store.
+    /// A linearizable key-value store.
     LinKv,
-    /// Logs with consumers.
+    /// Kafka-style logs with consumer offsets.
     Kafka,
     /// Transactions over lists.
     TxnListAppend,
@@ -32,7 +32,7 @@ pub enum Workload {
 }
 
 impl Workload {
-    /// What its clients ask, as `workload.mix` calls it, with weights.
+    /// Operation names, as in `workload.mix`, and their weights.
     pub(crate) fn mix(self) -> &'static [(&'static str, u32)] {
         match self {
             Workload::Echo => &[("echo", 1)],
@@ -47,7 +47,8 @@ impl Workload {
         }
     }
 
-    /// What its clients ask once all faults are over: what it is judged by, if it has such.
+    /// The operation that clients issue after the faults have ended: the final read, if there is
+    /// one.
     pub(crate) fn last(self) -> &'static str {
         match self {
             Workload::LinKv => "get",
@@ -56,14 +57,14 @@ impl Workload {
         }
     }
 
-    /// Whether it is judged by what clients read when all is over.
+    /// Whether the workload is eventually consistent, and so is checked by its final reads.
     pub(crate) fn settles(self) -> bool {
         use Workload::{Broadcast, GCounter, GSet, PnCounter};
         matches!(self, Broadcast | GSet | GCounter | PnCounter)
     }
 
-    /// Whether nodes are told who their neighbours are.
-    pub(crate) fn is_told_topology(self) -> bool {
+    /// Whether nodes receive a `topology` message.
+    pub(crate) fn needs_topology(self) -> bool {
         self == Workload::Broadcast
     }
 }

@@ -1,0 +1,60 @@
+//! The addresses of nodes and clients: 10.0.0.1 is the first node, and 10.1.0.1 the first client.
+
+use squall::engine::scenario::Roster;
+use squall::prelude::NodeId;
+use squall_tracer::ipc::ClientId;
+use std::net::Ipv4Addr;
+
+/// The low bits of a [`ClientId`] number the connection. The bits above them identify the client.
+const CONNECTION_BITS: u32 = 44;
+
+pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
+    let [high, low] = (id.index() as u16 + 1).to_be_bytes();
+    Ipv4Addr::new(10, u8::from(id.is_client()), high, low)
+}
+
+/// Returns the node or client that has `address`.
+pub(crate) fn participant_at(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
+    let [first, second, high, low] = address.octets();
+    let index = u32::from(u16::from_be_bytes([high, low])).checked_sub(1)?;
+    match (first, second) {
+        (10, 0) if index < roster.node_count() => Some(NodeId::node(index)),
+        (10, 1) if index < roster.client_count() => Some(NodeId::client(index)),
+        _ => None,
+    }
+}
+
+/// Returns the id of a client's connection. `number` must be unique within the run.
+pub(crate) fn connection_id(client: NodeId, number: u64) -> ClientId {
+    ClientId((client.index() as u64) << CONNECTION_BITS | number)
+}
+
+/// Returns the client that opened a connection.
+pub(crate) fn connection_owner(id: ClientId) -> NodeId {
+    NodeId::client((id.0 >> CONNECTION_BITS) as u32)
+}
+
+/// Returns the contents of `/etc/hosts`.
+pub(crate) fn hosts_file(roster: &Roster) -> String {
+    let mut hosts = "127.0.0.1 localhost\n".to_string();
+    for id in roster.participants() {
+        hosts += &format!("{} {}\n", address_of(id), roster.name(id));
+    }
+    hosts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn addresses_count_from_one_and_carry_into_the_third_byte() {
+        assert_eq!(address_of(NodeId::node(0)), Ipv4Addr::new(10, 0, 0, 1));
+        assert_eq!(address_of(NodeId::client(255)), Ipv4Addr::new(10, 1, 1, 0));
+    }
+
+    #[test]
+    fn connection_id_identifies_its_client() {
+        assert_eq!(connection_owner(connection_id(NodeId::client(998), 7)), NodeId::client(998));
+    }
+}

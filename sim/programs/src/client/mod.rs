@@ -1,0 +1,54 @@
+//! Clients: they encode operations as requests and decode responses.
+//!
+//! To add a client, implement [`BuiltInClient`] in a new file and register it in [`for_kind`].
+
+mod etcd;
+mod http;
+mod lines;
+mod redis;
+
+use crate::config::Client;
+use crate::server::{Answer, Operation};
+
+pub(crate) use lines::{Line, is_incomplete, parse as parse_line, request as line_request};
+
+/// The meaning of a response.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Outcome {
+    /// The operation succeeded with this result.
+    Done(Answer),
+    /// The operation failed and will never take effect.
+    Refused,
+    /// The operation had no effect; another server may accept it.
+    Elsewhere,
+    /// The operation may or may not take effect.
+    Unknown,
+    /// The response cannot be parsed; this is what was expected.
+    Malformed(&'static str),
+}
+
+/// A request/response protocol over one TCP connection.
+pub(crate) trait BuiltInClient {
+    /// The server's default port.
+    fn port(&self) -> u16;
+
+    /// The supported operations, by their names in `workload.mix`.
+    fn operations(&self) -> &'static [&'static str];
+
+    /// Returns the request for an operation, or `None` if the operation is not supported.
+    fn encode(&self, operation: &Operation) -> Option<Vec<u8>>;
+
+    /// Parses the first response in `received` and returns its length in bytes and its outcome, or
+    /// `None` if the response is incomplete.
+    fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)>;
+}
+
+/// Returns the built-in client of this kind, or `None` if the client is a program.
+pub(crate) fn for_kind(kind: Client) -> Option<&'static dyn BuiltInClient> {
+    match kind {
+        Client::Redis => Some(&redis::Redis),
+        Client::Etcd => Some(&etcd::Etcd),
+        Client::Http => Some(&http::Http),
+        Client::Lines => None,
+    }
+}

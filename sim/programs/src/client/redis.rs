@@ -1,0 +1,125 @@
+//! A Redis client (RESP2).
+
+use super::{BuiltInClient, Outcome};
+use crate::server::{Answer, Operation};
+use squall::models::{SetAnswer, SetOp};
+use squall::prelude::{KvAnswer, KvOp};
+
+/// Compare-and-set in Lua, which the server runs atomically.
+const CAS_SCRIPT: &str = "if redis.call('get',KEYS[1])==ARGV[1] then \
+                          redis.call('set',KEYS[1],ARGV[2]) return 1 else return 0 end";
+
+const EXPECTED: &str = "the reply that Redis gives to this command";
+
+pub(super) struct Redis;
+
+impl BuiltInClient for Redis {
+    fn port(&self) -> u16 {
+        6379
+    }
+
+    fn operations(&self) -> &'static [&'static str] {
+        &["read", "write", "cas", "add", "remove", "contains"]
+    }
+
+    fn encode(&self, operation: &Operation) -> Option<Vec<u8>> {
+        let arguments: Vec<String> = match *operation {
+            Operation::Key(KvOp::Read { key }) => vec!["GET".into(), key.to_string()],
+            Operation::Key(KvOp::Write { key, value }) => {
+                vec!["SET".into(), key.to_string(), value.to_string()]
+            }
+            Operation::Key(KvOp::Cas { key, expected, new }) => {
+                let [expected, new] = [expected, new].map(|number| number.to_string());
+                vec!["EVAL".into(), CAS_SCRIPT.into(), "1".into(), key.to_string(), expected, new]
+            }
+            Operation::Set(SetOp::Add(element)) => {
+                vec!["SADD".into(), "set".into(), element.to_string()]
+            }
+            Operation::Set(SetOp::Remove(element)) => {
+                vec!["SREM".into(), "set".into(), element.to_string()]
+            }
+            Operation::Set(SetOp::Contains(element)) => {
+                vec!["SISMEMBER".into(), "set".into(), element.to_string()]
+            }
+            Operation::Lock(_) => return None,
+        };
+        let mut text = format!("*{}\r\n", arguments.len());
+        for argument in &arguments {
+            text += &format!("${}\r\n{argument}\r\n", argument.len());
+        }
+        Some(text.into_bytes())
+    }
+
+    fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
+        let end = received.windows(2).position(|pair| pair == b"\r\n")?;
+        let line = std::str::from_utf8(&received[..end]).unwrap_or_default();
+        let (kind, rest) = line.split_at_checked(1).unwrap_or_default();
+        let (length, payload) = match (kind, rest.parse::<i64>()) {
+            ("$", Ok(length @ 0..)) => {
+                let (start, length) = (end + 2, length as usize);
+                let value = received.get(start..start + length + 2)?;
+                (start + length + 2, Some(std::str::from_utf8(&value[..length]).unwrap_or("")))
+            }
+            ("$", Ok(-1)) => (end + 2, None),
+            _ => (end + 2, Some(rest)),
+        };
+        let outcome = match (operation, kind) {
+            (_, "-") => classify_error(rest),
+            (Operation::Key(KvOp::Read { .. }), "$") => match payload.map(str::parse) {
+                None => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
+                Some(Ok(value)) => Outcome::Done(Answer::Key(KvAnswer::Value(Some(value)))),
+                Some(Err(_)) => Outcome::Malformed("a whole number from 0, or nil"),
+            },
+            (_, ":") if rest != "0" && rest != "1" => Outcome::Malformed(EXPECTED),
+            (Operation::Key(KvOp::Write { .. }), "+") => {
+                Outcome::Done(Answer::Key(KvAnswer::Written))
+            }
+            (Operation::Key(KvOp::Cas { .. }), ":") => {
+                Outcome::Done(Answer::Key(KvAnswer::Swapped(rest == "1")))
+            }
+            (Operation::Set(SetOp::Add(_)), ":") => {
+                Outcome::Done(Answer::Set(SetAnswer::Was(rest == "0")))
+            }
+            (Operation::Set(_), ":") => Outcome::Done(Answer::Set(SetAnswer::Was(rest == "1"))),
+            _ => Outcome::Malformed(EXPECTED),
+        };
+        Some((length, outcome))
+    }
+}
+
+/// Errors from a replica, or from a server that is loading or has lost its primary, are worth
+/// retrying on another server.
+fn classify_error(error: &str) -> Outcome {
+    let retryable = ["READONLY", "LOADING", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN"];
+    match error.split(' ').next() {
+        Some(code) if retryable.contains(&code) => Outcome::Elsewhere,
+        _ => Outcome::Refused,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall::prelude::Key;
+
+    #[test]
+    fn only_complete_replies_are_decoded() {
+        let read = Operation::Key(KvOp::Read { key: Key(0) });
+        assert_eq!(Redis.encode(&read).unwrap(), b"*2\r\n$3\r\nGET\r\n$1\r\nx\r\n");
+        let value = |value| Outcome::Done(Answer::Key(KvAnswer::Value(value)));
+        assert_eq!(Redis.decode(b"$4\r\n70", &read), None);
+        assert_eq!(Redis.decode(b"$4\r\n7002\r\n+OK\r\n", &read), Some((10, value(Some(7002)))));
+        assert_eq!(Redis.decode(b"$-1\r\n", &read), Some((5, value(None))));
+        let write = Operation::Key(KvOp::Write { key: Key(0), value: 1 });
+        let readonly = b"-READONLY You can't write against a read only replica.\r\n";
+        assert_eq!(Redis.decode(readonly, &write), Some((readonly.len(), Outcome::Elsewhere)));
+        assert_eq!(Redis.decode(b"-ERR no\r\n", &write), Some((9, Outcome::Refused)));
+        for reply in [&b"$2\r\nab\r\n"[..], b"$x\r\n", b"+OK\r\n", b":7\r\n", b"\xff\r\n", b"\r\n"]
+        {
+            assert!(
+                matches!(Redis.decode(reply, &read), Some((_, Outcome::Malformed(_)))),
+                "{reply:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! Finds programs and scripts on the host, and checks that they can be executed.
+
+use crate::config::Program;
+use squall::engine::subject::PlanError;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+/// The `PATH` of every node.
+const SEARCH_PATH: [&str; 6] =
+    ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
+
+/// Common programs and their Debian packages.
+pub(crate) const PACKAGES: [(&str, &str); 10] = [
+    ("etcd", "etcd-server"),
+    ("haproxy", "haproxy"),
+    ("java", "default-jre-headless"),
+    ("memcached", "memcached"),
+    ("nginx", "nginx"),
+    ("node", "nodejs"),
+    ("python3", "python3"),
+    ("redis-sentinel", "redis-sentinel"),
+    ("redis-server", "redis-server"),
+    ("valkey-server", "valkey-server"),
+];
+
+/// Extensions of files that an interpreter runs. No server uses them for its data.
+const SCRIPT_EXTENSIONS: [&str; 8] = ["jar", "js", "mjs", "php", "pl", "py", "rb", "sh"];
+
+/// Returns the file that a command's first word names.
+pub(crate) fn locate(program: &str) -> Option<PathBuf> {
+    if program.contains('/') {
+        return Some(PathBuf::from(program)).filter(|path| path.is_file());
+    }
+    let mut candidates = SEARCH_PATH.iter().map(|directory| Path::new(directory).join(program));
+    candidates.find(|path| path.is_file())
+}
+
+pub(crate) fn has_script_extension(word: &str) -> bool {
+    let extension = Path::new(word).extension().and_then(|extension| extension.to_str());
+    extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
+}
+
+/// Makes a path absolute. It is relative to the working directory, unless it exists only relative
+/// to `scenario_dir`.
+pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String> {
+    let (here, beside_scenario) = (Path::new(path), scenario_dir.join(path));
+    let path = if !here.exists() && beside_scenario.exists() { &beside_scenario } else { here };
+    Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
+}
+
+/// Returns the command with absolute paths for the host's files: the program, if it is given as a
+/// path, and scripts that are not among the node's own `files`.
+pub(crate) fn resolve_command(program: &Program, scenario_dir: &Path) -> io::Result<Vec<String>> {
+    let is_host_script = |word: &str| {
+        has_script_extension(word)
+            && (Path::new(word).is_file() || scenario_dir.join(word).is_file())
+            && !program.files.contains_key(word)
+    };
+    let mut command = program.command.clone();
+    for (index, word) in command.iter_mut().enumerate() {
+        let is_host_file = if index == 0 { word.contains('/') } else { is_host_script(word) };
+        if is_host_file {
+            *word = resolve_path(word, scenario_dir)?;
+        }
+    }
+    Ok(command)
+}
+
+pub(crate) fn check_installed(program: &str) -> Result<(), PlanError> {
+    let message = match locate(program) {
+        None => describe_missing(program),
+        Some(path) if !is_executable(&path) => {
+            format!("{program} is not executable; run `chmod +x {}`", path.display())
+        }
+        Some(path) if has_crlf_shebang(&path) => {
+            format!("{program}:1: the `#!` line ends with CRLF, which Linux cannot run; use LF")
+        }
+        Some(_) => return Ok(()),
+    };
+    Err(PlanError(message))
+}
+
+fn describe_missing(program: &str) -> String {
+    if program.contains('/') {
+        return format!("there is no program {program}");
+    }
+    match PACKAGES.iter().find(|(name, _)| *name == program) {
+        Some((_, package)) => {
+            format!("{program} is not installed; on Debian: apt-get install {package}")
+        }
+        None => format!("{program} is not installed: it is in none of {}", SEARCH_PATH.join(", ")),
+    }
+}
+
+#[cfg(unix)]
+fn is_executable(file: &Path) -> bool {
+    use std::os::unix::fs::PermissionsExt;
+    file.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o111 != 0)
+}
+
+#[cfg(not(unix))]
+fn is_executable(_: &Path) -> bool {
+    true
+}
+
+fn has_crlf_shebang(file: &Path) -> bool {
+    let mut line = Vec::new();
+    let read = File::open(file)
+        .and_then(|file| BufReader::new(file.take(256)).read_until(b'\n', &mut line));
+    read.is_ok() && line.starts_with(b"#!") && line.ends_with(b"\r\n")
+}

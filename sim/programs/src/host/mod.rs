@@ -1,0 +1,144 @@
+//! The [`Host`] of real programs. It owns all state of a run, including the tracer.
+
+mod machine;
+mod protocol;
+mod run;
+mod settings;
+
+pub(crate) use machine::Machine;
+pub(crate) use protocol::ProgramProtocol;
+pub(crate) use run::Run;
+
+use crate::process::Timer;
+use squall::engine::effect::StagedEffects;
+use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv};
+use squall::engine::machine::{MachineClock, MachineInput, MachineOutput};
+use squall::prelude::*;
+use squall_tracer::ipc;
+use std::rc::Rc;
+
+/// The message of the panic in [`Protocol::node`], which has no access to a tracer.
+pub(crate) const NEEDS_SUBJECT: &str = "real programs can only be run through their `subject()`";
+
+pub(crate) struct ProgramHost<P: ProgramProtocol> {
+    run: Rc<Run>,
+    shared: Rc<P::Shared>,
+    /// The nodes that are up, by index.
+    nodes: Vec<Option<P::Node>>,
+}
+
+impl<P: ProgramProtocol> ProgramHost<P> {
+    pub(crate) fn new(run: Rc<Run>, shared: P::Shared) -> ProgramHost<P> {
+        let nodes = run.roster.nodes().map(|_| None).collect();
+        ProgramHost { run, shared: Rc::new(shared), nodes }
+    }
+}
+
+impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
+    const REPRODUCIBLE: bool = true;
+
+    fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError> {
+        let node = P::create_node(config, &boot, self.run.clone(), self.shared.clone());
+        self.nodes[boot.id.index()] = Some(node);
+        Ok(())
+    }
+
+    fn handle(
+        &mut self,
+        input: Input<MessageOf<P>, Timer>,
+        env: &mut NodeEnv,
+        out: &mut StagedEffects<MessageOf<P>, Timer>,
+    ) -> Result<(), HostError> {
+        let mut cx = Context::<P::Node>::new(env, out);
+        let node = self.nodes[cx.id().index()].as_mut().expect("only running nodes receive input");
+        P::process(node).begin_event();
+        match input {
+            Input::Start => node.on_start(&mut cx),
+            Input::Message { from, message } => node.on_message(&mut cx, from, message),
+            Input::Timer(timer) => node.on_timer(&mut cx, timer),
+            Input::Disk { ticket, result } => node.on_disk(&mut cx, ticket, result),
+            Input::Session { peer, session } => node.on_session(&mut cx, peer, session),
+        }
+        // This ends the run. The subject then returns the error instead of the outcome.
+        self.run.error().map_or(Ok(()), |error| Err(HostError(error.0)))
+    }
+
+    /// The processes are killed in the call of [`Host::run_machine`] that follows, or when the
+    /// tracer exits.
+    fn crash(&mut self, node: NodeId) {
+        self.nodes[node.index()] = None;
+    }
+
+    fn node(&self, node: NodeId) -> Option<&P::Node> {
+        self.nodes.get(node.index())?.as_ref()
+    }
+
+    fn show(&self, node: NodeId, view: &mut View) {
+        if let Some(node) = self.node(node) {
+            node.view(view);
+        }
+    }
+
+    fn properties(&self, _: &P::Config) -> Properties<P> {
+        P::monitors(self.shared.clone())
+    }
+
+    fn network(&self, _: &P::Config) -> Option<Box<dyn NetworkModel<MessageOf<P>>>> {
+        P::network_model(&self.shared)
+    }
+
+    fn is_datagram(&self, message: &MessageOf<P>) -> bool {
+        P::bypasses_sessions(&self.shared, message)
+    }
+
+    fn adapt_operation(
+        &mut self,
+        _: &P::Config,
+        operation: <P::Model as Model>::Operation,
+        _: u32,
+        _: &HistoryOf<P>,
+    ) -> <P::Model as Model>::Operation {
+        P::complete_operation(&self.shared, operation)
+    }
+
+    fn last_error(&self) -> Option<String> {
+        P::take_last_error(&self.shared)
+    }
+
+    fn request_stop(&mut self, node: NodeId) {
+        if let Some(node) = &mut self.nodes[node.index()] {
+            P::process(node).request_stop();
+        }
+    }
+
+    fn machine_receives(&self, node: NodeId, message: &MessageOf<P>) -> bool {
+        !P::packets(message).is_empty() && self.run.machine(node).has_power()
+    }
+
+    fn run_machine(
+        &mut self,
+        node: NodeId,
+        clock: MachineClock,
+        input: MachineInput<MessageOf<P>>,
+    ) -> MachineOutput<MessageOf<P>> {
+        let (run, mut machine) = (&*self.run, self.run.machine(node));
+        machine.set_clock(clock.now, clock.wall);
+        let activity = match input {
+            MachineInput::Crash { unsynced, seed } => machine.crash(run, unsynced, seed),
+            MachineInput::Wipe { backup } => machine.wipe(run, backup),
+            MachineInput::Message(message) => {
+                let packets = P::packets(&message).iter().cloned();
+                machine.run_kernel(run, packets.map(ipc::Input::Packet).collect())
+            }
+            _ => machine.run_kernel(run, Vec::new()),
+        };
+        let mut output = MachineOutput::default();
+        for packets in activity.packets {
+            output.sends.extend(run.destination(&packets).zip(P::wrap_packets(packets)));
+        }
+        output.wake_after = activity.wake.map(|deadline| machine.time_until(deadline));
+        output.note = activity.note;
+        output.writes_lost = activity.writes_lost;
+        output
+    }
+}

@@ -1,0 +1,210 @@
+//! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
+
+use super::Machine;
+use super::settings::tracer_settings;
+use crate::address::participant_at;
+use crate::config::Config;
+use crate::executable::check_installed;
+use crate::process::StdoutUse;
+use crate::transcript::Transcript;
+use squall::cleanup;
+use squall::engine::plan::Plan;
+use squall::engine::scenario::Roster;
+use squall::engine::sim::ProtocolWarning;
+use squall::engine::subject::PlanError;
+use squall::prelude::*;
+use squall_tracer::ipc::{Packet, Request, Response, Warning};
+use squall_tracer::{Error, Tracer, TracerHandle};
+use std::cell::{OnceCell, RefCell, RefMut};
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, PoisonError};
+
+pub(crate) struct Run {
+    pub(crate) roster: Roster,
+    pub(crate) duration: Span,
+    /// Whether the plan has a fault that fills a disk.
+    pub(crate) can_fill_disk: bool,
+    /// What distinguishes the latest violation of `runs` from others with its reason code.
+    pub(crate) failure_cause: RefCell<Option<String>>,
+    /// The name and seed of the plan, for errors.
+    label: String,
+    machines: Vec<RefCell<Machine>>,
+    transcript: Option<RefCell<Transcript>>,
+    warnings: RefCell<BTreeSet<(NodeId, Warning)>>,
+    /// The first error, which ends the run without a verdict.
+    error: OnceCell<PlanError>,
+    progress: Arc<Progress>,
+    handle: TracerHandle,
+    tracer: RefCell<Tracer>,
+    /// Declared after the tracer, so that it stays registered until the tracer has exited.
+    _cleanup: Option<cleanup::Guard>,
+}
+
+/// What the watchdog's thread needs to describe a hang.
+struct Progress {
+    /// The index of the node that received the latest request.
+    node: AtomicUsize,
+    /// The last line in each node's log.
+    last_lines: Mutex<Vec<String>>,
+}
+
+impl Run {
+    /// Starts the tracer.
+    ///
+    /// # Errors
+    /// Returns an error if a program is not installed, or if the host cannot trace programs.
+    pub(crate) fn start(
+        plan: &Plan,
+        config: &Config,
+        syscall_log: Option<PathBuf>,
+        stdout: StdoutUse,
+    ) -> Result<Run, PlanError> {
+        for program in config.programs.values().filter_map(|program| program.command.first()) {
+            check_installed(program)?;
+        }
+        let roster = Roster::new(&plan.cluster, &[]);
+        let create_transcript = |directory: &String| {
+            Transcript::create(Path::new(directory), &roster, stdout)
+                .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
+        };
+        let transcript = config.keep.as_ref().map(create_transcript).transpose()?;
+        let mut settings = tracer_settings(plan, config, &roster);
+        settings.syscall_log = syscall_log;
+        let tracer = Tracer::start(&settings).map_err(|error| setup_error(&error))?;
+        let handle = tracer.handle().map_err(|error| setup_error(&error))?;
+        let writes_files = settings.keep.is_some() || settings.syscall_log.is_some();
+        let cleanup = writes_files.then(|| {
+            let handle = handle.clone();
+            cleanup::defer(move || handle.terminate())
+        });
+        let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
+        Ok(Run {
+            duration: plan.scenario.duration,
+            can_fill_disk: settings.disk.can_fill,
+            failure_cause: RefCell::default(),
+            label: format!("{}, seed {}", plan.name, plan.seed),
+            machines: roster.nodes().map(|id| RefCell::new(Machine::new(id))).collect(),
+            transcript: transcript.map(RefCell::new),
+            warnings: RefCell::default(),
+            error: OnceCell::new(),
+            progress: Arc::new(Progress { node: AtomicUsize::new(0), last_lines }),
+            handle,
+            tracer: RefCell::new(tracer),
+            _cleanup: cleanup,
+            roster,
+        })
+    }
+
+    pub(crate) fn machine(&self, node: NodeId) -> RefMut<'_, Machine> {
+        self.machines[node.index()].borrow_mut()
+    }
+
+    /// Sends a request to the tracer. After an error, all responses are empty.
+    pub(super) fn request(&self, request: &Request) -> Response {
+        if self.error.get().is_some() {
+            return Response::default();
+        }
+        let node = NodeId::node(request.node);
+        self.progress.node.store(node.index(), Ordering::Relaxed);
+        let result = self.tracer.borrow_mut().request(request);
+        let mut response = result.unwrap_or_else(|error| {
+            self.record_tracer_error(node, &error);
+            Response::default()
+        });
+        for warning in response.warnings.drain(..) {
+            self.warnings.borrow_mut().insert((node, warning));
+        }
+        if let Some(transcript) = &self.transcript {
+            transcript.borrow_mut().record(node, request.run_time, &response, &self.roster);
+        }
+        response
+    }
+
+    /// Returns the node that packets are for. Packets for any other address are dropped.
+    pub(crate) fn destination(&self, packets: &[Packet]) -> Option<NodeId> {
+        let address = *packets.first()?.destination().ip();
+        participant_at(address, &self.roster).filter(|id| !id.is_client())
+    }
+
+    fn record_tracer_error(&self, node: NodeId, error: &Error) {
+        let name = self.roster.name(node);
+        match error {
+            Error::Platform | Error::OldKernel(_) | Error::Namespaces(_) | Error::Ptrace(_) => {
+                self.error.get_or_init(|| setup_error(&format_args!("{name}: {error}")));
+            }
+            _ => self.abort(&format!("{name}: {error}")),
+        }
+    }
+
+    /// Ends the run with an error instead of a verdict.
+    pub(crate) fn abort(&self, message: &str) {
+        self.error.get_or_init(|| PlanError(format!("{}: {message}", self.label)));
+    }
+
+    pub(crate) fn error(&self) -> Option<PlanError> {
+        self.error.get().cloned()
+    }
+
+    /// Returns the syscalls of a node that the tracer has refused.
+    pub(crate) fn refused_syscalls(&self, node: NodeId) -> Vec<String> {
+        let mut refused = Vec::new();
+        for (id, warning) in self.warnings.borrow().iter() {
+            if let Warning::Refused(syscall) = warning
+                && *id == node
+            {
+                refused.push(syscall.clone());
+            }
+        }
+        refused
+    }
+
+    pub(crate) fn is_repeatable(&self) -> bool {
+        let warnings = self.warnings.borrow();
+        !warnings.iter().any(|(_, warning)| matches!(warning, Warning::NotRepeatable(_)))
+    }
+
+    pub(crate) fn warnings(&self) -> Vec<ProtocolWarning> {
+        let convert = |(node, warning): &(NodeId, Warning)| {
+            let name = self.roster.name(*node);
+            let (reason, sentence) = match warning {
+                Warning::Refused(syscall) => {
+                    ("refused-syscall", format!("{name} uses {syscall}, which squall refuses"))
+                }
+                Warning::NotRepeatable(cause) => {
+                    ("not-repeatable", format!("{name} uses {cause}, so runs can differ"))
+                }
+                _ => return None,
+            };
+            let (reason, event) = (reason.to_string(), EventId::BEGINNING);
+            Some(ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 })
+        };
+        self.warnings.borrow().iter().filter_map(convert).collect()
+    }
+
+    /// Remembers a node's last line for the diagnosis of a hang.
+    pub(crate) fn set_last_line(&self, node: NodeId, line: &str) {
+        let mut lines = self.progress.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
+        line.clone_into(&mut lines[node.index()]);
+    }
+
+    /// Returns a function that describes, from any thread, what the running node is doing.
+    pub(crate) fn diagnosis(&self) -> Box<dyn Fn() -> String + Send> {
+        let (tracer, progress) = (self.handle.clone(), self.progress.clone());
+        let names = self.roster.node_names();
+        Box::new(move || {
+            let (state, node) = (tracer.diagnose(), progress.node.load(Ordering::Relaxed));
+            let lines = progress.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
+            if lines[node].is_empty() {
+                return state;
+            }
+            let separator = if state.is_empty() { "" } else { "; " };
+            format!("{state}{separator}{} last printed: {}", names[node], lines[node])
+        })
+    }
+}
+
+fn setup_error(error: &dyn std::fmt::Display) -> PlanError {
+    PlanError(format!("programs cannot run here: {error}; `squall doctor` says what to do"))
+}

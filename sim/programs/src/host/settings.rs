@@ -1,0 +1,40 @@
+//! Derives the tracer's settings from a plan.
+
+use crate::address::hosts_file;
+use crate::config::{Config, Filesystem, Threads};
+use squall::engine::plan::Plan;
+use squall::engine::scenario::Roster;
+use squall::engine::scenario::fault::Fault;
+use squall::prelude::*;
+use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
+use std::path::PathBuf;
+
+pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> Settings {
+    let stream = &plan.network.stream;
+    let mut settings = Settings::default();
+    settings.hosts = hosts_file(roster);
+    settings.keep = config.keep.as_ref().map(PathBuf::from);
+    settings.shuffle_threads = config.threads == Threads::Shuffled;
+    settings.disk = disk_settings(&plan.faults, config);
+    settings.tcp.retransmit = stream.retransmit.as_nanos();
+    settings.tcp.max_in_flight = stream.buffer;
+    // Only plans stored by earlier releases lack `tcp_timeout`.
+    settings.tcp.timeout = config.tcp_timeout.map_or(stream.session_timeout, Span::from).as_nanos();
+    settings
+}
+
+fn disk_settings(faults: &[Fault], config: &Config) -> DiskSettings {
+    let mut disk = DiskSettings::default();
+    disk.model = match config.filesystem {
+        Filesystem::Ext4 => FilesystemModel::Ext4,
+        Filesystem::Posix => FilesystemModel::Posix,
+    };
+    disk.writeback = config.writeback_age().map(Span::as_nanos);
+    for fault in faults {
+        disk.can_lose_power |= fault.wipe.is_some()
+            || fault.crash.as_ref().is_some_and(|crash| crash.unsynced != Unsynced::Keep);
+        disk.has_backups |= fault.wipe.as_ref().is_some_and(|wipe| wipe.backup.is_some());
+        disk.can_fill |= fault.disk.as_ref().is_some_and(|disk| disk.full);
+    }
+    disk
+}

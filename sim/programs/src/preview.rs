@@ -1,0 +1,165 @@
+//! One-line previews of network payloads and log output, for traces and messages.
+
+use std::borrow::Cow;
+use std::ops::RangeInclusive;
+
+/// The length of a preview, in characters.
+const MAX_CHARS: usize = 100;
+
+/// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
+pub(crate) fn describe(bytes: &[u8]) -> String {
+    let preview = redis(bytes).or_else(|| http(bytes)).or_else(|| plain_text(bytes));
+    preview.map_or_else(|| hex_dump(bytes), |preview| short(&preview))
+}
+
+/// Removes escape sequences and truncates to the length of a preview.
+pub(crate) fn short(text: &str) -> String {
+    truncate(&without_escapes(text), MAX_CHARS)
+}
+
+/// Removes terminal escape sequences (ECMA-48), such as colours and window titles.
+pub(crate) fn without_escapes(text: &str) -> Cow<'_, str> {
+    if !text.contains('\x1b') {
+        return Cow::Borrowed(text);
+    }
+    let mut parts = text.split('\x1b');
+    let mut plain = parts.next().unwrap_or_default().to_string();
+    for part in parts {
+        plain += match part.as_bytes().first() {
+            Some(b'[') => after_final_byte(&part[1..], ' '..='?'),
+            // A control string ends with BEL, or with `ESC \`, which is the next part.
+            Some(b']' | b'P' | b'X' | b'^' | b'_') => part.split_once('\x07').unwrap_or_default().1,
+            _ => after_final_byte(part, ' '..='/'),
+        };
+    }
+    Cow::Owned(plain)
+}
+
+fn after_final_byte(sequence: &str, parameters: RangeInclusive<char>) -> &str {
+    let rest = sequence.trim_start_matches(|character| parameters.contains(&character));
+    rest.strip_prefix(|character: char| character.is_ascii_graphic()).unwrap_or(rest)
+}
+
+/// Keeps the first `max_chars` characters, and appends `…` if there were more.
+pub(crate) fn truncate(text: &str, max_chars: usize) -> String {
+    match text.char_indices().nth(max_chars) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_string(),
+    }
+}
+
+/// Removes a log line's leading timestamp, which would repeat the time in the trace.
+pub(crate) fn without_timestamp(line: &str) -> &str {
+    let is_time = |text: &[u8]| {
+        text.iter().enumerate().all(|(index, character)| match index {
+            2 | 5 => *character == b':',
+            _ => character.is_ascii_digit(),
+        })
+    };
+    let start = line.as_bytes().windows(8).take(40).position(is_time);
+    let Some(start) = start.filter(|_| !line.starts_with('{')) else { return line };
+    let rest = line[start + 8..].split_once(' ').map_or("", |(_, rest)| rest);
+    let rest =
+        rest.trim_start_matches(|character: char| !character.is_alphanumeric() && character != '[');
+    if rest.is_empty() { line } else { rest }
+}
+
+/// The elements of a RESP command or reply, without their length prefixes.
+fn redis(bytes: &[u8]) -> Option<String> {
+    if !matches!(bytes.first()?, b'*' | b'$' | b'+' | b'-' | b':') || !bytes.ends_with(b"\r\n") {
+        return None;
+    }
+    let text = std::str::from_utf8(&bytes[..bytes.len().min(1000)]).ok()?;
+    let is_length = |line: &&str| {
+        let length = line.strip_prefix(['*', '$']);
+        length.is_some_and(|length| length.parse::<i64>().is_ok())
+    };
+    let words: Vec<&str> = text.split("\r\n").filter(|line| !is_length(line)).collect();
+    let words = words.join(" ");
+    Some(if words.trim().is_empty() { "nil".to_string() } else { words.trim().to_string() })
+}
+
+/// The start line of an HTTP message, and its body if that is text.
+fn http(bytes: &[u8]) -> Option<String> {
+    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(2000)]);
+    let (first, rest) = text.split_once("\r\n")?;
+    if !first.starts_with("HTTP/1.") && !first.ends_with("HTTP/1.1") {
+        return None;
+    }
+    let first = first.trim_start_matches("HTTP/1.1 ").trim_start_matches("HTTP/1.0 ");
+    let first = first.trim_end_matches(" HTTP/1.1");
+    let body = rest.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+    // HTML bodies are noise.
+    let plain = body.chars().all(|character| !character.is_control() || character.is_whitespace())
+        && !body.trim_start().starts_with('<');
+    Some(if plain { format!("{first} {}", body.trim()).trim().to_string() } else { first.into() })
+}
+
+/// Printable text, with lines joined by ` / `.
+fn plain_text(bytes: &[u8]) -> Option<String> {
+    let text = std::str::from_utf8(&bytes[..bytes.len().min(1000)]).ok()?;
+    let plain =
+        text.chars().all(|character| !character.is_control() || "\r\n\t".contains(character));
+    let lines: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    (plain && !lines.is_empty()).then(|| lines.join(" / "))
+}
+
+fn hex_dump(bytes: &[u8]) -> String {
+    let first: String = bytes.iter().take(12).map(|byte| format!("{byte:02x}")).collect();
+    let more = if bytes.len() > 12 { "…" } else { "" };
+    format!("{} bytes {first}{more}", bytes.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_protocols_are_described_as_text() {
+        let long = "x".repeat(200);
+        let cases: [(&[u8], &str); 9] = [
+            (b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$4\r\n7002\r\n", "SET x 7002"),
+            (b"$-1\r\n", "nil"),
+            (b"-READONLY You can't write\r\n", "-READONLY You can't write"),
+            (b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\n\r\n{}", "POST /v3/kv/put {}"),
+            (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", "200 OK hi"),
+            (b"HTTP/1.0 404 no such route\r\n\r\n<!DOCTYPE html>", "404 no such route"),
+            (b"hello\nworld\n", "hello / world"),
+            (&[0, 1, 2, 255], "4 bytes 000102ff"),
+            (long.as_bytes(), &format!("{}…", "x".repeat(100))),
+        ];
+        for (bytes, expected) in cases {
+            assert_eq!(describe(bytes), expected);
+        }
+    }
+
+    #[test]
+    fn escape_sequences_are_removed_whole() {
+        for (text, expected) in [
+            ("\x1b[1;31mERROR\x1b[0m disk", "ERROR disk"),
+            ("\x1b[38;5;196ma\x1b(B\x1b[m\x1b[2Kb", "ab"),
+            ("\x1b]0;title\x07a", "a"),
+            ("\x1b]8;;http://x\x1b\\link\x1b]8;;\x1b\\.", "link."),
+            ("a\x1b[3", "a"),
+            ("\x1bé [0m", "é [0m"),
+        ] {
+            assert_eq!(without_escapes(text), expected);
+        }
+    }
+
+    #[test]
+    fn leading_timestamps_are_removed() {
+        let cases = [
+            ("2:M 01 Jan 2025 00:00:38.123 * Background saving", "Background saving"),
+            ("2025-01-01 00:00:00.003 I | embed: name = etcd1", "I | embed: name = etcd1"),
+            ("2025/01/01 00:00:18 [info] 3#3: closed", "[info] 3#3: closed"),
+            ("2025-01-01T00:00:00.5Z INFO listens", "INFO listens"),
+            ("{\"ts\":\"2025-01-01T00:00:00Z\", \"a\": 1}", ""),
+            ("12:00:00", ""),
+            ("panic: no such table", ""),
+        ];
+        for (line, expected) in cases {
+            assert_eq!(without_timestamp(line), if expected.is_empty() { line } else { expected });
+        }
+    }
+}

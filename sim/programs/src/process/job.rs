@@ -1,0 +1,112 @@
+//! One command of a node: assembles its output into lines, and limits its size.
+
+use squall_tracer::ipc::{JobId, Output, Stream};
+
+/// How much a command may print, in bytes.
+pub(super) const MAX_OUTPUT: usize = 64 << 20;
+/// How much of the end of the output is kept once that limit is exceeded, in bytes.
+const FLOOD_TAIL: usize = 4096;
+
+/// What a program's standard output carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum StdoutUse {
+    /// Its log, possibly mixed with responses to clients.
+    Log,
+    /// Only messages. As their volume grows with the run, the output limit applies to each event.
+    Messages,
+}
+
+/// A line of output, without its line ending.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct OutputLine {
+    pub(crate) stream: Stream,
+    pub(crate) text: String,
+}
+
+pub(super) struct Job {
+    pub(super) id: JobId,
+    /// The bytes after the last line ending on each stream.
+    partial: [(Stream, Vec<u8>); 2],
+    /// The number of bytes that count towards [`MAX_OUTPUT`].
+    output_size: usize,
+}
+
+impl Job {
+    pub(super) fn new(id: JobId) -> Job {
+        let partial = [(Stream::Stdout, Vec::new()), (Stream::Stderr, Vec::new())];
+        Job { id, partial, output_size: 0 }
+    }
+
+    pub(super) fn exceeds_output_limit(&self) -> bool {
+        self.output_size > MAX_OUTPUT
+    }
+
+    /// Stops counting completed lines towards the output limit.
+    pub(super) fn reset_output_size(&mut self) {
+        self.output_size = self.partial.iter().map(|(_, bytes)| bytes.len()).sum();
+    }
+
+    /// Returns the lines that this job's part of `output` completes.
+    pub(super) fn assemble_lines(&mut self, output: &[Output]) -> Vec<OutputLine> {
+        let id = self.id;
+        let mut own = output.iter().filter(|chunk| chunk.job == id);
+        self.output_size += own.clone().map(|chunk| chunk.bytes.len()).sum::<usize>();
+        let mut lines = Vec::new();
+        if !self.exceeds_output_limit() {
+            own.for_each(|chunk| self.push(chunk.stream, &chunk.bytes, &mut lines));
+        } else if let Some(Output { stream, bytes, .. }) = own.next_back() {
+            self.push(*stream, &bytes[bytes.len().saturating_sub(FLOOD_TAIL)..], &mut lines);
+        }
+        lines
+    }
+
+    fn push(&mut self, stream: Stream, bytes: &[u8], lines: &mut Vec<OutputLine>) {
+        let (_, partial) = &mut self.partial[usize::from(stream != Stream::Stdout)];
+        for piece in bytes.split_inclusive(|byte| *byte == b'\n') {
+            partial.extend_from_slice(piece);
+            if piece.ends_with(b"\n") {
+                lines.push(take_line(stream, partial));
+            }
+        }
+    }
+
+    pub(super) fn partial_line_contains(&self, text: &str) -> bool {
+        self.partial.iter().any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
+    }
+
+    /// Ends the unterminated lines that `is_complete` accepts, and returns them.
+    pub(super) fn flush(&mut self, is_complete: impl Fn(&[u8]) -> bool) -> Vec<OutputLine> {
+        let mut lines = Vec::new();
+        for (stream, partial) in &mut self.partial {
+            if !partial.is_empty() && is_complete(partial) {
+                lines.push(take_line(*stream, partial));
+            }
+        }
+        lines
+    }
+}
+
+fn take_line(stream: Stream, buffer: &mut Vec<u8>) -> OutputLine {
+    let line = buffer.strip_suffix(b"\n").unwrap_or(buffer);
+    let text = String::from_utf8_lossy(line.strip_suffix(b"\r").unwrap_or(line)).into_owned();
+    buffer.clear();
+    OutputLine { stream, text }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_are_assembled_per_stream_across_writes() {
+        let (mut job, mut lines) = (Job::new(JobId(0)), Vec::new());
+        job.push(Stream::Stdout, b"caf\xc3", &mut lines);
+        job.push(Stream::Stderr, b"warning\r\n", &mut lines);
+        job.push(Stream::Stdout, b"\xa9\nready", &mut lines);
+        assert!(job.partial_line_contains("ready"));
+        lines.extend(job.flush(|_| true));
+        let texts: Vec<&str> = lines.iter().map(|line| line.text.as_str()).collect();
+        assert_eq!(texts, ["warning", "café", "ready"]);
+        assert!(!job.partial_line_contains("ready"));
+    }
+}

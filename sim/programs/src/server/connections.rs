@@ -1,0 +1,130 @@
+//! The TCP connections between built-in clients and one node.
+
+use super::responses::{respond, sender};
+use super::{Program, Service, Shared};
+use crate::address::{address_of, connection_id, connection_owner};
+use crate::client::{BuiltInClient, Outcome};
+use crate::preview;
+use crate::process::Process;
+use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};
+use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input};
+use std::collections::{BTreeMap, VecDeque};
+
+pub(super) struct Connections {
+    client: &'static dyn BuiltInClient,
+    port: u16,
+    /// The open connection of each client process.
+    ids: BTreeMap<ClientProcess, ClientId>,
+    open: BTreeMap<ClientId, Connection>,
+}
+
+#[derive(Default)]
+struct Connection {
+    is_established: bool,
+    /// Requests without a response, oldest first.
+    pending: VecDeque<Request<Service>>,
+    /// The start of a response that is incomplete.
+    received: Vec<u8>,
+}
+
+impl Connections {
+    pub(super) fn new(client: &'static dyn BuiltInClient, port: Option<u16>) -> Connections {
+        let port = port.unwrap_or(client.port());
+        Connections { client, port, ids: BTreeMap::new(), open: BTreeMap::new() }
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.open.len()
+    }
+
+    /// Returns the inputs that send a request, after connecting if necessary. There are none if the
+    /// client does not support the operation.
+    pub(super) fn send(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        request: Request<Service>,
+        shared: &Shared,
+    ) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        let Some(bytes) = self.client.encode(request.operation()) else {
+            respond(cx, &request, Outcome::Refused);
+            return inputs;
+        };
+        let id = *self.ids.entry(request.process).or_insert_with(|| {
+            let id = connection_id(sender(&request), shared.next_connection_number());
+            let from = address_of(sender(&request));
+            inputs.push(Input::Client(id, ClientAction::Connect { from, port: self.port }));
+            id
+        });
+        self.open.entry(id).or_default().pending.push_back(request);
+        inputs.push(Input::Client(id, ClientAction::Send(bytes)));
+        inputs
+    }
+
+    /// Forgets the connections of a client, and returns the inputs that reset them.
+    pub(super) fn reset(&mut self, client: NodeId) -> Vec<Input> {
+        let mut inputs = Vec::new();
+        self.ids.retain(|_, id| {
+            let is_affected = connection_owner(*id) == client;
+            if is_affected {
+                self.open.remove(id);
+                inputs.push(Input::Client(*id, ClientAction::Reset));
+            }
+            !is_affected
+        });
+        inputs
+    }
+
+    pub(super) fn on_event(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        (id, event): &(ClientId, ClientEvent),
+        process: &Process,
+        shared: &Shared,
+    ) {
+        let Some(connection) = self.open.get_mut(id) else { return };
+        match event {
+            ClientEvent::Connected => connection.is_established = true,
+            ClientEvent::Data(bytes) => {
+                connection.received.extend_from_slice(bytes);
+                connection.deliver_responses(cx, self.client, process, shared);
+            }
+            _ => {
+                // The server cannot have received a request on a connection that it refused.
+                let outcome =
+                    if connection.is_established { Outcome::Unknown } else { Outcome::Elsewhere };
+                for request in &connection.pending {
+                    respond(cx, request, outcome);
+                }
+                self.open.remove(id);
+                self.ids.retain(|_, other| other != id);
+            }
+        }
+    }
+}
+
+impl Connection {
+    fn deliver_responses(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        client: &dyn BuiltInClient,
+        process: &Process,
+        shared: &Shared,
+    ) {
+        while let Some(request) = self.pending.front()
+            && let Some((length, outcome)) = client.decode(&self.received, request.operation())
+        {
+            let response = &self.received[..length];
+            shared.errors.record(&process.name, outcome, response);
+            if let Outcome::Malformed(expected) = outcome {
+                let (operation, response) = (request.operation(), preview::describe(response));
+                process.reject_response(&format!(
+                    "answered `{operation}` with `{response}`; expected {expected}"
+                ));
+            }
+            respond(cx, request, outcome);
+            self.received.drain(..length);
+            self.pending.pop_front();
+        }
+    }
+}

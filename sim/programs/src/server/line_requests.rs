@@ -1,0 +1,85 @@
+//! The requests that a program receives as lines on its standard input, and their responses.
+
+use super::responses::respond;
+use super::{Program, Service, Shared};
+use crate::client::{Line, Outcome, is_incomplete, line_request, parse_line};
+use crate::preview;
+use crate::process::{OutputLine, Process};
+use squall::prelude::{Context, Request};
+use std::collections::BTreeMap;
+
+#[derive(Default)]
+pub(super) struct LineRequests {
+    /// Requests without a response, by id. A client may have several.
+    pending: BTreeMap<u64, Request<Service>>,
+    last_id: u64,
+}
+
+impl LineRequests {
+    /// Registers a request and returns its line.
+    pub(super) fn add(&mut self, request: Request<Service>) -> String {
+        self.last_id += 1;
+        let line = line_request(self.last_id, request.operation());
+        self.pending.insert(self.last_id, request);
+        line
+    }
+
+    /// Sends the responses among `lines` to their clients, and leaves only the lines of the log.
+    pub(super) fn deliver_responses(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        lines: &mut Vec<OutputLine>,
+        process: &mut Process,
+        shared: &Shared,
+    ) {
+        if self.last_id == 0 {
+            return;
+        }
+        if !self.pending.is_empty() {
+            // A response needs no line ending.
+            lines.extend(process.flush_output(is_complete_object));
+        }
+        let mut suspects = Vec::new();
+        lines.retain(|OutputLine { text, .. }| {
+            let operation = |id| self.pending.get(&id).map(|request| *request.operation());
+            match parse_line(text, operation) {
+                Line::Log => return true,
+                Line::Suspect(id, expected) => {
+                    suspects.push((id, text.clone(), expected));
+                    return true;
+                }
+                Line::Response(id, Outcome::Malformed(expected)) => {
+                    self.reject(id, text, expected, process);
+                }
+                Line::Response(id, outcome) => {
+                    shared.errors.record(&process.name, outcome, text.as_bytes());
+                    let request = self.pending.remove(&id).expect("the parser found it pending");
+                    respond(cx, &request, outcome);
+                }
+                Line::Stray(expected) => {
+                    let text = preview::short(text);
+                    process.reject_response(&format!("printed `{text}`; expected {expected}"));
+                }
+            }
+            false
+        });
+        // A line that only resembles a response is log output if the real response followed it.
+        for (id, text, expected) in suspects {
+            self.reject(id, &text, expected, process);
+        }
+    }
+
+    /// Reports `line` as a malformed response, if the request with this id is still pending.
+    fn reject(&self, id: u64, line: &str, expected: &str, process: &Process) {
+        let Some(request) = self.pending.get(&id) else { return };
+        let (request, line) = (line_request(id, request.operation()), preview::short(line));
+        process
+            .reject_response(&format!("answered `{request}` with `{line}`; expected {expected}"));
+    }
+}
+
+fn is_complete_object(bytes: &[u8]) -> bool {
+    bytes.starts_with(b"{")
+        && bytes.trim_ascii_end().ends_with(b"}")
+        && !is_incomplete(&String::from_utf8_lossy(bytes))
+}

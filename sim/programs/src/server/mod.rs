@@ -1,0 +1,235 @@
+//! The `programs` protocol, whose nodes are arbitrary servers and client programs.
+
+mod connections;
+mod hop;
+mod line_requests;
+mod message;
+mod milestones;
+mod model;
+mod node;
+mod responses;
+
+pub use message::{Bytes, Message, Said};
+pub use model::{Answer, Operation, Service};
+pub use node::Program;
+
+use crate::config::{self, Client, Config, DEFAULT_TCP_TIMEOUT, ROLES};
+use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
+use crate::process::{Process, StdoutUse, Timer};
+use crate::subject::ProgramSubject;
+use crate::validate::{self, InvalidSetting};
+use responses::ClientErrors;
+use squall::engine::plan::Plan;
+use squall::engine::processes::Processes;
+use squall::engine::scenario::schema::{TableDoc, config_key_docs};
+use squall::engine::scenario::tables::TimeLimit;
+use squall::engine::scenario::{Document, Scenario};
+use squall::engine::subject::{ProtocolSubject, Subject};
+use squall::engine::units::NonZeroSpan;
+use squall::prelude::*;
+use squall_tracer::ipc::Packet;
+use std::cell::Cell;
+use std::rc::Rc;
+
+const PAGE: &str = "Each node runs a program of this machine in its own namespaces, with its own \
+address, disk, clocks and processes; `[config.programs.KIND]` names the program. Only one thread \
+runs at a time, until it blocks, so that a run is the same each time on this machine. Nodes talk \
+over TCP and UDP on IPv4; a connection fails when nothing is acknowledged for `config.tcp_timeout`.
+
+A crash is either a kill, as with `kill -9`, or a power loss; `unsynced` says which, and by \
+default the seed decides. After a kill, no write is lost and peers see their connections close. A \
+power loss is silent, and can lose, tear or reorder writes that were neither synced nor written \
+back; `config.filesystem` says what a sync covers. A `restart` sends SIGTERM, and kills the \
+program after its `stop_timeout`.
+
+Left out: computing takes no time, so runs say nothing about speed. There is no IPv6, no \
+multicast and no io_uring. A run warns when a program makes a syscall that squall refuses, or uses \
+something that can make two runs differ. Real programs need Linux 5.12 or later on x86-64, user \
+namespaces and ptrace.";
+
+/// The protocol whose nodes are real programs. Run it through [`subject`].
+#[derive(Debug)]
+pub struct Programs;
+
+/// Returns the `programs` protocol for a command line.
+#[must_use]
+pub fn subject() -> &'static dyn Subject {
+    const { &ProgramSubject::<Programs>(ProtocolSubject::new()) }
+}
+
+/// The state that the nodes and monitors of a run share.
+#[derive(Default)]
+pub(crate) struct Shared {
+    /// Whether messages between a client and its program bypass the network. They do not in plans
+    /// without `cluster.client_kind`, which earlier releases stored.
+    has_direct_hop: bool,
+    errors: ClientErrors,
+    /// How many connections built-in clients have opened.
+    connections: Cell<u64>,
+}
+
+impl Shared {
+    fn next_connection_number(&self) -> u64 {
+        self.connections.replace(self.connections.get() + 1)
+    }
+}
+
+impl Protocol for Programs {
+    const NAME: &'static str = "programs";
+    const ABOUT: &'static str = "real programs, unmodified, in virtual time on this machine";
+    const PAGE: &'static str = PAGE;
+    const KINDS_FREE: bool = true;
+    const ROLES: &'static [&'static str] = ROLES;
+    const LINKS: Links = Links::Stream;
+    const PROCESSES: Option<Processes<Self>> = Some(
+        Processes::<Self>::new(|node| node.process.is_starting(), || Timer::Wake)
+            .with_probes(Operation::class, Operation::probe),
+    );
+
+    type Config = Config;
+    type Node = Program;
+    type Model = Service;
+
+    fn node(_: &Config, _: Boot) -> Program {
+        panic!("{NEEDS_SUBJECT}")
+    }
+
+    fn ask(request: Request<Service>, cluster: &Cluster<'_>) -> (NodeId, Message) {
+        Self::ask_with(&Config::default(), request, cluster)
+    }
+
+    fn ask_with(
+        config: &Config,
+        request: Request<Service>,
+        cluster: &Cluster<'_>,
+    ) -> (NodeId, Message) {
+        let kind = config.target_kind();
+        let members = kind.map_or(&[][..], |kind| cluster.members(kind));
+        let to = if members.is_empty() {
+            cluster.last_responder().unwrap_or_else(|| cluster.any())
+        } else if config.client == Client::Lines {
+            members[(request.process.client as usize - 1) % members.len()]
+        } else {
+            cluster.last_responder().unwrap_or_else(|| cluster.any_of(kind.unwrap_or_default()))
+        };
+        (to, Message::Ask(request))
+    }
+
+    fn answer(message: Message) -> Option<Reply<Service>> {
+        match message {
+            Message::Answer(reply) => Some(reply),
+            Message::Said(_) | Message::Packet(_) | Message::Ask(_) => None,
+        }
+    }
+
+    fn check_config(config: &Config) -> Result<(), ConfigError> {
+        config.check()
+    }
+
+    fn properties(_: &Config) -> Properties<Programs> {
+        Self::monitors(Rc::default())
+    }
+}
+
+impl ProgramProtocol for Programs {
+    type Shared = Shared;
+
+    const STDOUT: StdoutUse = StdoutUse::Log;
+
+    fn programs(config: &Config) -> Config {
+        config.clone()
+    }
+
+    fn command_pointer(kind: &str) -> String {
+        format!("/programs/{kind}/command")
+    }
+
+    fn nested_tables() -> Vec<(&'static str, TableDoc)> {
+        vec![
+            ("programs.KIND", config_key_docs::<config::Program>()),
+            ("programs.KIND.limits", config_key_docs::<config::Limits>()),
+            ("programs.KIND.ready", config_key_docs::<config::Ready>()),
+            ("programs.KIND.roles.ROLE", config_key_docs::<config::Role>()),
+        ]
+    }
+
+    fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+        validate::validate(scenario, config)
+    }
+
+    fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Config) {
+        enable_end_checks(scenario);
+        hop::apply_defaults(scenario, config);
+        let timeout = if document.has_key(&["network", "stream", "session_timeout"]) {
+            scenario.network.stream.session_timeout
+        } else {
+            DEFAULT_TCP_TIMEOUT
+        };
+        config.tcp_timeout = config.tcp_timeout.or(NonZeroSpan::new(timeout));
+    }
+
+    fn shared_state(plan: &Plan, config: &Config) -> Shared {
+        let has_direct_hop = config.client == Client::Lines && plan.cluster.client_kind.is_some();
+        Shared { has_direct_hop, ..Shared::default() }
+    }
+
+    fn create_node(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
+        Program::new(config, boot, run, shared)
+    }
+
+    fn process(node: &mut Program) -> &mut Process {
+        &mut node.process
+    }
+
+    fn monitors(shared: Rc<Shared>) -> Properties<Programs> {
+        let about = "every program starts, becomes ready and keeps running";
+        let properties = Properties::<Self>::none().always("runs", about, |world, moment| {
+            moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
+        });
+        let about = "servers do not refuse everything, and serve reads and writes after the faults";
+        milestones::with_milestones(properties).always_at_end("serves", about, move |_, history| {
+            match shared.errors.first_refusal() {
+                Some(refusal) if history.completed_count() == 0 => {
+                    let message = format!("no operation succeeded: {refusal}");
+                    Err(PropertyFailure::new("refused", message))
+                }
+                _ => Ok(()),
+            }
+        })
+    }
+
+    fn network_model(shared: &Shared) -> Option<Box<dyn NetworkModel<Message>>> {
+        if shared.has_direct_hop { Some(Box::new(hop::DirectHop)) } else { None }
+    }
+
+    fn bypasses_sessions(shared: &Shared, message: &Message) -> bool {
+        shared.has_direct_hop || Program::is_datagram(message)
+    }
+
+    fn take_last_error(shared: &Shared) -> Option<String> {
+        shared.errors.take_last()
+    }
+
+    fn wrap_packets(packets: Vec<Packet>) -> Option<Message> {
+        Some(Message::from_packets(packets))
+    }
+
+    fn packets(message: &Message) -> &[Packet] {
+        message.packets()
+    }
+}
+
+/// Turns on final reads and the recovery check, where the scenario leaves them open and checks the
+/// properties that they serve.
+fn enable_end_checks(scenario: &mut Scenario) {
+    if scenario.cluster.clients == 0 {
+        return;
+    }
+    let checks = &mut scenario.checks;
+    if checks.consistency != Some(Consistency::None) {
+        checks.final_reads.get_or_insert(TimeLimit::On);
+    }
+    if checks.always.as_ref().is_none_or(|names| names.iter().any(|name| name == "serves")) {
+        checks.recovers_within.get_or_insert(TimeLimit::On);
+    }
+}

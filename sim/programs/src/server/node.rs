@@ -1,0 +1,197 @@
+//! A program as a node: turns events into inputs for the tracer, and its response into messages.
+
+use super::connections::Connections;
+use super::line_requests::LineRequests;
+use super::responses::respond;
+use super::{Message, Service, Shared};
+use crate::address::participant_at;
+use crate::client::{self, Outcome};
+use crate::config::Config;
+use crate::host::Run;
+use crate::process::{Process, StdoutUse, Timer};
+use squall::engine::digest::FixedHasher;
+use squall::prelude::*;
+use squall_tracer::ipc::{ClientEvent, Connection, Input};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::fmt::{self, Debug};
+use std::hash::{Hash, Hasher};
+use std::net::Ipv4Addr;
+use std::rc::Rc;
+
+/// A program as a node.
+pub struct Program {
+    pub(super) process: Process,
+    shared: Rc<Shared>,
+    clients: Clients,
+    /// Its established TCP connections.
+    connections: Vec<Connection>,
+    /// A hash of all that it has sent. If a second run differs, it differs here first.
+    sent: FixedHasher,
+}
+
+/// How requests reach the program.
+enum Clients {
+    BuiltIn(Connections),
+    Lines(LineRequests),
+}
+
+impl Debug for Program {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Program").field("name", &self.process.name).finish_non_exhaustive()
+    }
+}
+
+impl Program {
+    pub(super) fn new(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
+        let program = config.programs.get(boot.kind()).cloned().unwrap_or_default();
+        Program {
+            process: Process::new(run, boot, program, StdoutUse::Log),
+            shared,
+            clients: match client::for_kind(config.client) {
+                Some(client) => Clients::BuiltIn(Connections::new(client, config.port)),
+                None => Clients::Lines(LineRequests::default()),
+            },
+            connections: Vec::new(),
+            sent: FixedHasher::new(),
+        }
+    }
+
+    fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
+        let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
+        if let Clients::Lines(requests) = &mut self.clients {
+            requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
+        }
+        self.process.log(cx, lines.iter().map(|line| line.text.as_str()));
+        if let Some(connections) = response.connections.take() {
+            self.connections = connections;
+        }
+        for packets in response.packets.drain(..) {
+            packets.hash(&mut self.sent);
+            if let Some(to) = self.process.run.destination(&packets) {
+                cx.send(to, Message::from_packets(packets));
+            }
+        }
+        if let Clients::BuiltIn(connections) = &mut self.clients {
+            for event in &response.clients {
+                if let (_, ClientEvent::Data(bytes)) = event {
+                    bytes.hash(&mut self.sent);
+                }
+                connections.on_event(cx, event, &self.process, &self.shared);
+            }
+        }
+        self.process.finish(cx, &response);
+    }
+
+    fn run_if_any(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
+        if !inputs.is_empty() {
+            self.run(cx, inputs);
+        }
+    }
+
+    fn on_request(&mut self, cx: &mut Context<'_, Self>, request: Request<Service>) {
+        if self.process.has_ended() {
+            return respond(cx, &request, Outcome::Elsewhere);
+        }
+        let inputs = match &mut self.clients {
+            Clients::BuiltIn(connections) => connections.send(cx, request, &self.shared),
+            Clients::Lines(requests) => vec![self.process.stdin_line(requests.add(request))],
+        };
+        self.run_if_any(cx, inputs);
+    }
+
+    /// Returns a summary such as `to redis1:6379, 2 from sentinel1`.
+    fn describe_connections(&self) -> String {
+        let mut counts: BTreeMap<(Ipv4Addr, Option<u16>), u32> = BTreeMap::new();
+        for Connection { peer, outgoing, .. } in &self.connections {
+            *counts.entry((*peer.ip(), outgoing.then_some(peer.port()))).or_default() += 1;
+        }
+        let roster = &self.process.run.roster;
+        let groups = counts.into_iter().map(|((address, port), count)| {
+            let peer = participant_at(address, roster);
+            let name = peer.map_or_else(|| address.to_string(), |id| roster.name(id));
+            let count = if count > 1 { format!("{count} ") } else { String::new() };
+            match port {
+                Some(port) => format!("{count}to {name}:{port}"),
+                None => format!("{count}from {name}"),
+            }
+        });
+        groups.collect::<Vec<_>>().join(", ")
+    }
+}
+
+impl Node for Program {
+    type Message = Message;
+    type Timer = Timer;
+
+    fn on_start(&mut self, cx: &mut Context<'_, Self>) {
+        let has_stdin = matches!(self.clients, Clients::Lines(_));
+        let inputs = self.process.start(cx, has_stdin, self.process.ready_timeout());
+        self.run(cx, inputs);
+    }
+
+    fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, message: Message) {
+        if let Message::Ask(request) = message {
+            return self.on_request(cx, request);
+        }
+        self.run_if_any(cx, message.packets().iter().cloned().map(Input::Packet).collect());
+    }
+
+    fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
+        match timer {
+            Timer::Wake => {
+                self.process.on_wake();
+                self.run(cx, Vec::new());
+            }
+            Timer::Patience => {
+                if self.process.on_timeout(cx)
+                    && let Some(timeout) = self.process.ready_timeout()
+                {
+                    self.process.fail(cx, "not-ready", &format!("was not ready within {timeout}"));
+                }
+            }
+            Timer::Ended => self.process.halt(cx),
+            Timer::Service(_) => {}
+        }
+    }
+
+    fn on_disk(&mut self, cx: &mut Context<'_, Self>, sync: Ticket, result: Result<(), DiskError>) {
+        if let Some(input) = self.process.sync_done(sync, result.is_ok()) {
+            self.run(cx, vec![input]);
+        }
+    }
+
+    fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
+        if session == Session::Down
+            && let Clients::BuiltIn(connections) = &mut self.clients
+        {
+            let inputs = connections.reset(peer);
+            self.run_if_any(cx, inputs);
+        }
+    }
+
+    fn view(&self, view: &mut View) {
+        self.process.view_status(view);
+        let clients = match &self.clients {
+            Clients::BuiltIn(connections) => connections.count(),
+            Clients::Lines(_) => 0,
+        };
+        view.field("clients", clients);
+        view.field("connections", self.describe_connections());
+        self.process.view_log(view);
+        view.field("said so far", format_args!("{:016x}", self.sent.finish()));
+    }
+
+    /// The tracer implements TCP, so its segments need no reliable session.
+    fn is_datagram(message: &Message) -> bool {
+        matches!(message, Message::Said(_) | Message::Packet(_))
+    }
+
+    fn size(message: &Message) -> u64 {
+        message.size()
+    }
+
+    fn kind(message: &Message) -> Cow<'static, str> {
+        Cow::Borrowed(message.kind())
+    }
+}

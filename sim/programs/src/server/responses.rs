@@ -1,0 +1,55 @@
+//! Sends the outcomes of operations to clients, and remembers errors for later messages.
+
+use super::{Message, Program, Service};
+use crate::client::Outcome;
+use crate::preview;
+use squall::prelude::*;
+use std::cell::{OnceCell, RefCell};
+
+/// The errors that servers returned to clients during a run.
+#[derive(Default)]
+pub(super) struct ClientErrors {
+    /// The first response that refused an operation.
+    first_refusal: OnceCell<String>,
+    /// The server's name and the bytes of the last response that was not a success.
+    last: RefCell<Option<(String, Vec<u8>)>>,
+}
+
+impl ClientErrors {
+    pub(super) fn record(&self, server: &str, outcome: Outcome, response: &[u8]) {
+        if outcome == Outcome::Refused {
+            self.first_refusal.get_or_init(|| describe(server, response));
+        }
+        if !matches!(outcome, Outcome::Done(_)) {
+            self.last.replace(Some((server.to_string(), response.to_vec())));
+        }
+    }
+
+    pub(super) fn first_refusal(&self) -> Option<&String> {
+        self.first_refusal.get()
+    }
+
+    pub(super) fn take_last(&self) -> Option<String> {
+        let (server, response) = self.last.take()?;
+        Some(describe(&server, &response).replace(['\r', '\n'], " "))
+    }
+}
+
+fn describe(server: &str, response: &[u8]) -> String {
+    format!("{server} answers `{}`", preview::describe(response))
+}
+
+/// Returns the client that sent a request.
+pub(super) fn sender(request: &Request<Service>) -> NodeId {
+    NodeId::client(request.process.client - 1)
+}
+
+pub(super) fn respond(cx: &mut Context<'_, Program>, request: &Request<Service>, outcome: Outcome) {
+    let reply = match outcome {
+        Outcome::Done(answer) => request.reply(answer),
+        Outcome::Refused => request.failed(),
+        Outcome::Elsewhere => request.redirect(None),
+        Outcome::Unknown | Outcome::Malformed(_) => request.unknown(),
+    };
+    cx.send(sender(request), Message::Answer(reply));
+}

@@ -1,0 +1,240 @@
+//! The [`Subject`] through which the command line plans and runs a protocol of real programs.
+
+mod checksums;
+mod plan_config;
+
+use crate::doctor;
+use crate::host::{ProgramHost, ProgramProtocol, Run};
+use checksums::Checksums;
+use plan_config::{CHECKSUMS_KEY, SplitPlan};
+use serde_json::Value;
+use squall::engine::plan::Plan;
+use squall::engine::run::{Ending, Outcome};
+use squall::engine::scenario::protocol_info::PANIC;
+use squall::engine::scenario::schema::{KeyDoc, TableDoc};
+use squall::engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
+use squall::engine::sim::ProtocolWarning;
+use squall::engine::subject::{
+    Finding, PlanError, ProgramCommand, ProtocolSubject, RunOptions, RunOutput, Subject,
+};
+use squall::prelude::*;
+use std::path::Path;
+use std::rc::Rc;
+
+/// Starting a run's programs takes about as long as this many of its events.
+const STARTUP_EVENTS: u64 = 400;
+/// An event of a program takes about as long as this many events of a Rust node.
+const EVENT_COST: u64 = 25;
+
+/// Runs a protocol on a [`ProgramHost`].
+pub(crate) struct ProgramSubject<P>(pub(crate) ProtocolSubject<P>);
+
+impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
+    fn about(&self) -> &'static str {
+        self.0.about()
+    }
+
+    fn page(&self) -> &'static str {
+        self.0.page()
+    }
+
+    fn facts(&self) -> ProtocolInfo {
+        self.0.facts()
+    }
+
+    fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
+        let (mut scenario, untyped) = self.0.typed(document)?;
+        let mut config: P::Config = document.config()?;
+        P::validate(&scenario, &config).map_err(|error| {
+            let path: Vec<&str> = error.path.iter().map(String::as_str).collect();
+            document.error_at(&path, error.message)
+        })?;
+        validate_restarts::<P>(document, &scenario, &untyped)?;
+        // Defaults go into the plan, so that a stored plan without them keeps its behaviour.
+        P::apply_defaults(document, &mut scenario, &mut config);
+        scenario.checks.wait_for_ready.get_or_insert(true);
+        scenario.budget.at_least.get_or_insert(1);
+        let scenario_dir = Path::new(document.name()).parent().unwrap_or(Path::new(""));
+        let config = resolve_host_files::<P>(&mut scenario, &config, scenario_dir)
+            .map_err(|error| document.error_at(&["config"], error.to_string()))?;
+        Ok((scenario, config))
+    }
+
+    fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        let (plan, config) = parse_plan::<P>(name, plan)?;
+        self.0.check(name, &plan)?;
+        let programs = P::programs(&config).programs;
+        for kind in Roster::new(&plan.cluster, &[]).kinds() {
+            if programs.get(kind).is_none_or(|program| program.command.is_empty()) {
+                let message =
+                    format!("plan.config: the nodes of the kind `{kind}` have no command");
+                return Err(plan_error(name, message));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        let (plan, config) = parse_plan::<P>(name, plan)?;
+        self.0.check_as_scenario(name, &plan)?;
+        P::validate(&plan.as_scenario(), &config).map_err(|error| plan_error(name, error.message))
+    }
+
+    fn shrinkable_keys(&self) -> &'static [&'static str] {
+        self.0.shrinkable_keys()
+    }
+
+    fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        let SplitPlan { plan, strace, .. } = SplitPlan::new(plan)?;
+        let config = plan_config::parse::<P>(&plan.config)?;
+        let run = Rc::new(Run::start(&plan, &P::programs(&config), strace, P::STDOUT)?);
+        if let Some(tracker) = &options.tracker {
+            tracker.set_diagnosis(run.diagnosis());
+        }
+        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+        let mut output = self.0.run_on(&plan, options, host)?;
+        if let Some(error) = run.error() {
+            return Err(error);
+        }
+        let outcome = &mut output.report.outcome;
+        if let Ending::Violated(violation) = &outcome.ending {
+            // All Rust code in this run is squall's, even if the panic is located in a library.
+            assert!(violation.property != PANIC.name, "{}", violation.sentence);
+            if violation.property == "runs" {
+                outcome.cause = run.failure_cause.take();
+            }
+        }
+        outcome.reproducible = run.is_repeatable();
+        outcome.oversights.extend(run.warnings());
+        outcome.oversights.extend(retry_warning(outcome));
+        Ok(output)
+    }
+
+    squall::engine::forward_to_run_with!();
+
+    fn starts_programs(&self) -> bool {
+        true
+    }
+
+    fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
+        let Ok(SplitPlan { plan, checksums, .. }) = SplitPlan::new(plan) else { return Vec::new() };
+        let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
+        let overridden = restarts.map(|restart| plan_config::merge(&plan.config, &restart.config));
+        let mut commands = Vec::new();
+        for config in [plan.config.clone()].into_iter().chain(overridden) {
+            let Ok(config) = plan_config::parse::<P>(&config) else { continue };
+            for (kind, program) in P::programs(&config).programs {
+                let changed = checksums::changed_files(&program.command, &checksums);
+                let command = ProgramCommand::new(kind, program.command, changed);
+                if !commands.contains(&command) {
+                    commands.push(command);
+                }
+            }
+        }
+        commands
+    }
+
+    fn default_config(&self) -> Value {
+        self.0.default_config()
+    }
+
+    fn schema(&self) -> Value {
+        self.0.schema()
+    }
+
+    fn config_keys(&self) -> TableDoc {
+        let mut doc = self.0.config_keys();
+        for (name, table) in P::nested_tables() {
+            let keys = table.keys.into_iter();
+            doc.keys.extend(keys.map(|key| KeyDoc { name: format!("{name}.{}", key.name), ..key }));
+        }
+        doc
+    }
+
+    fn cost(&self, events: u64) -> u64 {
+        (events + STARTUP_EVENTS) * EVENT_COST
+    }
+
+    fn findings(&self) -> Vec<Finding> {
+        doctor::findings()
+    }
+}
+
+/// Validates the configurations that result from the scenario's restarts.
+fn validate_restarts<P: ProgramProtocol>(
+    document: &Document,
+    scenario: &Scenario,
+    config: &Value,
+) -> Result<(), ScenarioError> {
+    let listed = scenario.faults.iter().filter_map(|fault| fault.restart.as_ref());
+    let listed = listed.map(|restart| (&["faults"][..], &restart.config));
+    let random = scenario.chaos.restart.iter();
+    let random = random.map(|restart| (&["chaos", "restart", "config"][..], &restart.config));
+    for (path, overrides) in listed.chain(random) {
+        let locate = |message| document.error_at(path, format!("`restart.config`: {message}"));
+        let merged = plan_config::parse::<P>(&plan_config::merge(config, overrides));
+        let merged = merged.map_err(|error| locate(error.0))?;
+        P::validate(scenario, &merged).map_err(|error| locate(error.message))?;
+    }
+    Ok(())
+}
+
+/// Makes the host paths in a configuration and in the scenario's restarts absolute. Returns
+/// `plan.config`, with the checksums of those files.
+fn resolve_host_files<P: ProgramProtocol>(
+    scenario: &mut Scenario,
+    config: &P::Config,
+    scenario_dir: &Path,
+) -> Result<Value, Box<dyn std::error::Error>> {
+    let mut base = serde_json::to_value(config)?;
+    plan_config::resolve_paths::<P>(&mut base, config, scenario_dir)?;
+    let mut configs = vec![base.clone()];
+    for overrides in plan_config::restart_overrides(scenario) {
+        let effective = plan_config::parse::<P>(&plan_config::merge(&base, overrides))?;
+        let mut table = Value::from_iter(overrides.clone());
+        plan_config::resolve_paths::<P>(&mut table, &effective, scenario_dir)?;
+        *overrides = serde_json::from_value(table)?;
+        configs.push(plan_config::merge(&base, overrides));
+    }
+    let mut checksums = Checksums::new();
+    for config in &configs {
+        for program in P::programs(&plan_config::parse::<P>(config)?).programs.values() {
+            checksums::record(&program.command, &mut checksums);
+        }
+    }
+    base[CHECKSUMS_KEY] = Value::from_iter(checksums);
+    Ok(base)
+}
+
+/// Returns the plan without its run-level keys, and its configuration.
+fn parse_plan<P: ProgramProtocol>(
+    name: &str,
+    plan: &Plan,
+) -> Result<(Plan, P::Config), ScenarioError> {
+    let locate = |PlanError(message)| plan_error(name, message);
+    let plan = SplitPlan::new(plan).map_err(locate)?.plan;
+    let config = plan_config::parse::<P>(&plan.config).map_err(locate)?;
+    Ok((plan, config))
+}
+
+fn plan_error(name: &str, message: String) -> ScenarioError {
+    ScenarioError { name: name.to_string(), position: None, message, help: None }
+}
+
+/// A retried write can take effect twice, and the history then shows what looks like a bug in the
+/// server.
+fn retry_warning(outcome: &Outcome) -> Option<ProtocolWarning> {
+    let Ending::Violated(violation) = &outcome.ending else { return None };
+    if outcome.stats.retries == 0 || Consistency::from_name(&violation.property).is_none() {
+        return None;
+    }
+    let sentence = "clients retried operations, which take effect twice unless the server \
+                    deduplicates them; `workload.retry.attempts = 1` rules that out";
+    Some(ProtocolWarning {
+        reason: "retried-operations".to_string(),
+        sentence: sentence.to_string(),
+        event: violation.event,
+        at: violation.at,
+        times: 1,
+    })
+}

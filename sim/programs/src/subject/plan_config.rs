@@ -1,0 +1,94 @@
+//! Reads and completes `plan.config` and the overrides of restarts, which are untyped JSON.
+
+use super::checksums::Checksums;
+use crate::executable::{resolve_command, resolve_path};
+use crate::host::ProgramProtocol;
+use serde::Deserialize;
+use serde_json::Value;
+use squall::engine::plan::Plan;
+use squall::engine::scenario::Scenario;
+use squall::engine::subject::PlanError;
+use std::collections::BTreeMap;
+use std::io;
+use std::path::{Path, PathBuf};
+
+pub(super) const CHECKSUMS_KEY: &str = "checksums";
+const STRACE_KEY: &str = "strace";
+
+/// The `config` table of a restart.
+pub(super) type Overrides = BTreeMap<String, Value>;
+
+/// A plan, split into what the protocol parses and the keys of `plan.config` that describe the run.
+pub(super) struct SplitPlan {
+    pub(super) plan: Plan,
+    /// The file that receives the syscall log.
+    pub(super) strace: Option<PathBuf>,
+    pub(super) checksums: Checksums,
+}
+
+impl SplitPlan {
+    pub(super) fn new(plan: &Plan) -> Result<SplitPlan, PlanError> {
+        let mut plan = plan.clone();
+        let strace = take_key(&mut plan.config, STRACE_KEY)?;
+        let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
+        Ok(SplitPlan { plan, strace, checksums })
+    }
+}
+
+fn take_key<T: Default + for<'de> Deserialize<'de>>(
+    config: &mut Value,
+    key: &str,
+) -> Result<T, PlanError> {
+    let Some(value) = config.as_object_mut().and_then(|table| table.remove(key)) else {
+        return Ok(T::default());
+    };
+    T::deserialize(value).map_err(|error| PlanError(format!("plan.config.{key}: {error}")))
+}
+
+pub(super) fn parse<P: ProgramProtocol>(config: &Value) -> Result<P::Config, PlanError> {
+    P::Config::deserialize(config).map_err(|error| PlanError(format!("plan.config: {error}")))
+}
+
+/// Returns the configuration of a node after a restart with `overrides`.
+pub(super) fn merge(config: &Value, overrides: &Overrides) -> Value {
+    let mut merged = config.clone();
+    overlay(&mut merged, &Value::from_iter(overrides.clone()));
+    merged
+}
+
+fn overlay(base: &mut Value, top: &Value) {
+    match (base, top) {
+        (Value::Object(base), Value::Object(top)) => {
+            for (key, value) in top {
+                overlay(base.entry(key.clone()).or_insert(Value::Null), value);
+            }
+        }
+        (base, top) => *base = top.clone(),
+    }
+}
+
+/// Returns the overrides of all restarts in a scenario.
+pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item = &mut Overrides> {
+    let restarts = scenario.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());
+    let chaos = scenario.chaos.restart.iter_mut().map(|restart| &mut restart.config);
+    restarts.map(|restart| &mut restart.config).chain(chaos)
+}
+
+/// Makes the host paths in `table` absolute, so that the plan can be run from any directory.
+/// `table` is a configuration or the overrides of a restart, and `effective` is the configuration
+/// that results from it.
+pub(super) fn resolve_paths<P: ProgramProtocol>(
+    table: &mut Value,
+    effective: &P::Config,
+    scenario_dir: &Path,
+) -> io::Result<()> {
+    for (kind, program) in &P::programs(effective).programs {
+        if let Some(command) = table.pointer_mut(&P::command_pointer(kind)) {
+            *command = resolve_command(program, scenario_dir)?.into();
+        }
+    }
+    if let Some(Value::String(keep)) = table.get_mut("keep") {
+        *keep = resolve_path(keep, scenario_dir)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,169 @@
+//! Checks that a scenario can be run with its programs.
+
+use crate::config::{Client, Config, Program};
+use crate::{client, placeholders};
+use squall::engine::scenario::fault::Disk;
+use squall::engine::scenario::{Roster, Scenario};
+use squall::prelude::Ratio;
+
+/// The smallest limit on memory or disk, in bytes. No program starts with less.
+const MIN_LIMIT: u64 = 1 << 20;
+
+/// A setting that cannot be run.
+#[derive(Debug)]
+pub(crate) struct InvalidSetting {
+    /// The tables that contain the key, and its name.
+    pub(crate) path: Vec<String>,
+    pub(crate) message: String,
+}
+
+pub(crate) fn invalid(path: &[&str], message: impl Into<String>) -> Result<(), InvalidSetting> {
+    let path = path.iter().map(ToString::to_string).collect();
+    Err(InvalidSetting { path, message: message.into() })
+}
+
+pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    let roster = Roster::new(&scenario.cluster, &[]);
+    validate_kinds(&roster, config)?;
+    for (kind, program) in &config.programs {
+        validate_program(&["config", "programs", kind], program, &roster)?;
+    }
+    validate_target_kind(scenario, config)?;
+    validate_client_kind(scenario, config)?;
+    validate_operations(scenario, config)?;
+    validate_faults(scenario)
+}
+
+fn validate_kinds(roster: &Roster, config: &Config) -> Result<(), InvalidSetting> {
+    let kinds: Vec<&str> = roster.kinds().collect();
+    if let Some(kind) = kinds.iter().find(|kind| !config.programs.contains_key(**kind)) {
+        let message = format!("[config.programs.{kind}] is missing: what do its nodes run?");
+        return invalid(&["cluster", "nodes", kind], message);
+    }
+    if let Some(kind) = config.programs.keys().find(|kind| !kinds.contains(&kind.as_str())) {
+        let kinds = kinds.join(", ");
+        let message =
+            format!("no node runs [config.programs.{kind}]: the kinds of nodes are {kinds}");
+        return invalid(&["config", "programs", kind], message);
+    }
+    Ok(())
+}
+
+/// Checks the program that is configured in the table at `table`.
+fn validate_program(
+    table: &[&str],
+    program: &Program,
+    roster: &Roster,
+) -> Result<(), InvalidSetting> {
+    let invalid = |keys: &[&str], message: String| invalid(&[table, keys].concat(), message);
+    let check_text = |keys: &[&str], text: &str| {
+        let Some(name) = placeholders::find_unknown_name(text, roster) else { return Ok(()) };
+        invalid(keys, format!("`{{ip.{name}}}` is the address of nobody in this cluster"))
+    };
+    for word in &program.command {
+        check_text(&["command"], word)?;
+    }
+    for (key, texts) in [("environment", &program.environment), ("files", &program.files)] {
+        for (name, text) in texts {
+            check_text(&[key, name], text)?;
+        }
+    }
+    if program.user.as_deref() == Some("") {
+        return invalid(&["user"], "`user` is empty; name a user or remove the key".to_string());
+    }
+    for (key, limit) in [("memory", program.limits.memory), ("disk", program.limits.disk)] {
+        if limit.is_some_and(|limit| limit.count() < MIN_LIMIT) {
+            return invalid(&["limits", key], format!("`limits.{key}` must be at least 1MiB"));
+        }
+    }
+    Ok(())
+}
+
+fn validate_target_kind(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    if scenario.cluster.clients == 0 {
+        return Ok(());
+    }
+    let kinds = config.programs.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+    let message = match config.target_kind() {
+        Some(kind) if config.programs.contains_key(kind) => return Ok(()),
+        Some(kind) => format!("`config.asks` is `{kind}`; there are {kinds}"),
+        None => format!("`config.asks` is missing: which of {kinds} do clients ask?"),
+    };
+    invalid(&["config", "asks"], message)
+}
+
+fn validate_client_kind(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    let kind = scenario.cluster.client_kind.as_deref().unwrap_or_default();
+    if kind.is_empty() {
+        return Ok(());
+    }
+    let problem = if config.client != Client::Lines || config.target_kind() != Some(kind) {
+        format!("needs `client = \"lines\"` and `asks = \"{kind}\"`")
+    } else if config.programs.len() == 1 {
+        "leaves no servers".to_string()
+    } else {
+        return Ok(());
+    };
+    let message = format!("`cluster.client_kind` is `{kind}`, which {problem}");
+    invalid(&["cluster", "client_kind"], message)
+}
+
+fn validate_operations(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    let Some(client) = client::for_kind(config.client) else { return Ok(()) };
+    if scenario.cluster.clients == 0 {
+        return Ok(());
+    }
+    let workload = &scenario.workload;
+    let mixes = workload.phases.iter().map(|phase| &phase.mix).chain([&workload.mix]);
+    let mut used: Vec<&str> =
+        mixes.flatten().filter(|(_, weight)| **weight > 0).map(|(name, _)| name.as_str()).collect();
+    if workload.mix.is_empty() {
+        used.extend(["read", "write"]);
+    }
+    let supported = client.operations();
+    let Some(operation) = used.iter().find(|name| !supported.contains(name)) else { return Ok(()) };
+    let (name, supported) = (format!("{:?}", config.client).to_lowercase(), supported.join(", "));
+    let message = format!(
+        "the client `{name}` cannot `{operation}`; set `workload.mix` to some of {supported}"
+    );
+    invalid(&["workload", "mix", operation], message)
+}
+
+/// Rejects faults that would have no effect on programs.
+pub(crate) fn validate_faults(scenario: &Scenario) -> Result<(), InvalidSetting> {
+    const SLOW_CPU: &str = "`slow.cpu` does nothing to programs: computing takes them no time";
+    for fault in &scenario.faults {
+        if fault.when.as_ref().is_some_and(|when| when.file.is_some()) {
+            let message = "`when.file` cannot select a program's file; remove it to match any sync";
+            return invalid(&["faults"], message);
+        }
+        if fault.slow.as_ref().is_some_and(|slow| slow.cpu.is_some()) {
+            return invalid(&["faults"], SLOW_CPU);
+        }
+        if let Some(disk) = &fault.disk {
+            validate_disk_fault(&["faults"], disk)?;
+        }
+    }
+    if scenario.chaos.slow.as_ref().is_some_and(|slow| slow.cpu.is_some()) {
+        return invalid(&["chaos", "slow", "cpu"], SLOW_CPU);
+    }
+    let mut disk_faults = scenario.chaos.disk.iter().flat_map(|disk| &disk.ways);
+    disk_faults.try_for_each(|disk| validate_disk_fault(&["chaos", "disk"], disk))
+}
+
+fn validate_disk_fault(path: &[&str], disk: &Disk) -> Result<(), InvalidSetting> {
+    let unsupported = [
+        ("misread", disk.misread != Ratio::ZERO),
+        ("miswrite", disk.miswrite != Ratio::ZERO),
+        ("phantom", disk.phantom != Ratio::ZERO),
+        ("read_error", disk.read_error != Ratio::ZERO),
+        ("write_error", disk.write_error != Ratio::ZERO),
+        ("lie", disk.lie != Ratio::ZERO),
+        ("rot", disk.rot > 0),
+    ];
+    let Some((key, _)) = unsupported.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
+    let message = format!(
+        "`disk.{key}` cannot be done to programs; `full`, `sync_error`, `latency` and `stall` can"
+    );
+    invalid(path, message)
+}
