@@ -1,0 +1,219 @@
+//! The durable contents of a disk.
+
+use super::Sequence;
+use super::change::{Change, Commit, Entry, Metadata, Write};
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry::Vacant;
+use std::ops::Range;
+use std::rc::Rc;
+
+pub(crate) const PAGE_SIZE: u64 = 4096;
+
+pub(crate) type Page = [u8; PAGE_SIZE as usize];
+
+/// The inode number that programs see.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct InodeId(pub(crate) u64);
+
+impl InodeId {
+    pub(crate) const ROOT: InodeId = InodeId(2);
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    File,
+    Directory,
+    Symlink(Vec<u8>),
+    Fifo,
+    Socket,
+}
+
+/// Timestamps, in nanoseconds since the epoch.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Times {
+    pub(crate) accessed: i128,
+    pub(crate) modified: i128,
+    pub(crate) changed: i128,
+    pub(crate) born: i128,
+}
+
+impl Times {
+    pub(crate) fn all(time: i128) -> Times {
+        Times { accessed: time, modified: time, changed: time, born: time }
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Attributes {
+    /// The permission bits, without the file type.
+    pub(crate) mode: u32,
+    pub(crate) user: u32,
+    pub(crate) group: u32,
+    pub(crate) times: Times,
+    pub(crate) extended: BTreeMap<Vec<u8>, Vec<u8>>,
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Inode {
+    pub(crate) kind: Kind,
+    pub(crate) attributes: Attributes,
+    pub(crate) size: u64,
+    /// Missing pages are holes. Bytes beyond `size` are zero.
+    pub(crate) pages: BTreeMap<u64, Rc<Page>>,
+    pub(crate) entries: BTreeMap<Vec<u8>, InodeId>,
+    pub(super) links: u32,
+    /// The change that last set the modification time. Changes can commit out of order.
+    stamped: Sequence,
+}
+
+impl Inode {
+    pub(crate) fn new(kind: Kind, attributes: Attributes) -> Inode {
+        let (pages, entries) = (BTreeMap::new(), BTreeMap::new());
+        Inode { kind, attributes, size: 0, pages, entries, links: 0, stamped: Sequence(0) }
+    }
+
+    /// Sets initial contents. `offset` is a multiple of the page size.
+    pub(crate) fn load(&mut self, offset: u64, bytes: &[u8]) {
+        for (index, chunk) in (offset / PAGE_SIZE..).zip(bytes.chunks(PAGE_SIZE as usize)) {
+            let mut page: Page = [0; _];
+            page[..chunk.len()].copy_from_slice(chunk);
+            self.pages.insert(index, Rc::new(page));
+        }
+    }
+
+    fn stamp(&mut self, sequence: Sequence, wall: i128) {
+        if sequence >= self.stamped {
+            self.stamped = sequence;
+            self.attributes.times.modified = wall;
+            self.attributes.times.changed = wall;
+        }
+    }
+
+    fn write(&mut self, write: &Write) {
+        let page = self.pages.entry(write.page()).or_insert_with(|| Rc::new([0; _]));
+        write.copy_to(Rc::make_mut(page));
+        self.size = self.size.max(write.end());
+        self.stamp(write.sequence, write.wall);
+    }
+
+    fn punch_hole(&mut self, range: &Range<u64>) {
+        let indices = range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE);
+        let emptied = self.pages.extract_if(indices, |index, page| {
+            let start = index * PAGE_SIZE;
+            let is_covered = range.start <= start && start + PAGE_SIZE <= range.end;
+            if !is_covered {
+                zero(&mut Rc::make_mut(page)[..], start, range);
+            }
+            is_covered
+        });
+        emptied.for_each(drop);
+    }
+
+    fn set_attributes(&mut self, sequence: Sequence, attributes: &Attributes) {
+        let times = self.attributes.times;
+        self.attributes = attributes.clone();
+        if sequence < self.stamped {
+            self.attributes.times = Times { accessed: attributes.times.accessed, ..times };
+        }
+        self.stamped = self.stamped.max(sequence);
+    }
+}
+
+/// Zeroes those of `bytes`, which lie at the file offset `offset`, that are in `range`.
+pub(super) fn zero(bytes: &mut [u8], offset: u64, range: &Range<u64>) {
+    let index = |position: u64| position.saturating_sub(offset).min(bytes.len() as u64) as usize;
+    let indices = index(range.start)..index(range.end);
+    bytes[indices].fill(0);
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Image {
+    inodes: BTreeMap<InodeId, Inode>,
+}
+
+impl Image {
+    pub(crate) fn get(&self, id: InodeId) -> Option<&Inode> {
+        self.inodes.get(&id)
+    }
+
+    /// Returns the inodes that lost a name.
+    pub(super) fn apply(&mut self, commit: &Commit) -> Vec<InodeId> {
+        match commit {
+            Commit::Metadata(change) => return self.apply_metadata(change),
+            Commit::Create(id, inode) => drop(self.inodes.insert(*id, (**inode).clone())),
+            Commit::Free(id) => drop(self.inodes.remove(id)),
+            Commit::Replace(image) => self.clone_from(image),
+            Commit::Write(id, write) => {
+                if let Some(inode) = self.inodes.get_mut(id) {
+                    inode.write(write);
+                }
+            }
+        }
+        Vec::new()
+    }
+
+    pub(super) fn apply_metadata(&mut self, change: &Change) -> Vec<InodeId> {
+        if let Metadata::Attributes(id, attributes) = &change.metadata
+            && let Some(inode) = self.inodes.get_mut(id)
+        {
+            inode.set_attributes(change.sequence, attributes);
+        }
+        if let Some(inode) = change.metadata.resized_file().and_then(|id| self.inodes.get_mut(&id))
+            && let Some(range) = change.metadata.zeroed()
+        {
+            inode.punch_hole(&range);
+            inode.stamp(change.sequence, change.wall);
+            if let Metadata::Resize(_, size) = change.metadata {
+                inode.size = size;
+            }
+        }
+        change.metadata.entries().iter().filter_map(|entry| self.set_entry(entry, change)).collect()
+    }
+
+    fn set_entry(&mut self, entry: &Entry, change: &Change) -> Option<InodeId> {
+        let directory = self.inodes.get_mut(&entry.directory)?;
+        directory.stamp(change.sequence, change.wall);
+        let old = match entry.new {
+            Some(id) => directory.entries.insert(entry.name.clone(), id),
+            None => directory.entries.remove(&entry.name),
+        };
+        for (id, difference) in [(entry.new, 1), (old, -1)] {
+            if let Some(inode) = id.and_then(|id| self.inodes.get_mut(&id)) {
+                inode.links = inode.links.saturating_add_signed(difference);
+                if change.sequence >= inode.stamped {
+                    inode.attributes.times.changed = change.wall;
+                }
+            }
+        }
+        old
+    }
+
+    /// One absolute path for each reachable inode. That of the root is empty.
+    pub(super) fn paths(&self) -> BTreeMap<InodeId, String> {
+        let mut paths = BTreeMap::from([(InodeId::ROOT, String::new())]);
+        let mut unvisited = vec![InodeId::ROOT];
+        while let Some(id) = unvisited.pop() {
+            let parent = paths[&id].clone();
+            for (name, &child) in self.get(id).iter().flat_map(|inode| &inode.entries) {
+                if let Vacant(slot) = paths.entry(child) {
+                    slot.insert(format!("{parent}/{}", String::from_utf8_lossy(name)));
+                    unvisited.push(child);
+                }
+            }
+        }
+        paths
+    }
+
+    /// Frees orphans and recounts links, as `fsck` does.
+    pub(super) fn remove_unreachable(&mut self) {
+        let reachable = self.paths();
+        self.inodes.retain(|id, _| reachable.contains_key(id));
+        let mut links = BTreeMap::new();
+        for &id in self.inodes.values().flat_map(|inode| inode.entries.values()) {
+            *links.entry(id).or_default() += 1;
+        }
+        for (id, inode) in &mut self.inodes {
+            inode.links = links.get(id).copied().unwrap_or(0);
+        }
+    }
+}

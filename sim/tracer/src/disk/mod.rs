@@ -1,0 +1,201 @@
+//! A model of what is durable on a disk: an image, and a log of changes that are not yet in it.
+//!
+//! Every change has a sequence number. Metadata and file contents commit independently, with two
+//! rules that keep the image consistent: a write commits after the earlier truncations of its
+//! file, and a truncation that commits is also applied to the earlier writes that have not.
+
+mod change;
+mod commit;
+mod dirty;
+mod image;
+mod power_loss;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use change::{Entry, Metadata, NameOperation};
+pub(crate) use commit::SyncScope;
+pub(crate) use image::{Attributes, Image, Inode, InodeId, Kind, PAGE_SIZE, Page, Times};
+
+use change::{Change, Commit, Write};
+use dirty::DirtyFile;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Which changes a sync makes durable.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum FilesystemModel {
+    /// ext4 with `data=ordered`. Metadata commits in order, so syncing a new file also persists
+    /// its name.
+    #[default]
+    Ext4,
+    /// Only what POSIX promises: a sync covers the data and attributes of one file, or the entries
+    /// of one directory.
+    Posix,
+}
+
+/// Which unsynced changes survive a power loss.
+///
+/// Except with `None`, a random prefix of the metadata changes survives as well (with
+/// [`FilesystemModel::Posix`], a random subset).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Survival {
+    /// All are lost.
+    None,
+    /// A random prefix of each file's writes survives. The last may be torn at a sector boundary.
+    Prefix,
+    /// Each file's first write that crosses a sector boundary is torn, and later ones are lost.
+    Tear,
+    /// Each page is written back independently. On ext4, appends still survive as a prefix.
+    Reorder,
+}
+
+/// The position of a change in the order of all changes to a disk.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Sequence(u64);
+
+pub(crate) struct Disk {
+    model: FilesystemModel,
+    /// The age in nanoseconds at which dirty data is written back.
+    writeback: Option<u64>,
+    /// Nanoseconds since the disk was created.
+    now: u64,
+    /// The wall-clock time, for timestamps.
+    wall: i128,
+    next: Sequence,
+    image: Image,
+    /// Uncommitted metadata.
+    journal: BTreeMap<Sequence, Change>,
+    /// The changes in `journal` that involve each inode.
+    involving: BTreeSet<(InodeId, Sequence)>,
+    dirty: BTreeMap<InodeId, DirtyFile>,
+    /// The files with unsynced writes, by the time at which they became dirty.
+    dirty_since: BTreeSet<(u64, InodeId)>,
+    /// All commits with their times, if backups are needed.
+    history: Option<Vec<(u64, Commit)>>,
+}
+
+impl Disk {
+    /// Creates a disk without inodes. The caller adds [`InodeId::ROOT`].
+    pub(crate) fn new(model: FilesystemModel, writeback: Option<u64>, has_backups: bool) -> Disk {
+        Disk {
+            model,
+            writeback,
+            now: 0,
+            wall: 0,
+            next: Sequence(1),
+            image: Image::default(),
+            journal: BTreeMap::new(),
+            involving: BTreeSet::new(),
+            dirty: BTreeMap::new(),
+            dirty_since: BTreeSet::new(),
+            history: has_backups.then(Vec::new),
+        }
+    }
+
+    pub(crate) fn image(&self) -> &Image {
+        &self.image
+    }
+
+    /// The sequence number of the next change. A sync that begins now covers all lower ones.
+    pub(crate) fn next_sequence(&self) -> Sequence {
+        self.next
+    }
+
+    fn take_sequence(&mut self) -> Sequence {
+        let sequence = self.next;
+        self.next.0 += 1;
+        sequence
+    }
+
+    /// Adds an inode. It is unreachable until an entry that names it commits.
+    pub(crate) fn create(&mut self, id: InodeId, inode: Inode) {
+        self.apply(Commit::Create(id, Box::new(inode)));
+    }
+
+    pub(crate) fn log(&mut self, metadata: Metadata) {
+        let sequence = self.take_sequence();
+        if let Some(id) = metadata.resized_file()
+            && let Some(file) = self.dirty.get_mut(&id)
+        {
+            file.discard_failed(&metadata);
+        }
+        self.involving.extend(metadata.inodes().into_iter().map(|id| (id, sequence)));
+        self.journal.insert(sequence, Change { sequence, at: self.now, wall: self.wall, metadata });
+    }
+
+    /// Logs a write, unless the file has no name left that a power loss could restore.
+    pub(crate) fn write(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
+        if bytes.is_empty() || self.image.get(id).is_none() {
+            return;
+        }
+        let sequence = self.take_sequence();
+        let file = self.dirty.entry(id).or_default();
+        if file.since.is_none() {
+            file.since = Some(self.now);
+            self.dirty_since.insert((self.now, id));
+        }
+        while !bytes.is_empty() {
+            let room = (PAGE_SIZE - offset % PAGE_SIZE) as usize;
+            let (head, rest) = bytes.split_at(room.min(bytes.len()));
+            file.push(Write { sequence, wall: self.wall, offset, bytes: head.to_vec() });
+            offset += head.len() as u64;
+            bytes = rest;
+        }
+    }
+
+    /// The contents of a page according to all changes so far, durable or not.
+    pub(crate) fn cached_page(&self, id: InodeId, index: u64) -> Page {
+        let durable = self.image.get(id).and_then(|inode| inode.pages.get(&index));
+        let mut page = durable.map_or([0; PAGE_SIZE as usize], |page| **page);
+        let file = self.dirty.get(&id);
+        let mut writes = file.map_or(&[][..], |file| file.unsynced(index)).iter().peekable();
+        for change in self.changes_involving(id, self.next) {
+            while let Some(write) = writes.next_if(|write| write.sequence < change.sequence) {
+                write.copy_to(&mut page);
+            }
+            if let Some(range) = change.metadata.zeroed() {
+                image::zero(&mut page, index * PAGE_SIZE, &range);
+            }
+        }
+        for write in writes.chain(file.map_or(&[][..], |file| file.failed(index))) {
+            write.copy_to(&mut page);
+        }
+        page
+    }
+
+    fn changes_involving(&self, id: InodeId, before: Sequence) -> impl Iterator<Item = &Change> {
+        let keys = self.involving.range((id, Sequence(0))..(id, before));
+        keys.map(|(_, sequence)| &self.journal[sequence])
+    }
+
+    /// Changes the image, and returns the inodes that lost a name.
+    fn apply(&mut self, commit: Commit) -> Vec<InodeId> {
+        let unlinked = self.image.apply(&commit);
+        if let Some(history) = &mut self.history {
+            history.push((self.now, commit));
+        }
+        unlinked
+    }
+
+    fn discard_unsynced(&mut self) {
+        self.journal.clear();
+        self.involving.clear();
+        self.dirty.clear();
+        self.dirty_since.clear();
+    }
+
+    /// Replaces the disk with what was durable `age` nanoseconds ago, or else at its creation.
+    pub(crate) fn restore_backup(&mut self, age: u64) {
+        let history = self.history.as_ref().expect("backups are enabled in the settings");
+        let taken = self.now.saturating_sub(age);
+        let mut backup = Image::default();
+        for (_, commit) in history.iter().take_while(|(at, _)| *at <= taken) {
+            backup.apply(commit);
+        }
+        backup.remove_unreachable();
+        self.discard_unsynced();
+        self.apply(Commit::Replace(backup));
+    }
+}

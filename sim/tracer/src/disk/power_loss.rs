@@ -1,0 +1,171 @@
+//! Decides which unsynced changes survive a power loss, and describes the others.
+
+use super::change::{Commit, Metadata, NameOperation, Write};
+use super::dirty::ALL_PAGES;
+use super::image::{InodeId, PAGE_SIZE};
+use super::{Disk, FilesystemModel, Sequence, Survival};
+use crate::random::Random;
+use std::collections::{BTreeMap, BTreeSet};
+
+const SECTOR_SIZE: u64 = 512;
+
+type Paths = BTreeMap<InodeId, String>;
+
+impl Disk {
+    /// Leaves only the image. Returns the changes that were lost or torn, without duplicates.
+    pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Vec<String> {
+        let mut random = Random::new(seed);
+        let paths = self.latest_paths();
+        if survival != Survival::None {
+            self.commit_random_metadata(&mut random);
+        }
+        let mut lost = Vec::new();
+        for (id, mut file) in std::mem::take(&mut self.dirty) {
+            let mut writes = file.take(ALL_PAGES, self.next);
+            writes.sort_by_key(|write| write.sequence);
+            let unsynced = byte_count(&writes);
+            let size = self.image.get(id).map_or(0, |inode| inode.size);
+            self.drop_dependent_writes(id, size, &mut writes);
+            match survival {
+                Survival::None => writes.clear(),
+                Survival::Prefix => keep_prefix(&mut writes, &mut random),
+                Survival::Tear => tear_first(&mut writes, &mut random),
+                Survival::Reorder => {
+                    let ordered_from = (self.model == FilesystemModel::Ext4).then_some(size);
+                    writes = keep_pages(writes, ordered_from, &mut random);
+                }
+            }
+            if (byte_count(&writes) < unsynced || file.has_failed())
+                && let Some(path) = paths.get(&id)
+            {
+                lost.push(format!("write to {path}"));
+            }
+            for write in writes {
+                self.apply(Commit::Write(id, write));
+            }
+        }
+        lost.extend(self.journal.values().filter_map(|it| describe(&it.metadata, &paths)));
+        self.discard_unsynced();
+        self.image.remove_unreachable();
+        let mut seen = BTreeSet::new();
+        lost.retain(|description| seen.insert(description.clone()));
+        lost
+    }
+
+    /// The paths that programs see, or else the durable ones.
+    fn latest_paths(&self) -> Paths {
+        let mut latest = self.image.clone();
+        for change in self.journal.values() {
+            latest.apply_metadata(change);
+        }
+        let mut paths = self.image.paths();
+        paths.extend(latest.paths());
+        paths
+    }
+
+    fn commit_random_metadata(&mut self, random: &mut Random) {
+        let mut sequences: Vec<Sequence> = self.journal.keys().copied().collect();
+        if self.model == FilesystemModel::Ext4 {
+            let count = random.below(sequences.len() as u64 + 1) as usize;
+            self.commit_journal(sequences.get(count).copied().unwrap_or(self.next));
+        } else {
+            sequences.retain(|_| random.below(2) == 0);
+            self.commit_with_dependencies(sequences, None);
+        }
+    }
+
+    /// Drops the writes from the first that cannot survive without metadata that was lost.
+    fn drop_dependent_writes(&self, id: InodeId, size: u64, writes: &mut Vec<Write>) {
+        let mut changes = self.changes_involving(id, self.next);
+        let resize = changes.find(|change| change.metadata.resized_file().is_some());
+        let mut limit = resize.map_or(self.next, |change| change.sequence);
+        // The new size after an append would follow the lost changes in the journal.
+        if self.model == FilesystemModel::Ext4
+            && let Some(&lost) = self.journal.keys().next()
+            && let Some(append) = writes.iter().find(|it| it.sequence > lost && it.end() > size)
+        {
+            limit = limit.min(append.sequence);
+        }
+        writes.retain(|write| write.sequence < limit);
+    }
+}
+
+fn byte_count(writes: &[Write]) -> usize {
+    writes.iter().map(|write| write.bytes.len()).sum()
+}
+
+/// Groups the parts of each write.
+fn whole_writes(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
+    writes.chunk_by(|a, b| a.sequence == b.sequence)
+}
+
+/// A random sector boundary strictly inside a write.
+fn inner_boundary(parts: &[Write], random: &mut Random) -> Option<u64> {
+    let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
+    let last = (parts.iter().map(Write::end).max()? - 1) / SECTOR_SIZE;
+    (first < last).then(|| (first + 1 + random.below(last - first)) * SECTOR_SIZE)
+}
+
+/// Keeps the writes before `sequence`, and that write up to the file offset `end`.
+fn cut(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
+    writes.retain_mut(|write| {
+        if write.sequence == sequence {
+            write.clip(end);
+        }
+        write.sequence <= sequence && !write.bytes.is_empty()
+    });
+}
+
+fn keep_prefix(writes: &mut Vec<Write>, random: &mut Random) {
+    let count = random.below(whole_writes(writes).count() as u64 + 1);
+    let Some(parts) = whole_writes(writes).nth(count as usize) else { return };
+    let end = if random.below(2) == 0 { inner_boundary(parts, random) } else { None };
+    let sequence = parts[0].sequence;
+    cut(writes, sequence, end.unwrap_or(0));
+}
+
+fn tear_first(writes: &mut Vec<Write>, random: &mut Random) {
+    let torn = whole_writes(writes)
+        .find_map(|parts| Some((parts[0].sequence, inner_boundary(parts, random)?)));
+    if let Some((sequence, end)) = torn {
+        cut(writes, sequence, end);
+    }
+}
+
+/// Keeps a prefix of the writes to each page, because the page cache writes whole pages. If the
+/// file grows beyond `ordered_from`, the pages from there on share one prefix.
+fn keep_pages(writes: Vec<Write>, ordered_from: Option<u64>, random: &mut Random) -> Vec<Write> {
+    let grown_from = ordered_from.filter(|&size| writes.iter().any(|write| write.end() > size));
+    let last_group = grown_from.map_or(u64::MAX, |size| size / PAGE_SIZE);
+    let mut groups: BTreeMap<u64, Vec<Write>> = BTreeMap::new();
+    for write in writes {
+        groups.entry(write.page().min(last_group)).or_default().push(write);
+    }
+    let mut kept = Vec::new();
+    for group in groups.into_values() {
+        let count = random.below(group.len() as u64 + 1);
+        kept.extend(group.into_iter().take(count as usize));
+    }
+    kept
+}
+
+fn describe(metadata: &Metadata, paths: &Paths) -> Option<String> {
+    let (what, id) = match metadata {
+        Metadata::Names(operation, entries) => {
+            let what = match operation {
+                NameOperation::Create => "creation",
+                NameOperation::Link => "link",
+                NameOperation::Remove => "removal",
+                NameOperation::Rename => "rename",
+            };
+            let entry = entries.last()?;
+            let name = String::from_utf8_lossy(&entry.name);
+            return Some(format!("{what} of {}/{name}", paths.get(&entry.directory)?));
+        }
+        Metadata::Attributes(id, _) => ("change to the attributes of", id),
+        Metadata::Resize(id, _) => ("change to the size of", id),
+        Metadata::Hole(id, _) => ("hole in", id),
+        Metadata::Allocate(_) => return None,
+    };
+    Some(format!("{what} {}", paths.get(id)?))
+}

@@ -1,0 +1,142 @@
+//! Reads a node's files through the tracer's own descriptors.
+
+use crate::disk::{Attributes, Kind, Times};
+use rustix::fs::{self, FileType, Mode, OFlags, SeekFrom, Stat};
+use rustix::io::{Errno, Result};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::path::Path;
+
+/// A multiple of the page size.
+const CHUNK_SIZE: u64 = 1 << 18;
+
+/// The host's identity of a file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FileKey {
+    pub(crate) device: u64,
+    pub(crate) inode: u64,
+}
+
+impl FileKey {
+    pub(crate) fn of(stat: &Stat) -> FileKey {
+        FileKey { device: stat.st_dev, inode: stat.st_ino }
+    }
+}
+
+/// A descriptor of the tracer, which may be `O_PATH`, and the file's status when it was opened.
+pub(crate) struct OpenFile {
+    pub(crate) fd: OwnedFd,
+    pub(crate) stat: Stat,
+}
+
+impl OpenFile {
+    pub(crate) fn new(fd: OwnedFd) -> Result<OpenFile> {
+        Ok(OpenFile { stat: fs::fstat(&fd)?, fd })
+    }
+
+    /// Opens a path with `O_PATH`, without following a final symbolic link.
+    pub(crate) fn at(directory: impl AsFd, path: impl rustix::path::Arg) -> Result<OpenFile> {
+        let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
+        OpenFile::new(fs::openat(directory, path, flags, Mode::empty())?)
+    }
+
+    pub(crate) fn key(&self) -> FileKey {
+        FileKey::of(&self.stat)
+    }
+
+    pub(crate) fn file_type(&self) -> FileType {
+        FileType::from_raw_mode(self.stat.st_mode)
+    }
+
+    fn proc_path(&self) -> String {
+        format!("/proc/self/fd/{}", self.fd.as_raw_fd())
+    }
+
+    /// The path in the mount namespace in which the file was opened.
+    pub(crate) fn path(&self) -> Result<Vec<u8>> {
+        Ok(fs::readlink(self.proc_path(), [])?.into_bytes())
+    }
+
+    /// Opens the file again, with its own offset and access mode.
+    pub(super) fn reopen(&self, flags: OFlags) -> Result<OwnedFd> {
+        fs::open(self.proc_path(), flags | OFlags::CLOEXEC, Mode::empty())
+    }
+
+    /// `None` for a device, which a node cannot create, except as a whiteout.
+    pub(super) fn kind(&self) -> Result<Option<Kind>> {
+        Ok(Some(match self.file_type() {
+            FileType::RegularFile => Kind::File,
+            FileType::Directory => Kind::Directory,
+            FileType::Symlink => Kind::Symlink(fs::readlinkat(&self.fd, "", [])?.into_bytes()),
+            FileType::Fifo => Kind::Fifo,
+            FileType::Socket => Kind::Socket,
+            _ => return Ok(None),
+        }))
+    }
+
+    pub(super) fn attributes(&self, times: Times) -> Result<Attributes> {
+        let stat = fs::fstat(&self.fd)?;
+        let extended = extended_attributes(Path::new(&self.proc_path()))?;
+        let (mode, user, group) = (stat.st_mode & 0o7777, stat.st_uid, stat.st_gid);
+        Ok(Attributes { mode, user, group, times, extended })
+    }
+
+    /// The names in a directory, sorted.
+    pub(super) fn names(&self) -> Result<Vec<Vec<u8>>> {
+        let mut names = Vec::new();
+        for entry in fs::Dir::new(self.reopen(OFlags::DIRECTORY)?)? {
+            names.push(entry?.file_name().to_bytes().to_vec());
+        }
+        names.retain(|name| name != b"." && name != b"..");
+        names.sort();
+        Ok(names)
+    }
+}
+
+/// Omits the attributes of security modules, which come from the host's policy.
+fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+    let mut attributes = BTreeMap::new();
+    let mut names = match fs::listxattr(path, &mut [0_u8; 0][..]) {
+        Ok(0) | Err(Errno::OPNOTSUPP) => return Ok(attributes),
+        length => vec![0; length?],
+    };
+    fs::listxattr(path, &mut names[..])?;
+    for name in names.split(|&byte| byte == 0) {
+        if !name.is_empty() && !name.starts_with(b"security.") {
+            let mut value = vec![0; fs::getxattr(path, name, &mut [0_u8; 0][..])?];
+            fs::getxattr(path, name, &mut value[..])?;
+            attributes.insert(name.to_vec(), value);
+        }
+    }
+    Ok(attributes)
+}
+
+/// Visits the data in a range of a file, in chunks with their offsets, and skips holes.
+pub(super) fn read_data(
+    fd: &OwnedFd,
+    range: Range<u64>,
+    mut visit: impl FnMut(u64, &[u8]),
+) -> Result<()> {
+    let mut buffer = Vec::new();
+    let mut offset = range.start;
+    while offset < range.end {
+        offset = match fs::seek(fd, SeekFrom::Data(offset)) {
+            Err(Errno::NXIO) => break,
+            start => start?,
+        };
+        // SEEK_HOLE scans the whole extent, which may be far longer than a short range.
+        let is_short = range.end.saturating_sub(offset) <= CHUNK_SIZE;
+        let end = if is_short { range.end } else { fs::seek(fd, SeekFrom::Hole(offset))? };
+        while offset < end.min(range.end) {
+            buffer.resize((end.min(range.end) - offset).min(CHUNK_SIZE) as usize, 0);
+            let count = rustix::io::pread(fd, &mut buffer[..], offset)?;
+            if count == 0 {
+                return Ok(());
+            }
+            visit(offset, &buffer[..count]);
+            offset += count as u64;
+        }
+    }
+    Ok(())
+}

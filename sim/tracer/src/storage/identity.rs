@@ -1,0 +1,132 @@
+//! The inode numbers, device numbers and timestamps that programs see.
+
+use super::{FileKey, Storage};
+use crate::disk::{InodeId, Times};
+use rustix::fs::makedev;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Files that programs create or meet are numbered from here, in order.
+const FIRST_NUMBER: u64 = 1000;
+/// Initial files are numbered from here, by a hash of their path. The result fits a `double`.
+const FIRST_HASH: u64 = 1 << 40;
+/// The minor numbers of anonymous devices.
+const MEMORY_MINOR: u32 = 20;
+const FIRST_OTHER_MINOR: u32 = 21;
+
+#[derive(Clone, Copy)]
+pub(super) struct Identity {
+    pub(super) id: InodeId,
+    pub(super) times: Times,
+}
+
+struct Device {
+    number: u64,
+    /// Whether its timestamps are stored, and so do not depend on when the run takes place.
+    is_persistent: bool,
+}
+
+pub(super) struct Identities {
+    files: BTreeMap<FileKey, Identity>,
+    hashes: BTreeSet<u64>,
+    /// By device, so that the files of the host do not affect the numbers of others.
+    next_numbers: BTreeMap<u64, u64>,
+    devices: BTreeMap<u64, Device>,
+    /// The timestamp of files whose creation was not observed.
+    epoch: i128,
+}
+
+impl Identities {
+    pub(super) fn new(epoch: i128) -> Identities {
+        let (files, hashes, next_numbers, devices) = Default::default();
+        Identities { files, hashes, next_numbers, devices, epoch }
+    }
+
+    /// Forgets all files, because their numbers on the host are about to change.
+    pub(super) fn forget_files(&mut self) {
+        self.files.clear();
+        self.hashes.clear();
+    }
+
+    /// The host may give the numbers of unmounted devices to the mounts of the next boot.
+    pub(super) fn forget_devices_except(&mut self, kept: [u64; 2]) {
+        self.files.retain(|key, _| kept.contains(&key.device));
+        self.next_numbers.retain(|device, _| kept.contains(device));
+        self.devices.clear();
+    }
+
+    pub(super) fn get(&self, key: FileKey) -> Option<InodeId> {
+        self.files.get(&key).map(|identity| identity.id)
+    }
+
+    pub(super) fn get_or_assign(&mut self, key: FileKey) -> &mut Identity {
+        self.files.entry(key).or_insert_with(|| {
+            let next = self.next_numbers.entry(key.device).or_insert(FIRST_NUMBER);
+            *next += 1;
+            Identity { id: InodeId(*next - 1), times: Times::all(self.epoch) }
+        })
+    }
+
+    pub(super) fn insert(&mut self, key: FileKey, identity: Identity) {
+        self.files.insert(key, identity);
+    }
+
+    /// Numbers an initial file so that the presence of other files makes no difference.
+    pub(super) fn assign_by_path(&mut self, key: FileKey, path: &[u8]) {
+        let fnv1a = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
+        let mut number = FIRST_HASH + path.iter().fold(0xcbf2_9ce4_8422_2325, fnv1a) % FIRST_HASH;
+        while !self.hashes.insert(number) {
+            number += 1;
+        }
+        self.insert(key, Identity { id: InodeId(number), times: Times::all(self.epoch) });
+    }
+}
+
+impl Storage {
+    pub(crate) fn virtual_inode(&mut self, device: u64, inode: u64) -> u64 {
+        self.id(FileKey { device, inode }).0
+    }
+
+    pub(super) fn id(&mut self, key: FileKey) -> InodeId {
+        self.identities.get_or_assign(key).id
+    }
+
+    /// Whether the file has been given an inode number.
+    pub(crate) fn knows(&self, key: FileKey) -> bool {
+        self.identities.get(key).is_some()
+    }
+
+    /// `None` until the device has been passed to [`Storage::add_device`].
+    pub(crate) fn virtual_device(&self, device: u64) -> Option<u64> {
+        if self.is_disk(device) {
+            Some(makedev(8, 1))
+        } else if self.owns(device) {
+            Some(makedev(0, MEMORY_MINOR))
+        } else {
+            self.identities.devices.get(&device).map(|device| device.number)
+        }
+    }
+
+    /// Numbers a device that is not one of the node's volumes.
+    pub(crate) fn add_device(&mut self, device: u64, is_persistent: bool) -> u64 {
+        let devices = &mut self.identities.devices;
+        let number = makedev(0, FIRST_OTHER_MINOR + devices.len() as u32);
+        devices.entry(device).or_insert(Device { number, is_persistent }).number
+    }
+
+    /// The host's files keep their modification time, since caches such as `.pyc` files need it.
+    pub(crate) fn virtual_times(&mut self, key: FileKey, host_modified: i128) -> Times {
+        if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
+            return Times::all(host_modified);
+        }
+        self.identities.get_or_assign(key).times
+    }
+
+    /// Sets the modification and change times to now.
+    pub(crate) fn touch(&mut self, key: FileKey) -> InodeId {
+        let now = self.now();
+        let identity = self.identities.get_or_assign(key);
+        identity.times.modified = now;
+        identity.times.changed = now;
+        identity.id
+    }
+}

@@ -1,0 +1,85 @@
+//! Takes over the files that the tracer itself has written. They are durable at once.
+
+use super::identity::Identity;
+use super::{Name, OpenFile, Storage};
+use crate::disk::{InodeId, NameOperation, SyncScope, Times};
+use crate::error::{During, Error};
+use rustix::fs::{CWD, FileType};
+use rustix::io::{Errno, Result};
+use std::os::unix::ffi::OsStrExt;
+use std::path::{Component, Path, PathBuf};
+
+impl Storage {
+    pub(super) fn import_disk(&mut self) -> Result<()> {
+        let root = OpenFile::at(CWD, &self.disk.path)?;
+        let identity = Identity { id: InodeId::ROOT, times: Times::all(self.now()) };
+        self.identities.insert(root.key(), identity);
+        self.add_inode(&root, true)?;
+        self.import_children(&root, b"disk")?;
+        if let Some(model) = &mut self.model {
+            model.sync(&SyncScope::Everything, model.next_sequence());
+        }
+        Ok(())
+    }
+
+    pub(super) fn import_memory(&mut self) -> Result<()> {
+        self.import_children(&OpenFile::at(CWD, &self.memory.path)?, b"memory")
+    }
+
+    fn import_children(&mut self, directory: &OpenFile, path: &[u8]) -> Result<()> {
+        for name in directory.names()? {
+            let file = OpenFile::at(&directory.fd, &name[..])?;
+            let path = [path, b"/", &name].concat();
+            if !self.knows(file.key()) {
+                self.identities.assign_by_path(file.key(), &path);
+                self.add_inode(&file, true)?;
+            }
+            let name = Name { directory: directory.key(), name };
+            self.change_names(NameOperation::Create, &[(&name, None, Some(file.key()))]);
+            if file.file_type() == FileType::Directory {
+                self.import_children(&file, &path)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes files durable that the tracer has written or removed, and their parent directories.
+    /// The paths are relative to the disk.
+    pub(crate) fn adopt(&mut self, relative_paths: &[PathBuf]) -> std::result::Result<(), Error> {
+        for path in relative_paths {
+            self.adopt_path(path).during(format_args!("read /{}", path.display()))?;
+        }
+        Ok(())
+    }
+
+    fn adopt_path(&mut self, path: &Path) -> Result<()> {
+        let mut directory = OpenFile::at(CWD, &self.disk.path)?;
+        for component in path.components().filter(|it| *it != Component::CurDir) {
+            let name = component.as_os_str().as_bytes().to_vec();
+            let name = Name { directory: directory.key(), name };
+            let file = match OpenFile::at(&directory.fd, &name.name[..]) {
+                Err(Errno::NOENT) => {
+                    self.change_names(NameOperation::Remove, &[(&name, None, None)]);
+                    self.sync_now(directory.key());
+                    return Ok(());
+                }
+                file => file?,
+            };
+            if !self.knows(file.key()) {
+                self.created(&name, &file)?;
+            } else if file.file_type() == FileType::RegularFile {
+                self.resized(file.key(), 0);
+                self.range_written(&file, 0..file.stat.st_size as u64)?;
+                self.attributes_changed(&file, None, None)?;
+                self.closed(file.key());
+                self.sync_now(file.key());
+            }
+            self.sync_now(directory.key());
+            if file.file_type() != FileType::Directory {
+                break;
+            }
+            directory = file;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,120 @@
+//! Finds the stores to shared writable mappings, by comparing files with the disk model.
+//!
+//! `munmap` is not observed, so a file counts as mapped until it is removed or the node is killed.
+
+use super::file::read_data;
+use super::{FileKey, OpenFile, Storage};
+use crate::disk::{InodeId, PAGE_SIZE};
+use rustix::fs::OFlags;
+use rustix::io::Result;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::os::fd::OwnedFd;
+
+#[derive(Default)]
+pub(super) struct Mappings {
+    writable: BTreeMap<InodeId, OwnedFd>,
+    /// Mapped files from `O_TMPFILE`, whose space a descriptor would keep.
+    unnamed: BTreeSet<InodeId>,
+    /// The elapsed time at which writable files are next written back.
+    writeback_at: Option<u64>,
+    /// The ends of read-only shared mappings by their start, in any process of the node.
+    read_only: BTreeMap<u64, u64>,
+}
+
+impl Storage {
+    pub(crate) fn mapped_writable(&mut self, file: &OpenFile) -> Result<()> {
+        let id = self.id(file.key());
+        if !self.tracks(file.stat.st_dev) || self.mappings.writable.contains_key(&id) {
+            return Ok(());
+        }
+        if file.stat.st_nlink > 0 {
+            self.watch(id, file)?;
+        } else if self.unnamed.contains_key(&id) {
+            self.mappings.unnamed.insert(id);
+        }
+        Ok(())
+    }
+
+    /// Starts to watch a file from `O_TMPFILE` that has got a name, if it was mapped.
+    pub(super) fn watch_if_mapped(&mut self, id: InodeId, file: &OpenFile) -> Result<()> {
+        if self.mappings.unnamed.remove(&id) { self.watch(id, file) } else { Ok(()) }
+    }
+
+    fn watch(&mut self, id: InodeId, file: &OpenFile) -> Result<()> {
+        self.mappings.writable.insert(id, file.reopen(OFlags::RDONLY)?);
+        self.mappings.writeback_at = self.mappings.writeback_at.or(self.next_writeback());
+        Ok(())
+    }
+
+    fn next_writeback(&self) -> Option<u64> {
+        self.elapsed.checked_add(self.settings.writeback?)
+    }
+
+    /// Remembers addresses at which `mprotect` may later allow stores to a file.
+    pub(crate) fn mapped_read_only(&mut self, addresses: Range<u64>) {
+        let end = self.mappings.read_only.entry(addresses.start).or_default();
+        *end = addresses.end.max(*end);
+    }
+
+    pub(crate) fn may_be_mapped_read_only(&self, addresses: &Range<u64>) -> bool {
+        self.mappings.read_only.range(..addresses.end).any(|(_, &end)| end > addresses.start)
+    }
+
+    /// Logs a write for each page in the range that differs from the model.
+    pub(super) fn scan_mapping(&mut self, id: InodeId, bytes: Range<u64>) {
+        let (Some(model), Some(fd)) = (&mut self.model, self.mappings.writable.get(&id)) else {
+            return;
+        };
+        let start = bytes.start - bytes.start % PAGE_SIZE;
+        let end = bytes.end.checked_next_multiple_of(PAGE_SIZE).unwrap_or(u64::MAX);
+        let mut has_changed = false;
+        let result = read_data(fd, start..end, |offset, data| {
+            for (index, page) in (offset / PAGE_SIZE..).zip(data.chunks(PAGE_SIZE as usize)) {
+                if *page != model.cached_page(id, index)[..page.len()] {
+                    model.write(id, index * PAGE_SIZE, page);
+                    has_changed = true;
+                }
+            }
+        });
+        let stat = result.and_then(|()| rustix::fs::fstat(fd)).expect("tmpfs files are readable");
+        if has_changed {
+            self.touch(FileKey::of(&stat));
+        }
+    }
+
+    pub(super) fn scan_all_mappings(&mut self) {
+        for id in self.mappings.writable.keys().copied().collect::<Vec<_>>() {
+            self.scan_mapping(id, 0..u64::MAX);
+        }
+    }
+
+    /// The time of a store is unknown, so mapped files are written back at regular intervals.
+    pub(super) fn write_back_mappings(&mut self) {
+        let Some(due) = self.mappings.writeback_at.filter(|&due| due <= self.elapsed) else {
+            return;
+        };
+        let now = self.now();
+        if let Some(model) = &mut self.model {
+            model.advance(due, now);
+        }
+        self.scan_all_mappings();
+        if let Some(model) = &mut self.model {
+            self.mappings.writable.keys().for_each(|&id| model.write_back(id));
+        }
+        self.mappings.writeback_at = self.next_writeback();
+    }
+
+    pub(super) fn release_mappings(&mut self) {
+        self.scan_all_mappings();
+        self.mappings = Mappings::default();
+    }
+
+    /// Closes the descriptor, which would keep the space of a removed file.
+    pub(super) fn release_if_last_name(&mut self, file: &OpenFile) {
+        if file.stat.st_nlink <= 1 {
+            let id = self.id(file.key());
+            self.mappings.writable.remove(&id);
+        }
+    }
+}

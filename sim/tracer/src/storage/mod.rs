@@ -1,0 +1,174 @@
+//! A node's files on Linux: reports their changes to the disk model, and rebuilds them from it.
+//!
+//! The files are real, on two tmpfs volumes. Their inode numbers and times are kept here, because
+//! those of tmpfs depend on the host.
+
+mod aio;
+mod changes;
+mod file;
+mod identity;
+mod import;
+mod mappings;
+mod rebuild;
+mod syncs;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use aio::{AioContext, AioContextId, AioEvent};
+pub(crate) use changes::Name;
+pub(crate) use file::{FileKey, OpenFile};
+pub(crate) use syncs::SyncRequest;
+
+use crate::disk::{Disk, InodeId, Survival};
+use crate::error::{During, Error};
+use crate::ipc::{Clock, DiskSettings};
+use aio::Aio;
+use identity::Identities;
+use mappings::Mappings;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use syncs::Syncs;
+
+/// A tmpfs in the tracer's mount namespace.
+struct Volume {
+    path: PathBuf,
+    device: u64,
+}
+
+impl Volume {
+    fn new(path: &Path) -> Result<Volume, Error> {
+        let stat = rustix::fs::stat(path).during(format_args!("stat {}", path.display()))?;
+        Ok(Volume { path: path.to_owned(), device: stat.st_dev })
+    }
+}
+
+/// The storage of one node. It outlives kills and boots.
+pub(crate) struct Storage {
+    disk: Volume,
+    memory: Volume,
+    settings: DiskSettings,
+    clock: Clock,
+    /// Nanoseconds since the storage was created.
+    elapsed: u64,
+    /// `None` if the node cannot lose power.
+    model: Option<Disk>,
+    identities: Identities,
+    syncs: Syncs,
+    pub(crate) aio: Aio,
+    has_fifos: bool,
+    mappings: Mappings,
+    /// Files that were truncated to zero and have not been closed since.
+    truncated: BTreeSet<InodeId>,
+    /// Files from `O_TMPFILE` that have no name yet, and whether each has been synced.
+    unnamed: BTreeMap<InodeId, bool>,
+}
+
+impl Storage {
+    /// Takes over two volumes. Everything on `disk` is durable.
+    pub(crate) fn new(
+        disk: &Path,
+        memory: &Path,
+        settings: DiskSettings,
+        clock: Clock,
+    ) -> Result<Storage, Error> {
+        let mut model = (settings.can_lose_power || settings.has_backups)
+            .then(|| Disk::new(settings.model, settings.writeback, settings.has_backups));
+        if let Some(model) = &mut model {
+            model.advance(0, clock.wall.into());
+        }
+        let mut storage = Storage {
+            disk: Volume::new(disk)?,
+            memory: Volume::new(memory)?,
+            settings,
+            clock,
+            elapsed: 0,
+            model,
+            identities: Identities::new(clock.wall.into()),
+            syncs: Syncs::default(),
+            aio: Aio::default(),
+            has_fifos: false,
+            mappings: Mappings::default(),
+            truncated: BTreeSet::new(),
+            unnamed: BTreeMap::new(),
+        };
+        storage.import_disk().during("read the node's disk")?;
+        storage.import_memory().during("read the node's /run")?;
+        Ok(storage)
+    }
+
+    /// Sets the clocks, and performs the writeback that has become due.
+    pub(crate) fn advance(&mut self, clock: Clock) {
+        self.elapsed += clock.monotonic.saturating_sub(self.clock.monotonic);
+        self.clock = clock;
+        self.write_back_mappings();
+        if let Some(model) = &mut self.model {
+            model.advance(self.elapsed, clock.wall.into());
+        }
+    }
+
+    /// Forgets what belonged to the node's processes and namespaces.
+    pub(crate) fn on_kill(&mut self) {
+        self.release_mappings();
+        self.close_truncated();
+        self.syncs.clear();
+        self.aio.contexts.clear();
+        self.identities.forget_devices_except([self.disk.device, self.memory.device]);
+        self.unnamed.clear();
+    }
+
+    /// Rebuilds the disk as a power loss leaves it, and returns what was lost or torn.
+    pub(crate) fn lose_power(
+        &mut self,
+        survival: Survival,
+        seed: u64,
+    ) -> Result<Vec<String>, Error> {
+        let lost = self.stop()?.lose_power(survival, seed);
+        self.rebuild()?;
+        Ok(lost)
+    }
+
+    /// Rebuilds the disk from what was durable `age` nanoseconds ago.
+    pub(crate) fn restore_backup(&mut self, age: u64) -> Result<(), Error> {
+        if !self.settings.has_backups {
+            return Err("the settings have no backups").during("restore a backup");
+        }
+        self.stop()?.restore_backup(age);
+        self.rebuild()
+    }
+
+    fn stop(&mut self) -> Result<&mut Disk, Error> {
+        self.on_kill();
+        self.model.as_mut().ok_or("the settings exclude power loss").during("rebuild the disk")
+    }
+
+    /// Whether a host device is one of the node's two volumes.
+    pub(crate) fn owns(&self, device: u64) -> bool {
+        self.is_disk(device) || device == self.memory.device
+    }
+
+    pub(crate) fn is_disk(&self, device: u64) -> bool {
+        device == self.disk.device
+    }
+
+    /// Whether the node has ever had a FIFO, which can make `open` block.
+    pub(crate) fn has_fifos(&self) -> bool {
+        self.has_fifos
+    }
+
+    pub(crate) fn can_fill(&self) -> bool {
+        self.settings.can_fill
+    }
+
+    /// Whether the contents of files on this device must be reported.
+    pub(crate) fn tracks(&self, device: u64) -> bool {
+        self.model.is_some() && self.is_disk(device)
+    }
+
+    fn model_for(&mut self, device: u64) -> Option<&mut Disk> {
+        if self.is_disk(device) { self.model.as_mut() } else { None }
+    }
+
+    pub(crate) fn now(&self) -> i128 {
+        self.clock.wall.into()
+    }
+}

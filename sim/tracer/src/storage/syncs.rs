@@ -1,0 +1,122 @@
+//! Syncs in flight. The simulator decides when each completes, and whether it fails.
+
+use super::{FileKey, Storage};
+use crate::disk::{InodeId, Sequence, SyncScope};
+use crate::ipc::SyncId;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+#[derive(Clone, Debug)]
+pub(crate) enum SyncRequest {
+    /// `sync`, which cannot report an error and therefore does not fail.
+    Everything,
+    /// `syncfs`.
+    Filesystem,
+    File {
+        key: FileKey,
+        bytes: Range<u64>,
+        /// As in `fdatasync`.
+        data_only: bool,
+    },
+    /// Takes the time of a sync, but makes nothing durable.
+    Wait,
+}
+
+struct InFlight {
+    scope: Option<SyncScope>,
+    /// The sync covers the changes before this one.
+    before: Sequence,
+    can_fail: bool,
+    /// Whether a concurrent sync of the same file has failed.
+    has_failed: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Syncs {
+    next: u64,
+    started: Vec<SyncId>,
+    in_flight: BTreeMap<SyncId, InFlight>,
+    /// Whether each completed sync succeeded, until its caller asks.
+    results: BTreeMap<SyncId, bool>,
+}
+
+impl Syncs {
+    pub(super) fn clear(&mut self) {
+        *self = Syncs { next: self.next, ..Syncs::default() };
+    }
+}
+
+fn inode_of(scope: &SyncScope) -> Option<InodeId> {
+    match scope {
+        SyncScope::Everything => None,
+        SyncScope::Inode { id, .. } => Some(*id),
+    }
+}
+
+impl Storage {
+    pub(crate) fn begin_sync(&mut self, request: SyncRequest) -> SyncId {
+        let can_fail = !matches!(request, SyncRequest::Everything);
+        let scope = match request {
+            SyncRequest::Everything | SyncRequest::Filesystem => {
+                self.scan_all_mappings();
+                Some(SyncScope::Everything)
+            }
+            SyncRequest::File { key, bytes, data_only } => {
+                let id = self.id(key);
+                self.scan_mapping(id, bytes.clone());
+                Some(SyncScope::Inode { id, bytes, data_only })
+            }
+            SyncRequest::Wait => None,
+        };
+        let before = self.model.as_ref().map(|model| model.next_sequence()).unwrap_or_default();
+        let id = SyncId(self.syncs.next);
+        self.syncs.next += 1;
+        self.syncs.started.push(id);
+        self.syncs.in_flight.insert(id, InFlight { scope, before, can_fail, has_failed: false });
+        id
+    }
+
+    pub(crate) fn take_started_syncs(&mut self) -> Vec<SyncId> {
+        std::mem::take(&mut self.syncs.started)
+    }
+
+    /// Ignores a sync that began before a kill.
+    pub(crate) fn complete_sync(&mut self, id: SyncId, ok: bool) {
+        let Some(sync) = self.syncs.in_flight.remove(&id) else { return };
+        let ok = !sync.can_fail || (ok && !sync.has_failed);
+        if !self.aio.complete_sync(id, ok) {
+            self.syncs.results.insert(id, ok);
+        }
+        let Some(scope) = sync.scope else { return };
+        if ok {
+            match inode_of(&scope) {
+                Some(id) => self.unnamed.range_mut(id..=id).for_each(|(_, synced)| *synced = true),
+                None => self.unnamed.values_mut().for_each(|synced| *synced = true),
+            }
+        } else {
+            let failed = inode_of(&scope);
+            for other in self.syncs.in_flight.values_mut() {
+                let Some(inode) = other.scope.as_ref().map(inode_of) else { continue };
+                other.has_failed |= failed.is_none() || inode.is_none() || inode == failed;
+            }
+        }
+        match &mut self.model {
+            Some(model) if ok => model.sync(&scope, sync.before),
+            Some(model) => model.fail_sync(&scope, sync.before),
+            None => {}
+        }
+    }
+
+    /// Whether the sync succeeded, or `None` while it is in flight. Reports each result once.
+    pub(crate) fn take_sync_result(&mut self, id: SyncId) -> Option<bool> {
+        self.syncs.results.remove(&id)
+    }
+
+    pub(super) fn sync_now(&mut self, key: FileKey) {
+        let id = self.id(key);
+        if let Some(model) = self.model_for(key.device) {
+            let scope = SyncScope::Inode { id, bytes: 0..u64::MAX, data_only: false };
+            model.sync(&scope, model.next_sequence());
+        }
+    }
+}

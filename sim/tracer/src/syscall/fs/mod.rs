@@ -1,0 +1,48 @@
+//! Syscalls on files. The kernel executes them on tmpfs; the handlers report changes to the node's
+//! storage, wait for syncs, and replace what depends on the host.
+
+mod aio;
+mod attributes;
+mod directory;
+mod mapping;
+mod names;
+mod open;
+mod resolve;
+mod stat;
+mod sync;
+mod write;
+
+pub(super) use aio::{io_cancel, io_destroy, io_getevents, io_pgetevents, io_setup, io_submit};
+pub(super) use attributes::{
+    chmod, chown, fchmod, fchmodat, fchmodat2, fchown, fchownat, fremovexattr, fsetxattr,
+    futimesat, lchown, lremovexattr, lsetxattr, removexattr, setxattr, utime, utimensat, utimes,
+};
+pub(super) use directory::{getdents, getdents64, readlink, readlinkat};
+pub(super) use mapping::{mmap, mprotect, mremap, msync};
+pub(super) use names::{
+    link, linkat, mkdir, mkdirat, mknod, mknodat, record_created, rename, renameat, renameat2,
+    rmdir, symlink, symlinkat, unlink, unlinkat,
+};
+pub(super) use open::{creat, open, openat, openat2};
+pub(super) use resolve::stat_path;
+pub(super) use stat::{fstat, fstatfs, lstat, newfstatat, stat, statfs, statx};
+pub(super) use sync::{fdatasync, fsync, sync, sync_file_range, syncfs};
+pub(super) use write::{before_close, copy_into, fallocate, ftruncate, truncate, write_file};
+
+use super::Fd;
+use crate::error::During;
+use crate::node::RegularFile;
+use crate::ptrace::Failure;
+use crate::storage::FileKey;
+
+const CWD: Fd = Fd(libc::AT_FDCWD);
+const NANOS_PER_SECOND: i128 = 1_000_000_000;
+
+fn key_of(file: RegularFile) -> FileKey {
+    FileKey { device: file.device, inode: file.inode }
+}
+
+/// Ends the run on an error. The syscall has succeeded, so the error is not the program's.
+fn recorded<T>(result: rustix::io::Result<T>) -> Result<T, Failure> {
+    Ok(result.during("record a change to a file")?)
+}

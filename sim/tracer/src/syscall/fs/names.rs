@@ -1,0 +1,160 @@
+//! Syscalls that add, remove and move directory entries.
+
+use super::resolve::Location;
+use super::{CWD, recorded};
+use crate::ptrace::Failure;
+use crate::syscall::{Context, Fd, Handled, PathPtr, ok};
+use rustix::io::Errno;
+
+pub(in crate::syscall) fn mkdir(cx: &mut Context<'_>, path: PathPtr, _mode: u32) -> Handled {
+    create(cx, CWD, path)
+}
+
+pub(in crate::syscall) fn mkdirat(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    _mode: u32,
+) -> Handled {
+    create(cx, dirfd, path)
+}
+
+pub(in crate::syscall) fn mknod(
+    cx: &mut Context<'_>,
+    path: PathPtr,
+    _mode: u32,
+    _device: u64,
+) -> Handled {
+    create(cx, CWD, path)
+}
+
+pub(in crate::syscall) fn mknodat(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    _mode: u32,
+    _device: u64,
+) -> Handled {
+    create(cx, dirfd, path)
+}
+
+pub(in crate::syscall) fn symlink(
+    cx: &mut Context<'_>,
+    _target: PathPtr,
+    path: PathPtr,
+) -> Handled {
+    create(cx, CWD, path)
+}
+
+pub(in crate::syscall) fn symlinkat(
+    cx: &mut Context<'_>,
+    _target: PathPtr,
+    dirfd: Fd,
+    path: PathPtr,
+) -> Handled {
+    create(cx, dirfd, path)
+}
+
+fn create(cx: &mut Context<'_>, dirfd: Fd, path: PathPtr) -> Handled {
+    cx.execute_original()?;
+    let path = cx.tracee.read_string(path.0)?;
+    record_created_at(cx, dirfd, &path)?;
+    ok(0)
+}
+
+/// Records the file that `bind` has created for a Unix socket.
+pub(in crate::syscall) fn record_created(cx: &mut Context<'_>, path: &[u8]) -> Result<(), Failure> {
+    record_created_at(cx, CWD, path)
+}
+
+fn record_created_at(cx: &mut Context<'_>, dirfd: Fd, path: &[u8]) -> Result<(), Failure> {
+    let location = recorded(Location::find(cx, dirfd, path))?;
+    if cx.node.storage.owns(location.name.directory.device) {
+        recorded(location.file().and_then(|file| cx.node.storage.created(&location.name, &file)))?;
+    }
+    Ok(())
+}
+
+pub(in crate::syscall) fn link(cx: &mut Context<'_>, from: PathPtr, to: PathPtr) -> Handled {
+    linkat(cx, CWD, from, CWD, to, 0)
+}
+
+pub(in crate::syscall) fn linkat(
+    cx: &mut Context<'_>,
+    _from_dirfd: Fd,
+    _from: PathPtr,
+    dirfd: Fd,
+    path: PathPtr,
+    _flags: i32,
+) -> Handled {
+    cx.execute_original()?;
+    let location = recorded(locate(cx, dirfd, path)?)?;
+    if cx.node.storage.owns(location.name.directory.device) {
+        recorded(location.file().and_then(|file| cx.node.storage.linked(&location.name, &file)))?;
+    }
+    ok(0)
+}
+
+pub(in crate::syscall) fn rmdir(cx: &mut Context<'_>, path: PathPtr) -> Handled {
+    unlinkat(cx, CWD, path, libc::AT_REMOVEDIR)
+}
+
+pub(in crate::syscall) fn unlink(cx: &mut Context<'_>, path: PathPtr) -> Handled {
+    unlinkat(cx, CWD, path, 0)
+}
+
+pub(in crate::syscall) fn unlinkat(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    _flags: i32,
+) -> Handled {
+    let found = locate(cx, dirfd, path)?.and_then(|location| Ok((location.file()?, location)));
+    cx.execute_original()?;
+    let (file, location) = recorded(found)?;
+    if cx.node.storage.owns(file.stat.st_dev) {
+        cx.node.storage.removed(&location.name, &file);
+    }
+    ok(0)
+}
+
+pub(in crate::syscall) fn rename(cx: &mut Context<'_>, from: PathPtr, to: PathPtr) -> Handled {
+    renameat2(cx, CWD, from, CWD, to, 0)
+}
+
+pub(in crate::syscall) fn renameat(
+    cx: &mut Context<'_>,
+    from_dirfd: Fd,
+    from: PathPtr,
+    to_dirfd: Fd,
+    to: PathPtr,
+) -> Handled {
+    renameat2(cx, from_dirfd, from, to_dirfd, to, 0)
+}
+
+pub(in crate::syscall) fn renameat2(
+    cx: &mut Context<'_>,
+    from_dirfd: Fd,
+    from: PathPtr,
+    to_dirfd: Fd,
+    to: PathPtr,
+    flags: u32,
+) -> Handled {
+    if flags & libc::RENAME_WHITEOUT != 0 {
+        return cx.refuse("renameat2 with RENAME_WHITEOUT", Errno::INVAL);
+    }
+    let from = locate(cx, from_dirfd, from)?.and_then(|location| Ok((location.file()?, location)));
+    let to = locate(cx, to_dirfd, to)?.map(|location| (location.file().ok(), location));
+    cx.execute_original()?;
+    let ((moved, from), (replaced, to)) = (recorded(from)?, recorded(to)?);
+    if cx.node.storage.owns(moved.stat.st_dev) {
+        let (names, is_exchange) = ([&from.name, &to.name], flags & libc::RENAME_EXCHANGE != 0);
+        cx.node.storage.renamed(names, moved.key(), replaced.as_ref(), is_exchange);
+    }
+    ok(0)
+}
+
+/// The inner error matters only if the syscall succeeds: the kernel decides which errno applies.
+fn locate(cx: &Context<'_>, dirfd: Fd, path: PathPtr) -> Result<Result<Location, Errno>, Failure> {
+    Ok(Location::find(cx, dirfd, &cx.tracee.read_string(path.0)?))
+}

@@ -1,0 +1,129 @@
+//! `open` and its variants.
+
+use super::resolve::{Location, resolve};
+use super::{CWD, recorded};
+use crate::ptrace::{Failure, Ptr, plain_struct};
+use crate::storage::OpenFile;
+use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok};
+use rustix::fs::{FileType, fstatfs};
+use rustix::io::Errno;
+
+const PIPEFS_MAGIC: i64 = 0x5049_5045;
+
+plain_struct! {
+    pub(in crate::syscall) struct OpenHow { flags: u64, mode: u64, resolve: u64 }
+}
+
+pub(in crate::syscall) fn creat(cx: &mut Context<'_>, path: PathPtr, _mode: u32) -> Handled {
+    let flags = libc::O_CREAT | libc::O_WRONLY | libc::O_TRUNC;
+    open_file(cx, CWD, path, flags, |cx| cx.execute_original())
+}
+
+pub(in crate::syscall) fn open(
+    cx: &mut Context<'_>,
+    path: PathPtr,
+    flags: i32,
+    _mode: u32,
+) -> Handled {
+    open_file(cx, CWD, path, flags, |cx| execute_buffered(cx, 1))
+}
+
+pub(in crate::syscall) fn openat(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    flags: i32,
+    _mode: u32,
+) -> Handled {
+    open_file(cx, dirfd, path, flags, |cx| execute_buffered(cx, 2))
+}
+
+pub(in crate::syscall) fn openat2(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    how: Ptr<OpenHow>,
+    size: usize,
+) -> Handled {
+    if size < size_of::<OpenHow>() {
+        return fail(Errno::INVAL);
+    }
+    let how = cx.tracee.read(how)?;
+    open_file(cx, dirfd, path, how.flags as i32, |cx| {
+        let flags = how.flags & !(libc::O_DIRECT as u64);
+        if flags == how.flags {
+            return cx.execute_original();
+        }
+        let copy = cx.tracee.scratch().cast();
+        cx.tracee.write(copy, &OpenHow { flags, ..how })?;
+        cx.execute(cx.call.with(2, copy.raw()).with(3, size_of::<OpenHow>() as u64))
+    })
+}
+
+/// Drops `O_DIRECT`, which tmpfs rejects before Linux 6.6 and ignores since.
+fn execute_buffered(cx: &mut Context<'_>, flags_index: usize) -> Result<i64, Failure> {
+    let flags = cx.call.arguments[flags_index] & !(libc::O_DIRECT as u64);
+    cx.execute(cx.call.with(flags_index, flags))
+}
+
+fn open_file(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path_pointer: PathPtr,
+    flags: i32,
+    execute: impl FnOnce(&mut Context<'_>) -> Result<i64, Failure>,
+) -> Handled {
+    if flags & libc::O_PATH != 0 {
+        return Ok(Action::PassThrough);
+    }
+    let path = cx.tracee.read_string(path_pointer.0)?;
+    if let Some(fd) = crate::procfs::open(cx, dirfd, &path, flags)? {
+        return ok(fd.0);
+    }
+    let has = |bits: i32| flags & bits == bits;
+    let can_open_fifo = !has(libc::O_DIRECTORY) && !has(libc::O_CREAT | libc::O_EXCL);
+    if can_open_fifo
+        && (flags & libc::O_ACCMODE != libc::O_RDONLY || cx.node.storage.has_fifos())
+        && let Ok(file) = resolve(cx, dirfd, &path, !has(libc::O_NOFOLLOW))
+        && file.file_type() == FileType::Fifo
+        && fstatfs(&file.fd)?.f_type != PIPEFS_MAGIC
+    {
+        if !cx.node.storage.owns(file.stat.st_dev) {
+            return fail(Errno::ACCESS);
+        }
+        return fifo::open(cx, dirfd, path_pointer, flags, file.stat.st_ino);
+    }
+    if ![libc::O_CREAT, libc::O_TRUNC, libc::O_TMPFILE, libc::O_DIRECT].into_iter().any(has) {
+        return Ok(Action::PassThrough);
+    }
+    let fd = execute(cx)?;
+    let file = recorded(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
+    let storage = &mut cx.node.storage;
+    if !storage.owns(file.stat.st_dev) || file.file_type() != FileType::RegularFile {
+        return ok(fd);
+    }
+    if has(libc::O_TMPFILE) {
+        storage.created_unnamed(file.key());
+    } else if has(libc::O_CREAT) && !storage.knows(file.key()) {
+        let location = recorded(locate_created(cx, dirfd, &path, &file))?;
+        recorded(cx.node.storage.created(&location.name, &file))?;
+    } else if has(libc::O_TRUNC) {
+        storage.resized(file.key(), 0);
+    }
+    ok(fd)
+}
+
+/// The file is not at `path` if that is a symbolic link, or with `RESOLVE_IN_ROOT`.
+fn locate_created(
+    cx: &Context<'_>,
+    dirfd: Fd,
+    path: &[u8],
+    file: &OpenFile,
+) -> rustix::io::Result<Location> {
+    if let Ok(location) = Location::find(cx, dirfd, path)
+        && location.file().is_ok_and(|found| found.key() == file.key())
+    {
+        return Ok(location);
+    }
+    Location::find(cx, CWD, &file.path()?)
+}

@@ -1,0 +1,235 @@
+//! The `stat` and `statfs` families, without anything that depends on the host.
+
+use super::NANOS_PER_SECOND;
+use super::resolve::Target;
+use crate::disk::{PAGE_SIZE, Times};
+use crate::node::Object;
+use crate::ptrace::{Failure, Ptr, plain_struct};
+use crate::storage::FileKey;
+use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, ok};
+use rustix::fs::{major, makedev, minor};
+
+const EXT4_MAGIC: i64 = 0xef53;
+/// File systems whose timestamps show when the host booted or when the run began: tmpfs, ramfs,
+/// proc, sysfs, devpts, pipefs, sockfs, anonymous inodes, pidfs, nsfs, mqueue, cgroup, cgroup2.
+const VOLATILE_MAGICS: [i64; 13] = [
+    0x0102_1994,
+    0x8584_58f6,
+    0x9fa0,
+    0x6265_6572,
+    0x1cd1,
+    0x5049_5045,
+    0x534f_434b,
+    0x0904_1934,
+    0x5049_4446,
+    0x6e73_6673,
+    0x1980_0202,
+    0x0027_e0eb,
+    0x6367_7270,
+];
+/// The unit of `st_blocks`, in bytes.
+const BLOCK_SIZE: u64 = 512;
+/// The default of `mkfs.ext4`.
+const BYTES_PER_INODE: u64 = 16_384;
+const ST_VALID: u64 = 0x20;
+
+plain_struct! {
+    pub(in crate::syscall) struct Stat {
+        device: u64, inode: u64, links: u64, mode: u32, owner: [u32; 3], special_device: u64,
+        size: u64, block_size: u64, blocks: u64,
+        accessed: Timespec, modified: Timespec, changed: Timespec, unused: [u64; 3],
+    }
+}
+
+plain_struct! {
+    // A `statx_timestamp` has the layout of a `timespec` whose nanoseconds are valid.
+    pub(in crate::syscall) struct Statx {
+        mask: u32, block_size: u32, attributes: u64, links: u32, owner: [u32; 2], mode: u32,
+        inode: u64, size: u64, blocks: u64, attributes_mask: u64,
+        accessed: Timespec, born: Timespec, changed: Timespec, modified: Timespec,
+        special_device: [u32; 2], device: [u32; 2], mount: u64, extensions: [u64; 13],
+    }
+}
+
+plain_struct! {
+    pub(in crate::syscall) struct Statfs {
+        magic: i64, block_size: u64, blocks: u64, free: u64, available: u64,
+        inodes: u64, free_inodes: u64, id: u64, name_max: u64, fragment_size: u64, flags: u64,
+        unused: [u64; 4],
+    }
+}
+
+/// The fields of `stat` and `statx` that can depend on the host.
+struct Status {
+    device: u64,
+    inode: u64,
+    mode: u32,
+    links: u64,
+    size: u64,
+    blocks: u64,
+    times: Times,
+}
+
+fn to_nanos(time: Timespec) -> i128 {
+    i128::from(time.seconds) * NANOS_PER_SECOND + i128::from(time.nanoseconds)
+}
+
+fn to_timespec(nanos: i128) -> Timespec {
+    let seconds = nanos.div_euclid(NANOS_PER_SECOND) as i64;
+    Timespec { seconds, nanoseconds: nanos.rem_euclid(NANOS_PER_SECOND) as i64 }
+}
+
+fn virtual_device(cx: &mut Context<'_>, target: Target, device: u64) -> Result<u64, Failure> {
+    if let Some(number) = cx.node.storage.virtual_device(device) {
+        return Ok(number);
+    }
+    let magic = rustix::fs::fstatfs(target.open(cx)?.fd)?.f_type;
+    Ok(cx.node.storage.add_device(device, !VOLATILE_MAGICS.contains(&magic)))
+}
+
+fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Status, Failure> {
+    let device = virtual_device(cx, target, host.device)?;
+    let storage = &mut cx.node.storage;
+    let key = FileKey { device: host.device, inode: host.inode };
+    let inode = storage.virtual_inode(host.device, host.inode);
+    let times = storage.virtual_times(key, host.times.modified);
+    let mut status = Status { device, inode, times, ..host };
+    let is_directory = host.mode & libc::S_IFMT == libc::S_IFDIR;
+    let is_owned = storage.owns(host.device);
+    if is_directory {
+        status.size = PAGE_SIZE;
+        // The link count of /proc includes the host's processes. 1 means unknown.
+        status.links = if is_owned { host.links } else { 1 };
+    }
+    if is_directory || !is_owned {
+        status.blocks = status.size.next_multiple_of(PAGE_SIZE) / BLOCK_SIZE;
+    }
+    let description = cx.node.descriptions.of_handle((host.device, host.inode));
+    if description.is_some_and(|it| !matches!(it.object, Object::Socket(_))) {
+        // An anonymous inode has no file type.
+        status.mode = 0o600;
+    }
+    Ok(status)
+}
+
+pub(in crate::syscall) fn stat(cx: &mut Context<'_>, path: PathPtr, buffer: Ptr<Stat>) -> Handled {
+    stat_target(cx, Target::path(path), buffer)
+}
+
+pub(in crate::syscall) fn lstat(cx: &mut Context<'_>, path: PathPtr, buffer: Ptr<Stat>) -> Handled {
+    stat_target(cx, Target::link(path), buffer)
+}
+
+pub(in crate::syscall) fn fstat(cx: &mut Context<'_>, fd: Fd, buffer: Ptr<Stat>) -> Handled {
+    stat_target(cx, Target::descriptor(fd), buffer)
+}
+
+pub(in crate::syscall) fn newfstatat(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    buffer: Ptr<Stat>,
+    flags: i32,
+) -> Handled {
+    stat_target(cx, Target::at(dirfd, path, flags), buffer)
+}
+
+fn stat_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Stat>) -> Handled {
+    cx.execute_original()?;
+    let host = cx.tracee.read(buffer)?;
+    let Stat { device, inode, mode, links, size, blocks, .. } = host;
+    let times = Times::all(to_nanos(host.modified));
+    let Status { device, inode, mode, links, size, blocks, times } =
+        virtualize(cx, target, Status { device, inode, mode, links, size, blocks, times })?;
+    let stat = Stat {
+        device,
+        inode,
+        mode,
+        links,
+        size,
+        blocks,
+        block_size: PAGE_SIZE,
+        accessed: to_timespec(times.accessed),
+        modified: to_timespec(times.modified),
+        changed: to_timespec(times.changed),
+        ..host
+    };
+    cx.tracee.write(buffer, &stat)?;
+    ok(0)
+}
+
+pub(in crate::syscall) fn statx(
+    cx: &mut Context<'_>,
+    dirfd: Fd,
+    path: PathPtr,
+    flags: i32,
+    mask: u32,
+    buffer: Ptr<Statx>,
+) -> Handled {
+    // The kernel may omit fields that were not requested.
+    cx.execute(cx.call.with(3, u64::from(mask | libc::STATX_BASIC_STATS)))?;
+    let host = cx.tracee.read(buffer)?;
+    let Statx { inode, mode, size, blocks, .. } = host;
+    let (device, links) = (makedev(host.device[0], host.device[1]), host.links.into());
+    let times = Times::all(to_nanos(host.modified));
+    let status = Status { device, inode, mode, links, size, blocks, times };
+    let Status { device, inode, mode, links, size, blocks, times } =
+        virtualize(cx, Target::at(dirfd, path, flags), status)?;
+    let statx = Statx {
+        mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME,
+        device: [major(device), minor(device)],
+        inode,
+        mode,
+        links: links as u32,
+        size,
+        blocks,
+        block_size: PAGE_SIZE as u32,
+        accessed: to_timespec(times.accessed),
+        born: to_timespec(times.born),
+        changed: to_timespec(times.changed),
+        modified: to_timespec(times.modified),
+        mount: 0,
+        extensions: [0; 13],
+        ..host
+    };
+    cx.tracee.write(buffer, &statx)?;
+    ok(0)
+}
+
+pub(in crate::syscall) fn statfs(
+    cx: &mut Context<'_>,
+    path: PathPtr,
+    buffer: Ptr<Statfs>,
+) -> Handled {
+    statfs_target(cx, Target::path(path), buffer)
+}
+
+pub(in crate::syscall) fn fstatfs(cx: &mut Context<'_>, fd: Fd, buffer: Ptr<Statfs>) -> Handled {
+    statfs_target(cx, Target::descriptor(fd), buffer)
+}
+
+fn statfs_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Statfs>) -> Handled {
+    cx.execute_original()?;
+    let host = cx.tracee.read(buffer)?;
+    let device = target.open(cx)?.stat.st_dev;
+    let is_ext4 = cx.node.storage.is_disk(device) || !VOLATILE_MAGICS.contains(&host.magic);
+    let size = if is_ext4 || host.blocks > 0 { cx.node.boot.limits.disk } else { 0 };
+    let (blocks, inodes) = (size / PAGE_SIZE, size / BYTES_PER_INODE);
+    let free = if cx.node.storage.owns(device) { host.free.min(blocks) } else { blocks };
+    let statfs = Statfs {
+        magic: if is_ext4 { EXT4_MAGIC } else { host.magic },
+        block_size: PAGE_SIZE,
+        blocks,
+        free,
+        available: free,
+        inodes,
+        free_inodes: inodes,
+        id: virtual_device(cx, target, device)?,
+        name_max: 255,
+        fragment_size: PAGE_SIZE,
+        flags: ST_VALID | host.flags & libc::ST_RDONLY,
+        unused: [0; 4],
+    };
+    cx.tracee.write(buffer, &statfs)?;
+    ok(0)
+}

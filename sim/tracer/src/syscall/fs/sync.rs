@@ -1,0 +1,101 @@
+//! `fsync` and its relatives, which block until the simulator completes the sync.
+
+use super::key_of;
+use crate::ipc::SyncId;
+use crate::node::{File, Interruption, Wait, WaitKey};
+use crate::storage::SyncRequest;
+use crate::syscall::{Action, Context, Fd, Handled, fail, ok};
+use rustix::io::Errno;
+
+/// The state of a syscall that waits for a sync.
+struct Syncing {
+    id: SyncId,
+    /// The syncs that follow, last first.
+    remaining: Vec<SyncRequest>,
+    result: i64,
+}
+
+/// Performs the syncs in turn, and then returns `result`. The handler must begin with [`resume`].
+pub(super) fn begin(cx: &mut Context<'_>, mut requests: Vec<SyncRequest>, result: i64) -> Handled {
+    let Some(request) = requests.pop() else { return ok(result) };
+    let id = cx.node.storage.begin_sync(request);
+    cx.progress.state = Some(Box::new(Syncing { id, remaining: requests, result }));
+    cx.made_progress();
+    wait_for(id)
+}
+
+/// Continues a syscall that has begun a sync, or returns `None` if it has not.
+pub(super) fn resume(cx: &mut Context<'_>) -> Option<Handled> {
+    let syncing: &mut Syncing = cx.progress.state.as_mut()?.downcast_mut()?;
+    Some(match cx.node.storage.take_sync_result(syncing.id) {
+        None => wait_for(syncing.id),
+        Some(false) => fail(Errno::IO),
+        Some(true) => {
+            let (remaining, result) = (std::mem::take(&mut syncing.remaining), syncing.result);
+            begin(cx, remaining, result)
+        }
+    })
+}
+
+fn wait_for(id: SyncId) -> Handled {
+    Ok(Action::Block(Wait::new(Interruption::Never).on(WaitKey::Sync(id))))
+}
+
+pub(in crate::syscall) fn sync(cx: &mut Context<'_>) -> Handled {
+    resume(cx).unwrap_or_else(|| begin(cx, vec![SyncRequest::Everything], 0))
+}
+
+pub(in crate::syscall) fn fsync(cx: &mut Context<'_>, fd: Fd) -> Handled {
+    sync_file(cx, fd, false)
+}
+
+pub(in crate::syscall) fn fdatasync(cx: &mut Context<'_>, fd: Fd) -> Handled {
+    sync_file(cx, fd, true)
+}
+
+fn sync_file(cx: &mut Context<'_>, fd: Fd, data_only: bool) -> Handled {
+    if let Some(handled) = resume(cx) {
+        return handled;
+    }
+    let File::Regular(file) = cx.file(fd)? else { return Ok(Action::PassThrough) };
+    if !cx.node.storage.is_disk(file.device) {
+        return ok(0);
+    }
+    begin(cx, vec![SyncRequest::File { key: key_of(file), bytes: 0..u64::MAX, data_only }], 0)
+}
+
+pub(in crate::syscall) fn syncfs(cx: &mut Context<'_>, fd: Fd) -> Handled {
+    if let Some(handled) = resume(cx) {
+        return handled;
+    }
+    match cx.file(fd)? {
+        File::Regular(file) if cx.node.storage.is_disk(file.device) => {
+            begin(cx, vec![SyncRequest::Filesystem], 0)
+        }
+        // The kernel would sync a file system of the host.
+        _ => ok(0),
+    }
+}
+
+/// Makes nothing durable, because it flushes neither metadata nor the disk's cache.
+pub(in crate::syscall) fn sync_file_range(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    offset: i64,
+    length: i64,
+    flags: u32,
+) -> Handled {
+    const WAIT: u32 = libc::SYNC_FILE_RANGE_WAIT_BEFORE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+    if let Some(handled) = resume(cx) {
+        return handled;
+    }
+    let File::Regular(file) = cx.file(fd)? else { return Ok(Action::PassThrough) };
+    let is_valid_range = offset >= 0 && length >= 0 && offset.checked_add(length).is_some();
+    if !is_valid_range || flags & !(WAIT | libc::SYNC_FILE_RANGE_WRITE) != 0 {
+        return fail(Errno::INVAL);
+    }
+    if flags & WAIT == 0 || !cx.node.storage.is_disk(file.device) {
+        return ok(0);
+    }
+    begin(cx, vec![SyncRequest::Wait], 0)
+}

@@ -1,0 +1,194 @@
+//! Syscalls that change the contents or the size of a regular file.
+
+use super::resolve::Target;
+use super::{key_of, recorded, sync};
+use crate::node::{File, RegularFile};
+use crate::ptrace::{Buffers, Failure, Ptr};
+use crate::storage::{OpenFile, SyncRequest};
+use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, ok};
+use rustix::fs::{FileType, OFlags, fstat, tell};
+use rustix::io::Errno;
+use std::ops::Range;
+
+const RWF_NOAPPEND: i32 = 0x20;
+
+pub(super) fn is_writable(file: RegularFile) -> bool {
+    file.flags.intersects(OFlags::WRONLY | OFlags::RDWR)
+}
+
+/// `None` if a write does not sync, or else whether it syncs only data.
+fn sync_mode(cx: &Context<'_>, file: RegularFile, rwf_flags: i32) -> Option<bool> {
+    // rustix gives `OFlags::DSYNC` the value of `O_SYNC`.
+    let has = |bits: i32| file.flags.bits() as i32 & bits == bits;
+    if !cx.node.storage.is_disk(file.device) {
+        None
+    } else if has(libc::O_SYNC) || rwf_flags & libc::RWF_SYNC != 0 {
+        Some(false)
+    } else {
+        (has(libc::O_DSYNC) || rwf_flags & libc::RWF_DSYNC != 0).then_some(true)
+    }
+}
+
+fn sync_after_write(
+    cx: &Context<'_>,
+    file: RegularFile,
+    bytes: Range<u64>,
+    rwf_flags: i32,
+) -> Option<SyncRequest> {
+    let data_only = sync_mode(cx, file, rwf_flags)?;
+    Some(SyncRequest::File { key: key_of(file), bytes, data_only })
+}
+
+/// The arguments of a write to a regular file.
+pub(super) struct FileWrite<'a> {
+    pub(super) fd: Fd,
+    pub(super) file: RegularFile,
+    pub(super) buffers: &'a Buffers,
+    /// `None` for the file offset.
+    pub(super) offset: Option<u64>,
+    pub(super) rwf_flags: i32,
+}
+
+impl FileWrite<'_> {
+    /// Records that `count` bytes have been written, and returns the sync that must follow.
+    pub(super) fn record(
+        &self,
+        cx: &mut Context<'_>,
+        count: u64,
+    ) -> Result<Option<SyncRequest>, Failure> {
+        let FileWrite { fd, file, buffers, offset, rwf_flags } = *self;
+        if count == 0 || !cx.node.storage.owns(file.device) {
+            return Ok(None);
+        }
+        if !cx.node.storage.tracks(file.device) {
+            cx.node.storage.touch(key_of(file));
+            return Ok(sync_after_write(cx, file, 0..u64::MAX, rwf_flags));
+        }
+        let appends = rwf_flags & libc::RWF_APPEND != 0
+            || (file.flags.contains(OFlags::APPEND) && rwf_flags & RWF_NOAPPEND == 0);
+        let end = match offset {
+            None => recorded(tell(cx.copy(fd)?))?,
+            Some(_) if appends => recorded(fstat(cx.copy(fd)?))?.st_size as u64,
+            Some(offset) => offset + count,
+        };
+        let bytes = cx.tracee.gather(buffers, 0, count as usize)?;
+        cx.node.storage.written(key_of(file), end - count, &bytes);
+        Ok(sync_after_write(cx, file, end - count..end, rwf_flags))
+    }
+}
+
+/// Handles `write` and its variants.
+pub(in crate::syscall) fn write_file(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    file: RegularFile,
+    buffers: &Buffers,
+    offset: Option<u64>,
+    rwf_flags: i32,
+) -> Handled {
+    if let Some(handled) = sync::resume(cx) {
+        return handled;
+    }
+    cx.made_progress();
+    if !cx.node.storage.owns(file.device) || !is_writable(file) || buffers.len() == 0 {
+        return Ok(Action::PassThrough);
+    }
+    if !cx.node.storage.tracks(file.device) && sync_mode(cx, file, rwf_flags).is_none() {
+        // Saves a stop. Linux also sets the times before it finds that the disk is full.
+        cx.node.storage.touch(key_of(file));
+        return Ok(Action::PassThrough);
+    }
+    let count = cx.execute_original()?;
+    let request = FileWrite { fd, file, buffers, offset, rwf_flags }.record(cx, count as u64)?;
+    sync::begin(cx, request.into_iter().collect(), count)
+}
+
+/// Handles a `sendfile`, `splice` or `copy_file_range` to `fd` that does not wait for its source.
+pub(in crate::syscall) fn copy_into(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    file: RegularFile,
+    offset: Ptr<i64>,
+) -> Handled {
+    if let Some(handled) = sync::resume(cx) {
+        return handled;
+    }
+    let count = cx.execute_original()?;
+    if count == 0 || !cx.node.storage.owns(file.device) {
+        return ok(count);
+    }
+    cx.made_progress();
+    let copy = recorded(OpenFile::new(cx.copy(fd)?))?;
+    let end = match cx.tracee.read_optional(offset)? {
+        Some(offset) => offset as u64,
+        None => recorded(tell(&copy.fd))?,
+    };
+    let bytes = end - count as u64..end;
+    recorded(cx.node.storage.range_written(&copy, bytes.clone()))?;
+    let request = sync_after_write(cx, file, bytes, 0);
+    sync::begin(cx, request.into_iter().collect(), count)
+}
+
+pub(in crate::syscall) fn before_close(cx: &mut Context<'_>, file: RegularFile) {
+    cx.node.storage.closed(key_of(file));
+}
+
+pub(in crate::syscall) fn truncate(cx: &mut Context<'_>, path: PathPtr, length: i64) -> Handled {
+    resize(cx, Target::path(path), length)
+}
+
+pub(in crate::syscall) fn ftruncate(cx: &mut Context<'_>, fd: Fd, length: i64) -> Handled {
+    resize(cx, Target::descriptor(fd), length)
+}
+
+fn resize(cx: &mut Context<'_>, target: Target, length: i64) -> Handled {
+    cx.execute_original()?;
+    let key = target.open(cx)?.key();
+    if cx.node.storage.owns(key.device) {
+        cx.node.storage.resized(key, length as u64);
+    }
+    ok(0)
+}
+
+pub(in crate::syscall) fn fallocate(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    mode: i32,
+    offset: i64,
+    length: i64,
+) -> Handled {
+    const PUNCH: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
+    let File::Regular(file) = cx.file(fd)? else { return Ok(Action::PassThrough) };
+    let stat = fstat(cx.copy(fd)?)?;
+    let keep_size = mode & libc::FALLOC_FL_KEEP_SIZE;
+    let zeroes = mode == PUNCH || mode == libc::FALLOC_FL_ZERO_RANGE | keep_size;
+    let is_valid = (zeroes || mode == keep_size)
+        && is_writable(file)
+        && FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile
+        && offset >= 0
+        && length > 0
+        && offset.checked_add(length).is_some();
+    if !is_valid || !cx.node.storage.owns(file.device) {
+        return Ok(Action::PassThrough);
+    }
+    let bytes = offset as u64..(offset + length) as u64;
+    if mode != PUNCH && length as u64 > cx.node.boot.limits.disk {
+        return fail(Errno::NOSPC);
+    }
+    // ext4 has FALLOC_FL_ZERO_RANGE, but tmpfs does not.
+    if zeroes {
+        cx.execute(cx.call.with(1, PUNCH as u64))?;
+        cx.node.storage.hole_punched(key_of(file), bytes.clone());
+    }
+    let grows = keep_size == 0 && bytes.end > stat.st_size as u64;
+    if mode != PUNCH && cx.node.storage.can_fill() {
+        cx.execute(cx.call.with(1, keep_size as u64))?;
+    } else if grows {
+        // Allocating on tmpfs takes memory, and makes no difference unless the disk can be full.
+        cx.tracee.execute(libc::SYS_ftruncate, &[fd.0 as u64, bytes.end])?;
+    }
+    if grows {
+        cx.node.storage.resized(key_of(file), bytes.end);
+    }
+    ok(0)
+}
