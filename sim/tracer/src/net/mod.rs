@@ -24,11 +24,11 @@ mod udp;
 pub(crate) use address::is_group_address;
 pub(crate) use errno::NetError;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
-pub(crate) use socket::{Options, Protocol, SocketId};
+pub(crate) use socket::{ERR, Options, Protocol, RDHUP, SocketId};
 pub(crate) use stack::{Stack, Status};
 
 /// One second, in nanoseconds.
-const SECOND: u64 = 1_000_000_000;
+pub(crate) const SECOND: u64 = 1_000_000_000;
 
 /// The maximum segment size of Ethernet with TCP timestamps. Segments may be larger, as with
 /// segmentation offload.

@@ -10,9 +10,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const IN: u32 = 0x1;
 pub(super) const OUT: u32 = 0x4;
-pub(super) const ERR: u32 = 0x8;
+pub(crate) const ERR: u32 = 0x8;
 pub(super) const HUP: u32 = 0x10;
-pub(super) const RDHUP: u32 = 0x2000;
+pub(crate) const RDHUP: u32 = 0x2000;
 pub(super) const STATE_CHANGE: u32 = IN | OUT | ERR | HUP | RDHUP;
 
 pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
@@ -53,7 +53,7 @@ pub(crate) struct Options {
 }
 
 impl Options {
-    fn new(protocol: Protocol) -> Options {
+    pub(crate) fn new(protocol: Protocol) -> Options {
         let buffer = if protocol == Protocol::Tcp { 1 << 20 } else { BUFFER_MAX };
         Options {
             reuse_address: false,

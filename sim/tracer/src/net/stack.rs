@@ -48,8 +48,6 @@ impl IndexMut<SocketId> for Sockets {
 /// A snapshot of a socket, for `getsockname`, `getsockopt` and `ioctl`. Times are in nanoseconds.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
-    pub(crate) protocol: Protocol,
-    pub(crate) ipv6: bool,
     pub(crate) local: SocketAddrV4,
     /// Present only while the socket is connected.
     pub(crate) peer: Option<SocketAddrV4>,
@@ -213,7 +211,7 @@ impl Stack {
         self.sockets[id].readiness()
     }
 
-    /// Returns the ports that have begun to accept connections from other nodes.
+    /// Returns the TCP ports that have begun to accept IPv4 connections.
     pub(crate) fn take_listening(&mut self) -> Vec<u16> {
         take(&mut self.listening)
     }
@@ -296,8 +294,6 @@ impl Stack {
         let datagram = socket.datagrams.front().map(|datagram| datagram.payload.len());
         let (rtt, rtt_variance) = socket.sender.rtt();
         Status {
-            protocol: socket.protocol,
-            ipv6: socket.ipv6,
             local: socket.local,
             peer: if connected { socket.peer } else { None },
             listening: socket.state == State::Listen,

@@ -33,18 +33,24 @@ impl Stack {
         Ok(())
     }
 
-    /// Returns a connection and the address of its peer. The peer may have reset it already.
-    pub(crate) fn accept(&mut self, id: SocketId) -> Result<(SocketId, SocketAddrV4), NetError> {
-        let listener = &mut self.sockets[id];
+    /// Returns the peer of the connection that [`Stack::accept`] would return.
+    pub(crate) fn pending_peer(&self, id: SocketId) -> Result<SocketAddrV4, NetError> {
+        let listener = &self.sockets[id];
         if listener.protocol != Protocol::Tcp {
             return Err(NetError::NotSupported);
         }
         if listener.state != State::Listen {
             return Err(NetError::Invalid);
         }
-        let accepted = listener.accept_queue.pop_front().ok_or(NetError::WouldBlock)?;
+        let first = listener.accept_queue.front().ok_or(NetError::WouldBlock)?;
+        Ok(self.sockets[*first].remote())
+    }
+
+    /// Returns the oldest connection of a listener. The peer may have reset it already.
+    pub(crate) fn accept(&mut self, id: SocketId) -> Result<SocketId, NetError> {
+        let accepted = self.sockets[id].accept_queue.pop_front().ok_or(NetError::WouldBlock)?;
         self.sockets[accepted].owner = Owner::Program;
-        Ok((accepted, self.sockets[accepted].remote()))
+        Ok(accepted)
     }
 
     pub(super) fn connect_stream(

@@ -15,8 +15,8 @@ fn loopback_is_synchronous_and_has_back_pressure() {
     let mut stack = stack();
     let listener = listen(&mut stack, 1);
     let client = dial(&mut stack, LOOPBACK);
-    let (server, peer) = stack.accept(listener).unwrap();
-    assert_eq!(peer, stack.status(client).local);
+    assert_eq!(stack.pending_peer(listener), Ok(stack.status(client).local));
+    let server = stack.accept(listener).unwrap();
     let bytes = vec![1; 3 << 20];
     assert_eq!(write(&mut stack, client, &bytes), Ok(1 << 20));
     assert_eq!(write(&mut stack, client, &bytes), Ok(1 << 20));
@@ -106,7 +106,7 @@ fn a_client_sees_refusal_data_and_close() {
     assert_eq!(stack.take_listening(), [80]);
     stack.client(id, connect());
     stack.client(id, ClientAction::Send(b"ping".to_vec()));
-    let (server, _) = stack.accept(listener).unwrap();
+    let server = stack.accept(listener).unwrap();
     assert_eq!(read(&mut stack, server, 9).unwrap(), b"ping");
     assert_eq!(stack.take_connections().unwrap().len(), 1);
     assert_eq!(stack.proc_table(true, false, &|_| 1).lines().count(), 3);
@@ -126,7 +126,7 @@ fn a_client_can_reset_its_connection() {
     let listener = listen(&mut stack, 1);
     stack.client(ClientId(1), ClientAction::Connect { from: Ipv4Addr::new(10, 1, 0, 1), port: 80 });
     stack.client(ClientId(1), ClientAction::Reset);
-    let (server, _) = stack.accept(listener).unwrap();
+    let server = stack.accept(listener).unwrap();
     assert_eq!(read(&mut stack, server, 1), Err(NetError::Reset));
     assert_eq!(stack.take_client_events(), [(ClientId(1), ClientEvent::Connected)]);
 }

@@ -110,7 +110,7 @@ impl Link {
             assert!(self.step(u64::MAX), "the handshake stalled");
         }
         assert_eq!(self.client.connect(client, SERVER), Ok(()));
-        let (server, _) = self.server.accept(listener).unwrap();
+        let server = self.server.accept(listener).unwrap();
         self.server.close(listener);
         self.log.clear();
         (client, server)

@@ -273,7 +273,7 @@ fn old_duplicates_cannot_replay_a_connection() {
     link.run(SECOND);
     write(&mut link.client, client, b"withdraw").unwrap();
     link.run(SECOND);
-    let (server, _) = link.server.accept(listener).unwrap();
+    let server = link.server.accept(listener).unwrap();
     link.server.close(server);
     for packet in link.log.iter().flat_map(|(_, message)| message.clone()) {
         link.server.receive(packet);

@@ -1,0 +1,131 @@
+//! Socket addresses in the memory of a program.
+
+use super::Inet;
+use crate::net::{Protocol, is_group_address};
+use crate::ptrace::{Address, Failure, Ptr};
+use crate::syscall::{Context, fail};
+use rustix::io::Errno;
+use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
+
+/// The size of `struct sockaddr_storage`.
+pub(super) const MAX_LENGTH: u32 = 128;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Local,
+    Peer,
+}
+
+pub(super) fn read(cx: &Context<'_>, from: Address, length: u32) -> Result<Vec<u8>, Failure> {
+    if length > MAX_LENGTH {
+        return fail(Errno::INVAL);
+    }
+    cx.tracee.read_array(from, length as usize)
+}
+
+/// Stores as much of an address as fits, and its full length.
+pub(super) fn write(
+    cx: &Context<'_>,
+    to: Address,
+    length: Ptr<i32>,
+    address: &[u8],
+) -> Result<(), Failure> {
+    let room = usize::try_from(cx.tracee.read(length)?).map_err(|_| Errno::INVAL)?;
+    cx.tracee.write_array(to, &address[..room.min(address.len())])?;
+    cx.tracee.write(length, &(address.len() as i32))
+}
+
+pub(super) fn family(address: &[u8]) -> Result<i32, Errno> {
+    Ok(u16::from_ne_bytes(*address.first_chunk().ok_or(Errno::INVAL)?).into())
+}
+
+/// Returns a `sockaddr_in`, or a `sockaddr_in6` with `::` or an IPv4-mapped address.
+pub(super) fn encode(address: SocketAddrV4, ipv6: bool) -> Vec<u8> {
+    let (ip, port) = (address.ip(), address.port().to_be_bytes());
+    if !ipv6 {
+        return [&(libc::AF_INET as u16).to_ne_bytes()[..], &port, &ip.octets(), &[0; 8]].concat();
+    }
+    let ip = if ip.is_unspecified() { Ipv6Addr::UNSPECIFIED } else { ip.to_ipv6_mapped() };
+    [&(libc::AF_INET6 as u16).to_ne_bytes()[..], &port, &[0; 4], &ip.octets(), &[0; 4]].concat()
+}
+
+/// Converts an address for use with a socket, and refuses multicast and broadcast.
+pub(super) fn decode(
+    cx: &mut Context<'_>,
+    socket: Inet,
+    address: &[u8],
+    role: Role,
+) -> Result<SocketAddrV4, Failure> {
+    let v6_only = cx.node.network.options(socket.id).v6_only;
+    let is_udp_peer = socket.protocol == Protocol::Udp && role == Role::Peer;
+    let address = if !socket.ipv6 || (is_udp_peer && !v6_only && family(address)? == libc::AF_INET)
+    {
+        decode_v4(address)?
+    } else {
+        decode_v6(address, role, v6_only)?
+    };
+    if is_group_address(*address.ip()) {
+        let errno = if role == Role::Local { Errno::ADDRNOTAVAIL } else { Errno::NETUNREACH };
+        return cx.refuse("multicast and broadcast", errno);
+    }
+    Ok(address)
+}
+
+fn decode_v4(address: &[u8]) -> Result<SocketAddrV4, Errno> {
+    let &[_, _, high, low, a, b, c, d, ..] = address.first_chunk::<16>().ok_or(Errno::INVAL)?;
+    let ip = Ipv4Addr::new(a, b, c, d);
+    match family(address)? {
+        libc::AF_INET => {}
+        libc::AF_UNSPEC if ip.is_unspecified() => {}
+        _ => return Err(Errno::AFNOSUPPORT),
+    }
+    Ok(SocketAddrV4::new(ip, u16::from_be_bytes([high, low])))
+}
+
+fn decode_v6(address: &[u8], role: Role, v6_only: bool) -> Result<SocketAddrV4, Errno> {
+    let &[_, _, high, low, _, _, _, _, ip @ ..] =
+        address.first_chunk::<24>().ok_or(Errno::INVAL)?;
+    if family(address)? != libc::AF_INET6 {
+        return Err(Errno::AFNOSUPPORT);
+    }
+    let ip = Ipv6Addr::from(ip);
+    let ip = match (ip.to_ipv4_mapped(), role) {
+        (Some(_), Role::Local) if v6_only => return Err(Errno::INVAL),
+        (Some(_), Role::Peer) if v6_only => return Err(Errno::NETUNREACH),
+        (Some(mapped), _) => mapped,
+        _ if ip.is_unspecified() && (role == Role::Local || !v6_only) => Ipv4Addr::UNSPECIFIED,
+        (None, Role::Peer) if !ip.is_loopback() && !ip.is_unspecified() => {
+            return Err(Errno::NETUNREACH);
+        }
+        (None, _) => return Err(Errno::ADDRNOTAVAIL),
+    };
+    Ok(SocketAddrV4::new(ip, u16::from_be_bytes([high, low])))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ADDRESS: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 7), 0x1234);
+
+    #[test]
+    fn ipv4_addresses_are_validated() {
+        let bytes = encode(ADDRESS, false);
+        assert_eq!(bytes[..8], [2, 0, 0x12, 0x34, 10, 0, 0, 7]);
+        assert_eq!(decode_v4(&bytes), Ok(ADDRESS));
+        assert_eq!(decode_v4(&bytes[..15]), Err(Errno::INVAL));
+        assert_eq!(decode_v4(&encode(ADDRESS, true)), Err(Errno::AFNOSUPPORT));
+    }
+
+    #[test]
+    fn ipv6_sockets_reach_only_mapped_addresses() {
+        let mut bytes = encode(ADDRESS, true);
+        assert_eq!(decode_v6(&bytes, Role::Peer, false), Ok(ADDRESS));
+        assert_eq!(decode_v6(&bytes, Role::Peer, true), Err(Errno::NETUNREACH));
+        assert_eq!(decode_v6(&bytes, Role::Local, true), Err(Errno::INVAL));
+        bytes[8..24].copy_from_slice(&Ipv6Addr::LOCALHOST.octets());
+        assert_eq!(decode_v6(&bytes, Role::Local, false), Err(Errno::ADDRNOTAVAIL));
+        bytes[23] = 0;
+        assert!(decode_v6(&bytes, Role::Local, true).unwrap().ip().is_unspecified());
+    }
+}

@@ -1,0 +1,94 @@
+//! The socket options that are only stored, and those that are refused.
+
+use crate::net::{MSS, Options};
+use libc::{SOL_IP, SOL_IPV6, SOL_SOCKET, SOL_TCP, SOL_UDP};
+
+const SO_INCOMING_NAPI_ID: i32 = 56;
+const SO_ZEROCOPY: i32 = 60;
+const TCP_INQ: i32 = 36;
+
+/// An option that a program can set and read back. Most of them only tune performance.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Stored {
+    Flag { default: bool },
+    Number { default: i32 },
+}
+
+pub(super) fn stored(level: i32, name: i32) -> Option<Stored> {
+    use libc::*;
+    let (off, on) = (Stored::Flag { default: false }, Stored::Flag { default: true });
+    let number = |default| Stored::Number { default };
+    Some(match (level, name) {
+        (SOL_SOCKET, SO_BROADCAST | SO_DEBUG | SO_DONTROUTE | SO_NO_CHECK | SO_OOBINLINE) => off,
+        (SOL_SOCKET, SO_PASSCRED | SO_RXQ_OVFL) => off,
+        (SOL_SOCKET, SO_BUSY_POLL | SO_MARK | SO_PRIORITY | self::SO_INCOMING_NAPI_ID) => number(0),
+        (SOL_SOCKET, SO_INCOMING_CPU | SO_MAX_PACING_RATE) => number(-1),
+        (SOL_IP, IP_PKTINFO | IP_RECVTOS | IP_RECVTTL | IP_RECVERR | IP_BIND_ADDRESS_NO_PORT) => {
+            off
+        }
+        (SOL_IP, IP_MULTICAST_ALL | IP_MULTICAST_LOOP) => on,
+        (SOL_IP, IP_TOS | IP_MINTTL | IP_MULTICAST_IF) => number(0),
+        (SOL_IP, IP_MTU_DISCOVER | IP_MULTICAST_TTL) => number(1),
+        (SOL_IP, IP_TTL) | (SOL_IPV6, IPV6_UNICAST_HOPS) => number(64),
+        (SOL_IPV6, IPV6_RECVPKTINFO | IPV6_RECVERR | IPV6_RECVHOPLIMIT | IPV6_RECVTCLASS) => off,
+        (SOL_IPV6, IPV6_DONTFRAG | IPV6_FLOWINFO_SEND) => off,
+        (SOL_IPV6, IPV6_MULTICAST_ALL | IPV6_MULTICAST_LOOP) => on,
+        (SOL_IPV6, IPV6_TCLASS | IPV6_MULTICAST_IF | IPV6_MINHOPCOUNT) => number(0),
+        (SOL_IPV6, IPV6_MTU_DISCOVER | IPV6_MULTICAST_HOPS) => number(1),
+        (SOL_IPV6, IPV6_MTU) => number(1500),
+        (SOL_TCP, TCP_NODELAY | TCP_CORK | TCP_THIN_LINEAR_TIMEOUTS | TCP_FASTOPEN_CONNECT) => off,
+        (SOL_TCP, TCP_QUICKACK) => on,
+        (SOL_TCP, TCP_DEFER_ACCEPT | TCP_FASTOPEN | TCP_NOTSENT_LOWAT | TCP_WINDOW_CLAMP) => {
+            number(0)
+        }
+        (SOL_TCP, TCP_LINGER2) => number(60),
+        (SOL_TCP, TCP_MAXSEG) => number(MSS as i32),
+        (SOL_UDP, UDP_GRO) => off,
+        // The interfaces never change, so a multicast group has no messages.
+        (SOL_NETLINK, NETLINK_ADD_MEMBERSHIP..=NETLINK_GET_STRICT_CHK) => off,
+        _ => return None,
+    })
+}
+
+/// Returns the name of an option that is not simulated, and is off by default.
+pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
+    Some(match (level, name) {
+        (SOL_SOCKET, libc::SO_ATTACH_FILTER) => "SO_ATTACH_FILTER",
+        (SOL_SOCKET, libc::SO_ATTACH_REUSEPORT_CBPF) => "SO_ATTACH_REUSEPORT_CBPF",
+        (SOL_SOCKET, libc::SO_BINDTODEVICE) => "SO_BINDTODEVICE",
+        (SOL_SOCKET, libc::SO_PEEK_OFF) => "SO_PEEK_OFF",
+        (SOL_SOCKET, SO_ZEROCOPY) => "SO_ZEROCOPY",
+        (SOL_IP, libc::IP_ADD_MEMBERSHIP | libc::IP_ADD_SOURCE_MEMBERSHIP)
+        | (SOL_IP | SOL_IPV6, libc::MCAST_JOIN_GROUP | libc::MCAST_JOIN_SOURCE_GROUP)
+        | (SOL_IPV6, libc::IPV6_ADD_MEMBERSHIP) => "multicast and broadcast",
+        (SOL_IP, libc::IP_FREEBIND) | (SOL_IPV6, libc::IPV6_FREEBIND) => "IP_FREEBIND",
+        (SOL_IP, libc::IP_OPTIONS) => "IP_OPTIONS",
+        (SOL_IP, libc::IP_RECVORIGDSTADDR) => "IP_RECVORIGDSTADDR",
+        (SOL_IP, libc::IP_TRANSPARENT) | (SOL_IPV6, libc::IPV6_TRANSPARENT) => "IP_TRANSPARENT",
+        (SOL_TCP, TCP_INQ) => "TCP_INQ",
+        (SOL_TCP, libc::TCP_MD5SIG) => "TCP_MD5SIG",
+        (SOL_TCP, libc::TCP_REPAIR) => "TCP_REPAIR",
+        (SOL_TCP, libc::TCP_ULP) => "TCP_ULP",
+        (SOL_UDP, libc::UDP_CORK) => "UDP_CORK",
+        (SOL_UDP, libc::UDP_SEGMENT) => "UDP_SEGMENT",
+        _ => return exposes_host(level, name),
+    })
+}
+
+/// Returns the name of an option that would show the host's clock or counters. These are refused
+/// for Unix sockets too.
+pub(super) fn exposes_host(level: i32, name: i32) -> Option<&'static str> {
+    // The second numbers are the variants with 64-bit times.
+    Some(match (level, name) {
+        (SOL_SOCKET, libc::SO_TIMESTAMP | 63) => "SO_TIMESTAMP",
+        (SOL_SOCKET, libc::SO_TIMESTAMPNS | 64) => "SO_TIMESTAMPNS",
+        (SOL_SOCKET, libc::SO_TIMESTAMPING | 65) => "SO_TIMESTAMPING",
+        (SOL_SOCKET, 57) => "SO_COOKIE",
+        (SOL_SOCKET, 71) => "SO_NETNS_COOKIE",
+        _ => return None,
+    })
+}
+
+pub(super) fn is_enabled(options: &Options, level: i32, name: i32) -> bool {
+    options.stored.get(&(level, name)).is_some_and(|value| value.iter().any(|byte| *byte != 0))
+}

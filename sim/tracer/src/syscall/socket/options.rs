@@ -1,0 +1,344 @@
+//! `getsockopt` and `setsockopt`.
+
+use super::option_table::{self, Stored};
+use super::{Emulated, Target};
+use crate::net::{MSS, Options, Protocol, SECOND, Status};
+use crate::ptrace::{Address, Failure, Ptr};
+use crate::syscall::{Action, Context, Fd, Handled, Timeval, fail, ok};
+use libc::{SOL_IP, SOL_IPV6, SOL_NETLINK, SOL_SOCKET, SOL_TCP, SOL_UDP};
+use rustix::io::Errno;
+
+const MILLISECOND: u64 = SECOND / 1000;
+/// No option that is simulated has a longer value.
+const VALUE_MAX: usize = 64;
+/// `TCP_CA_NAME_MAX`.
+const CONGESTION_NAME: usize = 16;
+/// The option of netfilter that proxies use to ask for the address before NAT.
+const ORIGINAL_DESTINATION: i32 = 80;
+
+/// Returns `SO_RCVTIMEO` or `SO_SNDTIMEO` in nanoseconds.
+pub(super) fn timeout(options: &Options, name: i32) -> Option<u64> {
+    let value: Timeval = bytemuck::pod_read_unaligned(options.stored.get(&(SOL_SOCKET, name))?);
+    // A negative timeout expires at once.
+    value.to_nanos().map_or(Some(0), |nanos| (nanos > 0).then_some(nanos))
+}
+
+fn has_level(socket: Emulated, level: i32) -> bool {
+    match level {
+        SOL_SOCKET => true,
+        SOL_IP => socket.inet.is_some(),
+        SOL_IPV6 => socket.inet.is_some_and(|inet| inet.ipv6),
+        SOL_TCP => socket.protocol() == Some(Protocol::Tcp),
+        SOL_UDP => socket.protocol() == Some(Protocol::Udp),
+        SOL_NETLINK => socket.inet.is_none(),
+        _ => false,
+    }
+}
+
+fn refuse(cx: &mut Context<'_>, level: i32, name: i32) -> Handled {
+    let unnamed = || format!("socket option {name} of level {level}");
+    cx.refuse(
+        option_table::refused(level, name).map_or_else(unnamed, Into::into),
+        Errno::NOPROTOOPT,
+    )
+}
+
+fn pass_to_unix_socket(cx: &mut Context<'_>, level: i32, name: i32) -> Handled {
+    match option_table::exposes_host(level, name) {
+        Some(_) => refuse(cx, level, name),
+        None => Ok(Action::PassThrough),
+    }
+}
+
+pub(in crate::syscall) fn setsockopt(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    level: i32,
+    name: i32,
+    value: Address,
+    size: i32,
+) -> Handled {
+    let Target::Emulated(socket) = Target::of(cx, fd)? else {
+        return pass_to_unix_socket(cx, level, name);
+    };
+    let size = usize::try_from(size).map_err(|_| Errno::INVAL)?;
+    if !has_level(socket, level) {
+        return fail(Errno::NOPROTOOPT);
+    }
+    let value = cx.tracee.read_array(value, size.min(VALUE_MAX))?;
+    if let (SOL_IPV6, libc::IPV6_V6ONLY, Some(inet)) = (level, name, socket.inet)
+        && cx.node.network.status(inet.id).local.port() != 0
+    {
+        return fail(Errno::INVAL);
+    }
+    let mut options = socket.options(cx)?.clone();
+    if !set(&mut options, level, name, &value)? {
+        let turns_off = value.iter().all(|byte| *byte == 0) && name != libc::SO_PEEK_OFF;
+        let is_known = option_table::refused(level, name).is_some();
+        return if is_known && turns_off { ok(0) } else { refuse(cx, level, name) };
+    }
+    match socket.inet {
+        Some(inet) => cx.node.network.set_options(inet.id, options),
+        None => socket.netlink(cx)?.options = options,
+    }
+    ok(0)
+}
+
+/// Returns false if the option is not simulated.
+fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<bool, Errno> {
+    let number = match (value.first_chunk(), value) {
+        (Some(bytes), _) => Ok(i32::from_ne_bytes(*bytes)),
+        (None, [byte, ..]) if level == SOL_IP => Ok(i32::from(*byte)),
+        _ => Err(Errno::INVAL),
+    };
+    let within = |low, high| match number? {
+        number if (low..=high).contains(&number) => Ok(number as u32),
+        _ => Err(Errno::INVAL),
+    };
+    let seconds = || within(1, 32767).map(|seconds| u64::from(seconds) * SECOND);
+    match (level, name) {
+        (SOL_SOCKET, libc::SO_REUSEADDR) => options.reuse_address = number? != 0,
+        (SOL_SOCKET, libc::SO_REUSEPORT) => options.reuse_port = number? != 0,
+        (SOL_SOCKET, libc::SO_KEEPALIVE) => options.keepalive = number? != 0,
+        (SOL_SOCKET, libc::SO_SNDBUF) => options.request_send_buffer(number? as usize),
+        (SOL_SOCKET, libc::SO_RCVBUF) => options.request_receive_buffer(number? as usize),
+        (SOL_SOCKET, libc::SO_SNDBUFFORCE | libc::SO_RCVBUFFORCE) => return Err(Errno::PERM),
+        (SOL_SOCKET, libc::SO_SNDLOWAT | libc::SO_TYPE | libc::SO_ERROR) => {
+            return Err(Errno::NOPROTOOPT);
+        }
+        (SOL_SOCKET, libc::SO_RCVLOWAT) => {
+            options.receive_low_water = u32::try_from(number?).unwrap_or(1 << 30).max(1) as usize;
+        }
+        (SOL_IPV6, libc::IPV6_V6ONLY) => options.v6_only = number? != 0,
+        (SOL_TCP, libc::TCP_KEEPIDLE) => options.keepalive_idle = seconds()?,
+        (SOL_TCP, libc::TCP_KEEPINTVL) => options.keepalive_interval = seconds()?,
+        (SOL_TCP, libc::TCP_KEEPCNT) => options.keepalive_count = within(1, 127)?,
+        (SOL_TCP, libc::TCP_SYNCNT) => options.syn_retries = within(1, 127)?,
+        (SOL_TCP, libc::TCP_USER_TIMEOUT) => {
+            let nanos = u64::from(within(0, i32::MAX)?) * MILLISECOND;
+            options.user_timeout = (nanos > 0).then_some(nanos);
+        }
+        _ => {
+            let Some(stored) = stored_value(options, level, name, value, number)? else {
+                return Ok(false);
+            };
+            if (level, name) == (SOL_SOCKET, libc::SO_LINGER) {
+                options.reset_on_close = stored[..4] != [0; 4] && stored[4..] == [0; 4];
+            }
+            options.stored.insert((level, name), stored);
+        }
+    }
+    Ok(true)
+}
+
+/// Validates the value of an option that is kept as bytes, and returns it as it is read back.
+fn stored_value(
+    options: &Options,
+    level: i32,
+    name: i32,
+    value: &[u8],
+    number: Result<i32, Errno>,
+) -> Result<Option<Vec<u8>>, Errno> {
+    Ok(Some(match (level, name) {
+        (SOL_SOCKET, libc::SO_LINGER) => {
+            let time = value.get(4..8).ok_or(Errno::INVAL)?;
+            let old = options.stored.get(&(level, name)).map_or(&[0; 4][..], |old| &old[4..]);
+            let enabled = number? != 0;
+            [&i32::from(enabled).to_ne_bytes()[..], if enabled { time } else { old }].concat()
+        }
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => {
+            let value = value.get(..size_of::<Timeval>()).ok_or(Errno::INVAL)?;
+            let Timeval { microseconds, .. } = bytemuck::pod_read_unaligned(value);
+            if !(0..1_000_000).contains(&microseconds) {
+                return Err(Errno::DOM);
+            }
+            value.to_vec()
+        }
+        (SOL_TCP, libc::TCP_CONGESTION) => {
+            congestion_name(value.split(|byte| *byte == 0).next().unwrap_or_default())
+        }
+        _ => match option_table::stored(level, name) {
+            Some(Stored::Flag { .. }) => i32::from(number? != 0).to_ne_bytes().to_vec(),
+            Some(Stored::Number { .. }) => number?.to_ne_bytes().to_vec(),
+            None => return Ok(None),
+        },
+    }))
+}
+
+fn congestion_name(name: &[u8]) -> Vec<u8> {
+    let mut name = name[..name.len().min(CONGESTION_NAME - 1)].to_vec();
+    name.resize(CONGESTION_NAME, 0);
+    name
+}
+
+pub(in crate::syscall) fn getsockopt(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    level: i32,
+    name: i32,
+    to: Address,
+    size: Ptr<i32>,
+) -> Handled {
+    let Target::Emulated(socket) = Target::of(cx, fd)? else {
+        return pass_to_unix_socket(cx, level, name);
+    };
+    if !has_level(socket, level) {
+        return fail(Errno::OPNOTSUPP);
+    }
+    let room = usize::try_from(cx.tracee.read(size)?).map_err(|_| Errno::INVAL)?;
+    let value = match get_state(cx, socket, level, name)? {
+        Some(value) => Some(value),
+        None => get(socket.options(cx)?, level, name),
+    };
+    let Some(mut value) = value else { return refuse(cx, level, name) };
+    value.truncate(room);
+    cx.tracee.write_array(to, &value)?;
+    cx.tracee.write(size, &(value.len() as i32))?;
+    ok(0)
+}
+
+/// Returns the value of a read-only option.
+fn get_state(
+    cx: &mut Context<'_>,
+    socket: Emulated,
+    level: i32,
+    name: i32,
+) -> Result<Option<Vec<u8>>, Failure> {
+    let Some(inet) = socket.inet else {
+        let number = match (level, name) {
+            (SOL_SOCKET, libc::SO_DOMAIN) => libc::AF_NETLINK,
+            (SOL_SOCKET, libc::SO_TYPE) => socket.netlink(cx)?.kind,
+            (SOL_SOCKET, libc::SO_PROTOCOL | libc::SO_ERROR | libc::SO_ACCEPTCONN) => 0,
+            _ => return Ok(None),
+        };
+        return Ok(Some(number.to_ne_bytes().to_vec()));
+    };
+    let (network, is_tcp) = (&mut cx.node.network, inet.protocol == Protocol::Tcp);
+    let status = network.status(inet.id);
+    let number = match (level, name) {
+        (SOL_SOCKET, libc::SO_DOMAIN) if inet.ipv6 => libc::AF_INET6,
+        (SOL_SOCKET, libc::SO_DOMAIN) => libc::AF_INET,
+        (SOL_SOCKET, libc::SO_TYPE) if is_tcp => libc::SOCK_STREAM,
+        (SOL_SOCKET, libc::SO_TYPE) => libc::SOCK_DGRAM,
+        (SOL_SOCKET, libc::SO_PROTOCOL) if is_tcp => libc::IPPROTO_TCP,
+        (SOL_SOCKET, libc::SO_PROTOCOL) => libc::IPPROTO_UDP,
+        (SOL_SOCKET, libc::SO_ACCEPTCONN) => status.listening.into(),
+        (SOL_SOCKET, libc::SO_ERROR) => network.take_error(inet.id).map_or(0, |error| error as i32),
+        (SOL_SOCKET, libc::SO_PEERSEC) | (SOL_IP | SOL_IPV6, ORIGINAL_DESTINATION) => {
+            return fail(Errno::NOPROTOOPT);
+        }
+        (SOL_IP, libc::IP_MTU) => status.peer.map(|_| 1500).ok_or(Errno::NOTCONN)?,
+        (SOL_TCP, libc::TCP_INFO) => return Ok(Some(tcp_info(&status))),
+        _ => return Ok(None),
+    };
+    Ok(Some(number.to_ne_bytes().to_vec()))
+}
+
+fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
+    if let Some(value) = options.stored.get(&(level, name)) {
+        return Some(value.clone());
+    }
+    let number = match (level, name) {
+        (SOL_SOCKET, libc::SO_REUSEADDR) => options.reuse_address.into(),
+        (SOL_SOCKET, libc::SO_REUSEPORT) => options.reuse_port.into(),
+        (SOL_SOCKET, libc::SO_KEEPALIVE) => options.keepalive.into(),
+        (SOL_SOCKET, libc::SO_SNDBUF) => options.send_buffer as i32,
+        (SOL_SOCKET, libc::SO_RCVBUF) => options.receive_buffer as i32,
+        (SOL_SOCKET, libc::SO_RCVLOWAT) => options.receive_low_water as i32,
+        (SOL_SOCKET, libc::SO_SNDLOWAT) => 1,
+        (SOL_SOCKET, libc::SO_PEEK_OFF) => -1,
+        (SOL_SOCKET, libc::SO_LINGER) => return Some(vec![0; 8]),
+        (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Some(vec![0; 16]),
+        (SOL_SOCKET, libc::SO_PEERCRED) => return Some(bytemuck::bytes_of(&[0, -1, -1]).to_vec()),
+        (SOL_SOCKET, libc::SO_BINDTODEVICE)
+        | (SOL_IP, libc::IP_OPTIONS)
+        | (SOL_TCP, libc::TCP_ULP) => return Some(Vec::new()),
+        (SOL_IPV6, libc::IPV6_V6ONLY) => options.v6_only.into(),
+        (SOL_TCP, libc::TCP_KEEPIDLE) => (options.keepalive_idle / SECOND) as i32,
+        (SOL_TCP, libc::TCP_KEEPINTVL) => (options.keepalive_interval / SECOND) as i32,
+        (SOL_TCP, libc::TCP_KEEPCNT) => options.keepalive_count as i32,
+        (SOL_TCP, libc::TCP_SYNCNT) => options.syn_retries as i32,
+        (SOL_TCP, libc::TCP_USER_TIMEOUT) => {
+            (options.user_timeout.unwrap_or(0) / MILLISECOND) as i32
+        }
+        (SOL_TCP, libc::TCP_CONGESTION) => return Some(congestion_name(b"cubic")),
+        // Programs take a successful read of this option as proof that they can use it.
+        (SOL_UDP, libc::UDP_SEGMENT) => return None,
+        _ => match option_table::stored(level, name) {
+            Some(Stored::Flag { default }) => default.into(),
+            Some(Stored::Number { default }) => default,
+            None => option_table::refused(level, name).map(|_| 0)?,
+        },
+    };
+    Some(number.to_ne_bytes().to_vec())
+}
+
+/// Returns a `struct tcp_info`. The fields that are not simulated are zero.
+fn tcp_info(status: &Status) -> Vec<u8> {
+    let (mss, backoff) = (MSS as u64, status.backoff.min(255) as u8);
+    // For a listener, Linux reports its queue in `unacked` and its backlog in `sacked`.
+    let in_flight = (status.unacknowledged - status.unsent).div_ceil(MSS);
+    let unacked = if status.listening { status.accept_queue } else { in_flight };
+    let fields = [
+        (8, status.rto / 1000),               // rto
+        (16, mss),                            // snd_mss
+        (20, mss),                            // rcv_mss
+        (24, unacked as u64),                 // unacked
+        (28, status.backlog as u64),          // sacked
+        (60, 1500),                           // pmtu
+        (68, status.rtt / 1000),              // rtt
+        (72, status.rtt_variance / 1000),     // rttvar
+        (76, i32::MAX as u64),                // snd_ssthresh
+        (80, status.congestion_window / mss), // snd_cwnd
+        (84, mss),                            // advmss
+        (88, 3),                              // reordering
+        (96, 10 * mss),                       // rcv_space
+        (144, status.unsent as u64),          // notsent_bytes
+    ];
+    let mut info = vec![0; 232];
+    info[..5].copy_from_slice(&[status.state, 0, backoff, 0, backoff]);
+    for (offset, value) in fields {
+        info[offset..offset + 4].copy_from_slice(&(value as u32).to_ne_bytes());
+    }
+    info
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn round_trip(level: i32, name: i32, value: i32) -> Result<i32, Errno> {
+        let mut options = Options::new(Protocol::Tcp);
+        assert!(set(&mut options, level, name, &value.to_ne_bytes())?);
+        Ok(bytemuck::pod_read_unaligned(&get(&options, level, name).unwrap()))
+    }
+
+    #[test]
+    fn numbers_are_read_back_as_on_linux() {
+        assert_eq!(round_trip(SOL_SOCKET, libc::SO_SNDBUF, 10_000), Ok(20_000));
+        assert_eq!(round_trip(SOL_SOCKET, libc::SO_RCVBUF, -1), Ok(425_984));
+        assert_eq!(round_trip(SOL_TCP, libc::TCP_NODELAY, 7), Ok(1));
+        assert_eq!(round_trip(SOL_TCP, libc::TCP_USER_TIMEOUT, 1500), Ok(1500));
+        assert_eq!(round_trip(SOL_TCP, libc::TCP_KEEPIDLE, 0), Err(Errno::INVAL));
+    }
+
+    #[test]
+    fn only_a_zero_linger_time_resets() {
+        for (linger, resets) in [([1, 0], true), ([1, 5], false), ([0, 0], false)] {
+            let mut options = Options::new(Protocol::Tcp);
+            set(&mut options, SOL_SOCKET, libc::SO_LINGER, bytemuck::bytes_of(&linger)).unwrap();
+            assert_eq!(options.reset_on_close, resets);
+        }
+    }
+
+    #[test]
+    fn a_zero_timeout_means_none() {
+        let apply = |time: [i64; 2]| {
+            let mut options = Options::new(Protocol::Tcp);
+            set(&mut options, SOL_SOCKET, libc::SO_RCVTIMEO, bytemuck::bytes_of(&time))?;
+            Ok(timeout(&options, libc::SO_RCVTIMEO))
+        };
+        assert_eq!([apply([0, 0]), apply([1, 5])], [Ok(None), Ok(Some(1_000_005_000))]);
+        assert_eq!([apply([-1, 0]), apply([0, -1])], [Ok(Some(0)), Err(Errno::DOM)]);
+    }
+}
