@@ -1,5 +1,6 @@
 //! Two stacks, joined by a seeded link that can lose, reorder and duplicate messages.
 
+mod arbitrary;
 mod local;
 mod tcp;
 mod udp;
