@@ -97,19 +97,27 @@ impl OpenFile {
 /// Omits the attributes of security modules, which come from the host's policy.
 fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
     let mut attributes = BTreeMap::new();
-    let mut names = match fs::listxattr(path, &mut [0_u8; 0][..]) {
-        Ok(0) | Err(Errno::OPNOTSUPP) => return Ok(attributes),
-        length => vec![0; length?],
+    let names = match read_extended(|buffer| fs::listxattr(path, buffer)) {
+        Err(Errno::OPNOTSUPP) => Vec::new(),
+        names => names?,
     };
-    fs::listxattr(path, &mut names[..])?;
     for name in names.split(|&byte| byte == 0) {
         if !name.is_empty() && !name.starts_with(b"security.") {
-            let mut value = vec![0; fs::getxattr(path, name, &mut [0_u8; 0][..])?];
-            fs::getxattr(path, name, &mut value[..])?;
+            let value = read_extended(|buffer| fs::getxattr(path, name, buffer))?;
             attributes.insert(name.to_vec(), value);
         }
     }
     Ok(attributes)
+}
+
+/// Tries a small buffer first, because most files have no extended attributes.
+fn read_extended(read: impl Fn(&mut [u8]) -> Result<usize>) -> Result<Vec<u8>> {
+    const XATTR_SIZE_MAX: usize = 65_536;
+    let attempt = |mut buffer: Vec<u8>| read(&mut buffer).map(|length| buffer[..length].to_vec());
+    match attempt(vec![0; 256]) {
+        Err(Errno::RANGE) => attempt(vec![0; XATTR_SIZE_MAX]),
+        result => result,
+    }
 }
 
 /// Visits the data in a range of a file, in chunks with their offsets, and skips holes.

@@ -107,3 +107,18 @@ fn adopted_files_survive_power_loss() {
     assert_eq!([fixture.read("srv/new/b"), fixture.read("srv/a")], ["added", "ok"]);
     assert!(!fixture.root.join("srv/soft").exists());
 }
+
+#[test]
+fn synced_extended_attribute_survives_power_loss() {
+    let mut fixture = Fixture::new("xattr");
+    let path = fixture.root.join("srv/a");
+    // Before Linux 6.6, tmpfs has no user attributes. Reading then fails in the same way.
+    let set = rustix::fs::setxattr(&path, "user.a", &[7; 300], rustix::fs::XattrFlags::empty());
+    fixture.storage.attributes_changed(&fixture.open("srv/a"), None, None).unwrap();
+    let sync = fixture.begin_fsync("srv/a");
+    fixture.storage.complete_sync(sync, true);
+    fixture.storage.lose_power(Survival::None, 0).unwrap();
+    let mut value = [0; 300];
+    let read = rustix::fs::getxattr(&path, "user.a", &mut value[..]);
+    assert_eq!(read.map(|_| value), set.map(|()| [7; 300]));
+}

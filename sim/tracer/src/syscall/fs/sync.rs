@@ -25,7 +25,7 @@ pub(super) fn begin(cx: &mut Context<'_>, mut requests: Vec<SyncRequest>, result
 }
 
 /// Continues a syscall that has begun a sync, or returns `None` if it has not.
-pub(super) fn resume(cx: &mut Context<'_>) -> Option<Handled> {
+pub(in crate::syscall) fn resume(cx: &mut Context<'_>) -> Option<Handled> {
     let syncing: &mut Syncing = cx.progress.state.as_mut()?.downcast_mut()?;
     Some(match cx.node.storage.take_sync_result(syncing.id) {
         None => wait_for(syncing.id),
