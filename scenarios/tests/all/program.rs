@@ -1,5 +1,6 @@
 //! Tests the workflow for a user's own program, from `squall new --program` to the first verdict.
 
+mod diagnostics;
 mod keep;
 
 use std::fs;

@@ -36,10 +36,10 @@ pub mod sim;
 pub mod subject;
 pub mod trace;
 
-#[doc(hidden)]
-pub use api::processes;
 pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
+#[doc(hidden)]
+pub use api::{machine, processes};
 #[doc(hidden)]
 pub use base::misuse;
 #[doc(hidden)]

@@ -25,6 +25,21 @@ fn deterministic_run_passes_determinism_check() {
 }
 
 #[test]
+fn seed_range_is_checked_up_to_first_difference() {
+    for (leak, code, expected) in [
+        ("nothing", 0, "deterministic: 3 seeds ran the same in another process"),
+        ("environment", 3, "--seed 0 --set config.leak=environment --check-determinism"),
+    ] {
+        let set = format!("config.leak={leak}");
+        let run = ["run", "leaky/talk", "--seeds", "3", "--check-determinism", "--set", &set];
+        let output = Command::new(leaky_binary()).args(run).output().expect("process starts");
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        assert_eq!(output.status.code(), Some(code), "{leak}: {stdout}");
+        assert!(stdout.contains(expected) && !stdout.contains("rdrand"), "{leak}: {stdout}");
+    }
+}
+
+#[test]
 fn nondeterminism_is_reported_at_first_differing_event() {
     let leaks =
         ["hash-order", "host-clock", "thread-id", "address", "static-counter", "environment"];

@@ -49,7 +49,7 @@ pub(crate) fn explain(
     let limits =
         SearchLimits::from_args(&options.search, options.limit.parse_handler_timeout()?, console)?;
     let FailingRun { subject, mut plan, origin, name } =
-        load_failing_run(catalogue, &options.failure, console, limits)?;
+        load_failing_run(catalogue, &options.failure, console, limits, true)?;
     if !options.json {
         console.print_title(&format_heading(&name, &plan))?;
     }

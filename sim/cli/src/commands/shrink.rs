@@ -5,6 +5,7 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::determinism::Cause;
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::SearchLimits;
 use crate::ops::repro_file;
@@ -55,7 +56,7 @@ pub(crate) fn shrink(
         repro_file::check_path("--out", path)?;
     }
     let FailingRun { subject, plan, origin, name } =
-        load_failing_run(catalogue, &options.failure, console, limits)?;
+        load_failing_run(catalogue, &options.failure, console, limits, false)?;
     let path = options.out.clone().unwrap_or_else(|| default_repro_path(&name, &origin));
     if !options.json {
         console.print_title(&format_heading(&name, &plan))?;
@@ -73,7 +74,8 @@ pub(crate) fn shrink(
     let repro = limits.executor(subject, console).record_repro(shrunk.plan.clone(), origin)?;
     if repro.signature.as_ref() != Some(&shrunk.signature) {
         console.eprint_line(&nondeterminism_error(&shrunk.signature, repro.signature.as_deref()));
-        if !options.limit.isolation.isolate {
+        Cause::find(subject, None).eprint(console);
+        if !options.limit.isolation.isolate && !subject.starts_programs() {
             console.eprint_line(
                 "squall: if the protocol keeps state outside its nodes, use --isolate",
             );

@@ -88,10 +88,15 @@ impl Console<'_> {
     /// Overwrites the progress line. An empty string clears the line.
     pub(crate) fn show_progress(&mut self, text: &str) {
         if self.err_is_terminal {
-            let _ = write!(self.err, "\r\x1b[2K{text}");
-            let _ = self.err.flush();
+            write_progress(self.err, text);
         }
     }
+}
+
+/// Overwrites the current line of a terminal, ignoring write errors.
+pub(crate) fn write_progress(terminal: &mut dyn Write, text: &str) {
+    let _ = write!(terminal, "\r\x1b[2K{text}");
+    let _ = terminal.flush();
 }
 
 /// A writer that wraps lines to the width of the terminal.
@@ -282,6 +287,9 @@ pub(crate) fn create_hang_watchdog(timeout: Duration) -> Watchdog {
 /// Restores the terminal, reports the stuck handler, and exits the process.
 pub(crate) fn exit_on_stuck_handler(stuck: HangReport) {
     squall_replay::restore_terminal();
+    if io::stderr().is_terminal() {
+        write_progress(&mut io::stderr(), "");
+    }
     eprintln!("{}", sanitize(&format!("squall: {stuck}"), OutputStyle::default()));
     cleanup::run();
     std::process::exit(i32::from(Exit::Undecided.code()));

@@ -6,7 +6,10 @@
 //! rerun in this process, and the second process runs other seeds first. Real programs are
 //! restarted for every run, so two runs are enough for them.
 
+mod cause;
 mod transcript;
+
+pub(crate) use cause::Cause;
 
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -92,6 +95,19 @@ impl DeterminismResult {
 /// Reruns the plan of the run `first`. Compares each rerun with `here`, which holds what was
 /// observed in `first`.
 pub(crate) fn check_determinism(
+    executor: &mut Executor<'_>,
+    first: &FinishedRun,
+    here: &Observation,
+    handler_timeout: Duration,
+) -> Result<DeterminismResult, CliError> {
+    let mut result = compare_reruns(executor, first, here, handler_timeout)?;
+    if let DeterminismResult::Different { details, .. } = &mut result {
+        details.extend(Cause::find(executor.subject(), Some(&first.report.outcome)).lines);
+    }
+    Ok(result)
+}
+
+fn compare_reruns(
     executor: &mut Executor<'_>,
     first: &FinishedRun,
     here: &Observation,

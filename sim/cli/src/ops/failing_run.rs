@@ -21,11 +21,13 @@ pub(crate) struct FailingRun<'a> {
 }
 
 /// Resolves the arguments, either a repro or a scenario and a seed, to a failing run.
+/// With `announce_commands`, lists the commands of a repro before it starts them.
 pub(crate) fn load_failing_run<'a>(
     catalogue: &'a Catalogue,
     arguments: &FailureArgs,
     console: &mut Console<'_>,
     limits: SearchLimits,
+    announce_commands: bool,
 ) -> Result<FailingRun<'a>, CliError> {
     let FailureArgs { what: source, seed, sets } = arguments;
     let name = source.clone();
@@ -36,6 +38,10 @@ pub(crate) fn load_failing_run<'a>(
             return Err(CliError::Usage(message));
         }
         let (subject, repro) = repro_file::read(catalogue, source)?;
+        if announce_commands {
+            repro_file::announce_commands(subject, &repro, source, console);
+        }
+        repro_file::warn_changed_files(subject, &repro, source, console);
         let run =
             limits.executor(subject, console).run_without_history(repro.plan.clone(), None)?;
         let plan = match repro_file::fallback_plan(subject, &repro, &run.report.outcome) {

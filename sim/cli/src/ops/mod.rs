@@ -7,6 +7,7 @@ pub(crate) mod inputs;
 pub(crate) mod limits;
 pub(crate) mod recording;
 pub(crate) mod repro_file;
+pub(crate) mod run_progress;
 pub(crate) mod shrinking;
 pub(crate) mod what_if;
 pub(crate) mod worker;

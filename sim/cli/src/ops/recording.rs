@@ -4,17 +4,19 @@ use crate::catalogue::Catalogue;
 use crate::host::console;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::{inputs, repro_file};
 use crate::options::SourceArgs;
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::subject::Subject;
-use squall_explore::Executor;
+use squall_engine::trace::Reader;
 use squall_explore::files::{self, format_read_error};
 use squall_explore::log_filter;
 use squall_explore::repro::{Origin, Repro};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
+use squall_explore::{Executor, Readers};
 use squall_replay::{Recording, RecordingBuilder};
 use std::fs::File;
 use std::path::Path;
@@ -49,9 +51,11 @@ pub(crate) fn load_run<'a>(
     }
     if name.ends_with(repro_file::EXTENSION) {
         let (subject, repro) = repro_file::read(catalogue, name)?;
-        let mut recording = record_run(subject, repro.plan.clone(), console.clock)?;
+        repro_file::announce_commands(subject, &repro, name, console);
+        repro_file::warn_changed_files(subject, &repro, name, console);
+        let mut recording = record_with_progress(subject, repro.plan.clone(), console)?;
         if let Some(plan) = repro_file::fallback_plan(subject, &repro, &recording.outcome) {
-            let original = record_run(subject, plan, console.clock)?;
+            let original = record_with_progress(subject, plan, console)?;
             if original.violation().is_some() {
                 repro_file::warn_stale_repro(name, &repro.origin, console);
                 recording = original;
@@ -72,7 +76,7 @@ pub(crate) fn load_run<'a>(
         return Err(CliError::Usage(message));
     };
     let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-    let recording = record_run(subject, plan, console.clock)?;
+    let recording = record_with_progress(subject, plan, console)?;
     let sets: String =
         source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let origin = repro_file::build_origin(selected, seed, &source.sets);
@@ -104,8 +108,29 @@ pub(crate) fn record_run(
     plan: Plan,
     clock: &dyn Fn() -> Duration,
 ) -> Result<Recording, CliError> {
+    record(subject, plan, clock, None)
+}
+
+fn record_with_progress(
+    subject: &dyn Subject,
+    plan: Plan,
+    console: &mut Console<'_>,
+) -> Result<Recording, CliError> {
+    let (clock, is_terminal) = (console.clock, console.err_is_terminal);
+    let show = show_on_stderr(console.err, is_terminal);
+    let mut progress = RunProgress::for_programs(subject, &plan, clock, is_terminal, show);
+    record(subject, plan, clock, progress.as_mut().map(|progress| progress as _))
+}
+
+fn record(
+    subject: &dyn Subject,
+    plan: Plan,
+    clock: &dyn Fn() -> Duration,
+    progress: Option<&mut dyn Reader>,
+) -> Result<Recording, CliError> {
     let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
-    let run = Executor::new(subject, clock, default_watchdog()).run(plan, Some(&mut builder))?;
+    let mut readers = Readers::default().and(Some(&mut builder)).and(progress);
+    let run = Executor::new(subject, clock, default_watchdog()).run(plan, readers.as_reader())?;
     builder.finish(run.report).map_err(CliError::Usage)
 }
 

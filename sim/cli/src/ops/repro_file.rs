@@ -6,12 +6,14 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::{self, SelectedScenario, UNKNOWN_PROTOCOL_HINT};
+use crate::output::formatting::shell_quote;
 use squall_engine::plan::Plan;
 use squall_engine::run::Outcome;
-use squall_engine::subject::{PlanError, Report, Subject};
+use squall_engine::subject::{PlanError, ProgramCommand, Report, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError};
 use squall_explore::{FinishedRun, files};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 pub(crate) use squall_explore::repro::{
@@ -35,6 +37,57 @@ pub(crate) fn read<'a>(
     };
     repro.check(subject, path, &text)?;
     Ok((subject, repro))
+}
+
+/// Warns about each executable or script that has changed since the repro was recorded.
+pub(crate) fn warn_changed_files(
+    subject: &dyn Subject,
+    repro: &Repro,
+    path: &str,
+    console: &mut Console<'_>,
+) {
+    let commands = subject.commands(&repro.plan);
+    let files: BTreeSet<_> = commands.iter().flat_map(|command| &command.changed_files).collect();
+    for file in files {
+        console.eprint_line(&escape_newlines(&format!(
+            "squall: warning: {path}: {} has changed since the repro was recorded, so the run may \
+             differ",
+            file.display()
+        )));
+    }
+}
+
+/// Lists the commands that a repro starts, for subcommands that a user may expect only to read it.
+pub(crate) fn announce_commands(
+    subject: &dyn Subject,
+    repro: &Repro,
+    path: &str,
+    console: &mut Console<'_>,
+) {
+    if !subject.starts_programs() {
+        return;
+    }
+    let describe =
+        |plan: &Plan| subject.commands(plan).iter().map(format_command).collect::<Vec<_>>();
+    let commands = describe(&repro.plan);
+    for command in &commands {
+        console.eprint_line(&format!("squall: {path} starts {command}"));
+    }
+    // A stale repro falls back to its embedded scenario, whose commands can be different.
+    let original = regenerate_plan(subject, &repro.origin);
+    for command in original.iter().flat_map(describe).filter(|it| !commands.contains(it)) {
+        console.eprint_line(&format!("squall: {path} may also start {command}"));
+    }
+}
+
+fn format_command(command: &ProgramCommand) -> String {
+    let words: Vec<String> = command.words.iter().map(|word| shell_quote(word)).collect();
+    escape_newlines(&format!("{}: {}", command.kind, words.join(" ")))
+}
+
+/// The console lets newlines through, with which a repro could forge a line of squall's output.
+fn escape_newlines(text: &str) -> String {
+    text.replace('\n', "\\n")
 }
 
 /// Checks that an output path has the extension of a repro file.
@@ -111,4 +164,16 @@ pub(crate) fn describe_changes(
 pub(crate) fn run_file_stem(name: &str, seed: &str) -> String {
     let stem = name.strip_suffix(".toml").unwrap_or(name);
     format!("{}-{seed}", stem.trim_start_matches(['.', '/']).replace('/', "-"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_quoted_and_stay_on_one_line() {
+        let words = ["sh", "-c", "echo a\necho b"].map(String::from).to_vec();
+        let command = ProgramCommand::new("server".into(), words, Vec::new());
+        assert_eq!(format_command(&command), r"server: sh -c 'echo a\necho b'");
+    }
 }

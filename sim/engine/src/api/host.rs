@@ -2,12 +2,16 @@
 //! host and receives effects; time, messages, disks and faults remain in the kernel.
 
 use crate::api::effect::StagedEffects;
+use crate::api::machine::{MachineClock, MachineInput, MachineOutput};
+use crate::api::monitor::{HistoryOf, Properties};
 use crate::api::node::{Context, Node, Session};
 pub use crate::api::node_env::NodeEnv;
 use crate::api::protocol::{Boot, Protocol};
 use crate::base::ids::NodeId;
 use crate::base::teardown::Teardown;
 use crate::env::disk::{DiskError, Ticket};
+use crate::env::network::NetworkModel;
+use squall_check::Model;
 
 use crate::base::view::View;
 #[doc(hidden)]
@@ -100,6 +104,65 @@ pub trait Host<P: Protocol> {
         let mut view = View::default();
         self.show(node, &mut view);
         view
+    }
+
+    /// Like [`Protocol::properties`], for monitors that need state of this run.
+    fn properties(&self, config: &P::Config) -> Properties<P> {
+        P::properties(config)
+    }
+
+    /// Like [`Protocol::network`], for a network model that needs state of this run.
+    fn network(&self, config: &P::Config) -> Option<Box<dyn NetworkModel<MessageOf<P>>>> {
+        P::network(config)
+    }
+
+    /// Like [`Node::is_datagram`], for a choice that depends on this run.
+    #[inline]
+    fn is_datagram(&self, message: &MessageOf<P>) -> bool {
+        P::Node::is_datagram(message)
+    }
+
+    /// Like [`Protocol::adapt_operation`], for operations that depend on state of this run.
+    fn adapt_operation(
+        &mut self,
+        config: &P::Config,
+        operation: <P::Model as Model>::Operation,
+        client: u32,
+        history: &HistoryOf<P>,
+    ) -> <P::Model as Model>::Operation {
+        P::adapt_operation(config, operation, client, history)
+    }
+
+    /// Returns the last error that a client of real programs received.
+    #[doc(hidden)]
+    fn last_error(&self) -> Option<String> {
+        None
+    }
+
+    /// Asks a real program to shut down. It halts when it has done so.
+    #[doc(hidden)]
+    fn request_stop(&mut self, node: NodeId) {
+        let _ = node;
+    }
+
+    /// Returns true if the machine of a real program handles `message` while the program is paused
+    /// or down.
+    #[doc(hidden)]
+    fn machine_receives(&self, node: NodeId, message: &MessageOf<P>) -> bool {
+        let _ = (node, message);
+        false
+    }
+
+    /// Runs the machine of a real program that is paused or down.
+    #[doc(hidden)]
+    fn run_machine(
+        &mut self,
+        node: NodeId,
+        clock: MachineClock,
+        input: MachineInput<MessageOf<P>>,
+    ) -> MachineOutput<MessageOf<P>> {
+        let _ = (node, clock, input);
+        MachineOutput::default()
     }
 }
 

@@ -10,6 +10,7 @@ pub mod fault_points;
 pub mod harness;
 pub mod host;
 pub mod logs;
+pub mod machine;
 pub mod monitor;
 pub mod node;
 pub(crate) mod node_env;

@@ -1,6 +1,7 @@
-//! End-of-run hooks for protocols whose nodes are real programs. The hooks report whether a node is
-//! still starting and probe whether the cluster serves clients again.
+//! Hooks for protocols whose nodes are real programs. The hooks wake a node, report whether it is
+//! still starting, and probe whether the cluster serves clients again.
 
+use crate::api::host::TimerOf;
 use crate::api::protocol::Protocol;
 use squall_check::Model;
 
@@ -9,6 +10,7 @@ type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 /// The hooks that implement `checks.wait_for_ready` and `checks.recovers_within`.
 pub struct Processes<P: Protocol> {
     pub(crate) is_starting: fn(&P::Node) -> bool,
+    pub(crate) wake_timer: fn() -> TimerOf<P>,
     pub(crate) probes: Option<RecoveryProbes<P>>,
 }
 
@@ -16,16 +18,19 @@ pub struct Processes<P: Protocol> {
 pub(crate) struct RecoveryProbes<P: Protocol> {
     pub(crate) class: fn(&OperationOf<P>) -> &'static str,
     pub(crate) probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
-    pub(crate) last_error: fn() -> Option<String>,
 }
 
 impl<P: Protocol> Processes<P> {
     /// Creates the hooks. `is_starting` returns true while a node is not ready. The run waits until
     /// it returns false or a property is violated, so the node must enforce its own readiness
-    /// timeout.
+    /// timeout. The kernel fires `wake_timer` when the node resumes, when its clock is changed, and
+    /// when it is asked to shut down.
     #[must_use]
-    pub const fn new(is_starting: fn(&P::Node) -> bool) -> Processes<P> {
-        Processes { is_starting, probes: None }
+    pub const fn new(
+        is_starting: fn(&P::Node) -> bool,
+        wake_timer: fn() -> TimerOf<P>,
+    ) -> Processes<P> {
+        Processes { is_starting, wake_timer, probes: None }
     }
 
     /// Adds support for `checks.recovers_within`.
@@ -34,15 +39,13 @@ impl<P: Protocol> Processes<P> {
     ///   must succeed after the faults end.
     /// * `probe` creates an operation similar to the given one, for a client (numbered from 1). Its
     ///   value is one that no other operation writes.
-    /// * `last_error` returns the last error that a client received.
     #[must_use]
     pub const fn with_probes(
         mut self,
         class: fn(&OperationOf<P>) -> &'static str,
         probe: fn(&OperationOf<P>, u32, u64) -> OperationOf<P>,
-        last_error: fn() -> Option<String>,
     ) -> Processes<P> {
-        self.probes = Some(RecoveryProbes { class, probe, last_error });
+        self.probes = Some(RecoveryProbes { class, probe });
         self
     }
 }

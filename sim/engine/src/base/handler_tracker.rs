@@ -68,4 +68,10 @@ pub trait HandlerTracker {
     fn checks_history(&self) {}
     /// Called when the run is handed off to another process, which has its own watchdog.
     fn leaves(&self) {}
+
+    /// Registers a function that describes what the run's real programs are doing. It is called on
+    /// another thread if a handler hangs.
+    fn set_diagnosis(&self, diagnose: Box<dyn Fn() -> String + Send>) {
+        let _ = diagnose;
+    }
 }

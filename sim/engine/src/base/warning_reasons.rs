@@ -6,5 +6,8 @@ pub(crate) const STOPPED_SERVING: &str = "stopped-serving";
 pub(crate) const STREAM_OVERFLOW: &str = "stream-overflow";
 /// A node passed the name of a slot to an operation on single files.
 pub(crate) const SLOT_AS_FILE: &str = "slot-as-file";
+/// A real program made a syscall that squall refuses.
+const REFUSED_SYSCALL: &str = "refused-syscall";
 
-pub(crate) const ADVISORY: [&str; 3] = [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE];
+pub(crate) const ADVISORY: [&str; 4] =
+    [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE, REFUSED_SYSCALL];

@@ -148,6 +148,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Slow path for a message that reaches a node that may be unable to handle it immediately.
     #[inline(never)]
     fn on_message_arrival_slow(&mut self, node: usize, envelope: u32) {
+        if Self::HAS_MACHINES && self.deliver_to_machine(node, envelope) {
+            return;
+        }
         match self.core.admit_message(node, envelope) {
             ArrivalOutcome::Immediate => self.deliver_message(node, envelope),
             ArrivalOutcome::Queued => {}

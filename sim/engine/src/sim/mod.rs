@@ -12,6 +12,7 @@ mod extension;
 mod handlers;
 mod inspect;
 mod logs;
+mod machine;
 mod nodes;
 mod outcome;
 mod pending;
@@ -85,6 +86,7 @@ enum Scheduled {
     ServiceCheck,
     RoleCheck { rule: u32 },
     Restart { node: u32, boot: u32 },
+    Machine { node: u32 },
     Storm(Alarm),
     Calm,
 }
@@ -156,11 +158,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub fn with_host(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
         let mut core = Core::new(plan, ProtocolConstants::for_protocol::<P>(), &mut decider);
         let storm = Storm::new(&core.plan, &core.roster, &mut decider);
-        let (nodes, model) = (core.nodes.len(), P::network(&config));
+        let (nodes, model) = (core.nodes.len(), host.network(&config));
         let mut sim = Sim {
             slow_send_path: model.is_some() || core.sends.is_some(),
             model,
-            monitors: checks::monitors::Monitors::new(P::properties(&config), &mut core),
+            monitors: checks::monitors::Monitors::new(host.properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
             sessions: sessions::Sessions::new(core.plan.network.stream),
             messages: Slab::new(),
@@ -356,6 +358,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::ServiceCheck => self.check_readably(Self::check_service),
             Scheduled::RoleCheck { rule } => self.core.check_role_deadline(rule),
             Scheduled::Restart { node, boot } => self.core.restart_halted(node as usize, boot),
+            Scheduled::Machine { node } => {
+                if Self::HAS_MACHINES {
+                    self.handle_machine_entry(node as usize, sequence);
+                }
+            }
             Scheduled::Storm(alarm) => {
                 self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
             }

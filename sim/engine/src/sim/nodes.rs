@@ -90,6 +90,10 @@ pub(super) struct NodeState {
     pub(super) held_by: Vec<u32>,
     /// Sequence number of the event queue entry for the first deferred effect.
     pub(super) deferred_entry: u64,
+    /// Sequence number of the event queue entry that wakes the node's machine.
+    pub(super) machine_entry: Option<u64>,
+    /// The fault that waits for the node to shut down, and the alarm that notifies it.
+    pub(super) stopping_for: Option<(u32, u32)>,
 }
 
 impl NodeState {
@@ -121,6 +125,8 @@ impl NodeState {
             busy: false,
             deferred: VecDeque::new(),
             deferred_entry: 0,
+            machine_entry: None,
+            stopping_for: None,
             current_event: EventId::BEGINNING,
             inbox: VecDeque::new(),
             queued_messages: 0,

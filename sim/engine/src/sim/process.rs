@@ -7,6 +7,7 @@ use crate::api::current;
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::Host;
+use crate::api::machine::MachineInput;
 use crate::api::monitor::Moment;
 use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
@@ -15,6 +16,7 @@ use crate::base::stream::Stream;
 use crate::base::teardown::Teardown;
 use crate::base::units::Span;
 use crate::config::scenario::fault::Unsynced;
+use crate::faults::storm::Alarm;
 use std::collections::VecDeque;
 
 /// Delay before the simulated supervisor restarts a node that halted itself.
@@ -40,6 +42,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let disk = &mut self.core.nodes[id.index()].env.disk;
             disk.set_history_time(self.core.now);
             disk.crash(Unsynced::Keep, &mut empty_stream);
+            if Self::HAS_MACHINES {
+                let kill = MachineInput::Crash { unsynced: Unsynced::Keep, seed: 0 };
+                self.run_machine(id, kill, event);
+            }
             self.run_monitors(Moment::Down(id), event);
         }
     }
@@ -101,6 +107,10 @@ impl Core {
         self.stats.lost += u64::from(std::mem::take(&mut state.queued_messages));
         let inbox = std::mem::take(&mut state.inbox);
         state.update_fast_path();
+        if let Some((fault, alarm)) = state.stopping_for.take() {
+            state.held_by.push(fault);
+            self.schedule(self.now, Scheduled::Storm(Alarm::GoOn { fault, alarm }));
+        }
         (event, inbox)
     }
 
@@ -111,6 +121,7 @@ impl Core {
             state.paused_at = Some(self.now);
             state.update_fast_path();
             self.emit(Some(id), EventKind::Pause, cause, (), None);
+            self.wake_machine(id.index());
         }
     }
 
@@ -124,6 +135,7 @@ impl Core {
 
     /// Releases a node from a fault. The node restarts or resumes once no fault holds it.
     pub(super) fn release_from_fault(&mut self, node: usize, fault: u32, cause: EventId) {
+        self.nodes[node].stopping_for.take_if(|(waiting, _)| *waiting == fault);
         let holders = &mut self.nodes[node].held_by;
         let held = holders.len();
         holders.retain(|holder| *holder != fault);
@@ -141,6 +153,7 @@ impl Core {
             let id = state.env.id;
             self.emit(Some(id), EventKind::Resume, cause, (), None);
             self.delay_deferred_effects(node, paused_at);
+            self.wake_machine(node);
         } else if !state.up && state.joined && !state.lost {
             state.up = true;
             state.booting = true;

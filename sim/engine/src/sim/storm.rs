@@ -8,6 +8,7 @@ use crate::api::effect::{Effect, PlainEffect};
 use crate::api::event::EventKind;
 use crate::api::fault_points::EnabledPoint;
 use crate::api::host::{Host, Input, MessageOf, TimerOf};
+use crate::api::machine::MachineInput;
 use crate::api::monitor::Moment;
 use crate::api::node::{Node, Session};
 use crate::api::protocol::{Change, Protocol};
@@ -20,7 +21,7 @@ use crate::base::view::View;
 use crate::config::scenario::fault::{self, Fault, Unsynced};
 use crate::config::scenario::roster::Roster;
 use crate::env::clock::Clock;
-use crate::env::disk::{ActiveDiskFault, Disk};
+use crate::env::disk::ActiveDiskFault;
 use crate::env::network::Network;
 use crate::faults::storm::{Alarm, HandlerInput, Slowness, Step, Storm, System};
 use serde_json::Value;
@@ -125,17 +126,38 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.with_storm(|storm, sim| storm.on_step(sim, id, step, after, steps));
     }
 
-    /// Crashes the node if it is running, and replaces its disk.
-    fn crash_and_replace_disk(
-        &mut self,
-        node: NodeId,
-        cause: EventId,
-        replace: impl FnOnce(&mut Disk),
-    ) {
+    /// Crashes the node if it is running, and replaces its disk by an empty one or a backup.
+    fn crash_and_replace_disk(&mut self, node: NodeId, cause: EventId, backup: Option<Span>) {
         let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
         let disk = &mut self.core.nodes[node.index()].env.disk;
         disk.set_history_time(self.core.now);
-        replace(disk);
+        match backup {
+            Some(age) => {
+                disk.restore(Time::ZERO + self.core.now.since(Time::ZERO).saturating_sub(age))
+            }
+            None => disk.wipe(),
+        }
+        if Self::HAS_MACHINES {
+            self.run_machine(node, MachineInput::Wipe { backup }, event.unwrap_or(cause));
+        }
+        if let Some(event) = event {
+            self.run_monitors(Moment::Down(node), event);
+        }
+    }
+
+    /// Crashes the machine of a real program, which can also lose power while the program is down.
+    fn crash_machine(
+        &mut self,
+        node: NodeId,
+        unsynced: Unsynced,
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
+        // The simulated disk only decides how long syncs take and whether they fail.
+        self.core.nodes[node.index()].env.disk.crash(Unsynced::Keep, rng);
+        let crash = MachineInput::Crash { unsynced, seed: rng.next_u64() };
+        self.run_machine(node, crash, event.unwrap_or(cause));
         if let Some(event) = event {
             self.run_monitors(Moment::Down(node), event);
         }
@@ -306,6 +328,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId) {
+        if Self::HAS_MACHINES {
+            return self.crash_machine(node, unsynced, rng, cause);
+        }
         if self.core.nodes[node.index()].up {
             let event = self.kill_process(node, cause);
             let disk = &mut self.core.nodes[node.index()].env.disk;
@@ -321,17 +346,27 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn wipe(&mut self, node: NodeId, cause: EventId) {
-        self.crash_and_replace_disk(node, cause, Disk::wipe);
+        self.crash_and_replace_disk(node, cause, None);
     }
 
     fn restore(&mut self, node: NodeId, age: Span, cause: EventId) {
-        let now = self.core.now.since(Time::ZERO);
-        let instant = Time::ZERO + now.saturating_sub(age);
-        self.crash_and_replace_disk(node, cause, |disk| disk.restore(instant));
+        self.crash_and_replace_disk(node, cause, Some(age));
     }
 
     fn stop(&mut self, node: NodeId, cause: EventId) {
         self.stop_process(node, cause);
+    }
+
+    fn request_stop(&mut self, node: NodeId, fault: u32, alarm: u32, cause: EventId) -> bool {
+        let Some(processes) = P::PROCESSES else { return false };
+        let state = &mut self.core.nodes[node.index()];
+        if !state.is_running() || state.booting || state.stopping_for.is_some() {
+            return false;
+        }
+        state.stopping_for = Some((fault, alarm));
+        self.host.request_stop(node);
+        self.arm_timer(node.index(), (processes.wake_timer)(), Span::ZERO, cause);
+        true
     }
 
     fn pause(&mut self, node: NodeId, cause: EventId) {
@@ -375,10 +410,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn clock(&mut self, node: NodeId) -> &mut Clock {
-        match node.is_client() {
-            true => self.core.clients.clock_mut(node.index()),
-            false => &mut self.core.nodes[node.index()].env.clock,
+        if node.is_client() {
+            return self.core.clients.clock_mut(node.index());
         }
+        // A program may be waiting for a wall-clock time.
+        self.core.wake_machine(node.index());
+        &mut self.core.nodes[node.index()].env.clock
     }
 
     fn drift(&mut self, node: NodeId, by: i64) {

@@ -55,7 +55,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         if Self::HAS_SESSIONS && self.core.roster.is_client_program(from) {
             self.core.record_last_server(from, to);
         }
-        if Self::HAS_SESSIONS && from != to && !P::Node::is_datagram(&message) {
+        if Self::HAS_SESSIONS && from != to && !self.host.is_datagram(&message) {
             return self.send_in_session((from, to), message, random(), event);
         }
         match self.core.network.fast_path_delay(Transit { from, to }, random()) {

@@ -5,9 +5,9 @@ use super::validate::{
     locate_config_error, parse_config, restart_config_paths, validate_operation,
 };
 use super::{Decisions, PlanError, Report, RunOptions, RunOutput, Subject};
-use crate::api::decider::Decider;
+use crate::api::decider::{Decider, SeededDecider};
 use crate::api::event::Event;
-use crate::api::host::Host;
+use crate::api::host::{Host, NativeHost};
 use crate::api::logs::{LogFilter, LogRecord, connect_libraries};
 use crate::api::monitor::Properties;
 use crate::api::protocol::{Measure, Protocol, ProtocolConstants};
@@ -42,6 +42,48 @@ impl<P: Protocol> ProtocolSubject<P> {
     #[must_use]
     pub const fn new() -> ProtocolSubject<P> {
         ProtocolSubject(PhantomData)
+    }
+
+    /// Like [`Subject::run_with`], but runs the nodes on `host`.
+    ///
+    /// # Errors
+    /// Returns an error if the plan's configuration or operations do not belong to the protocol.
+    pub fn run_on<H: Host<P>>(
+        &self,
+        plan: &Plan,
+        options: RunOptions<'_>,
+        host: H,
+    ) -> Result<RunOutput, PlanError> {
+        let log_filter = select_log_filter(&options, P::LOG_FILTER)?;
+        // Declared first, so that it outlives the nodes and their spans.
+        let _libraries = log_filter.as_ref().and_then(connect_libraries);
+        let mut sim = create_sim(plan, host)?;
+        if let Some(filter) = log_filter {
+            sim.enable_logs(filter);
+        }
+        if let Some(tracker) = options.tracker {
+            sim.set_handler_tracker(tracker);
+        }
+        if options.decisions {
+            sim.record_sends();
+        }
+        let outcome = run_to_end(&mut sim, options.reader);
+        let decisions = options
+            .decisions
+            .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
+        let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
+        // A destructor's panic must not hide the violation, which probably caused it.
+        let mut teardown = Teardown::after_run(outcome.violation().is_some());
+        sim.drop_nodes(outcome.simulated, &mut teardown);
+        teardown.finish();
+        let mut history = Vec::new();
+        if options.history || outcome.ending != Ending::Passed {
+            // Drop the rest of the simulator first to reduce peak memory use.
+            let names = sim.names().clone();
+            let operations = sim.into_history().operations;
+            history = operations.iter().map(|it| to_operation_record::<P>(it, &names)).collect();
+        }
+        Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
     }
 }
 
@@ -126,36 +168,7 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
-        let log_filter = select_log_filter(&options, P::LOG_FILTER)?;
-        // Declared first, so that it outlives the nodes and their spans.
-        let _libraries = log_filter.as_ref().and_then(connect_libraries);
-        let mut sim = create_sim::<P>(plan)?;
-        if let Some(filter) = log_filter {
-            sim.enable_logs(filter);
-        }
-        if let Some(tracker) = options.tracker {
-            sim.set_handler_tracker(tracker);
-        }
-        if options.decisions {
-            sim.record_sends();
-        }
-        let outcome = run_to_end(&mut sim, options.reader);
-        let decisions = options
-            .decisions
-            .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
-        let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
-        // A destructor's panic must not hide the violation, which probably caused it.
-        let mut teardown = Teardown::after_run(outcome.violation().is_some());
-        sim.drop_nodes(outcome.simulated, &mut teardown);
-        teardown.finish();
-        let mut history = Vec::new();
-        if options.history || outcome.ending != Ending::Passed {
-            // Drop the rest of the simulator first to reduce peak memory use.
-            let names = sim.names().clone();
-            let operations = sim.into_history().operations;
-            history = operations.iter().map(|it| to_operation_record::<P>(it, &names)).collect();
-        }
-        Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
+        self.run_on(plan, options, NativeHost::default())
     }
 
     crate::forward_to_run_with!();
@@ -189,10 +202,13 @@ fn select_log_filter(
 }
 
 /// Validates a plan's configuration and operations, and creates a simulator for it.
-fn create_sim<P: Protocol>(plan: &Plan) -> Result<Sim<P>, PlanError> {
+fn create_sim<P: Protocol, H: Host<P>>(
+    plan: &Plan,
+    host: H,
+) -> Result<Sim<P, SeededDecider, H>, PlanError> {
     let config = parse_config::<P>(plan)?;
     check_operations(plan, &validate_operation::<P>)?;
-    Ok(Sim::new(clone_plan(plan), config))
+    Ok(Sim::with_host(clone_plan(plan), config, SeededDecider::from_plan(plan), host))
 }
 
 /// Clones a plan. This function is not generic, so the cloning code is not compiled into every
@@ -211,7 +227,10 @@ fn clone_faults(faults: &[Fault]) -> Vec<Fault> {
 }
 
 /// Runs the simulation to completion.
-fn run_to_end<P: Protocol>(sim: &mut Sim<P>, reader: Option<&mut dyn Reader>) -> Outcome {
+fn run_to_end<P: Protocol, H: Host<P>>(
+    sim: &mut Sim<P, SeededDecider, H>,
+    reader: Option<&mut dyn Reader>,
+) -> Outcome {
     match reader {
         None => run(sim, &mut NullObserver),
         Some(reader) => run(sim, &mut ReaderObserver(reader)),

@@ -21,6 +21,7 @@ use crate::config::scenario::{Document, ScenarioError};
 use crate::trace::Reader;
 use serde_json::Value;
 use std::fmt::Display;
+use std::path::PathBuf;
 use std::rc::Rc;
 
 /// Implements the hidden required methods of [`Subject`] by forwarding them to
@@ -164,6 +165,12 @@ pub trait Subject: Send + Sync {
         false
     }
 
+    /// Returns the commands that a run of `plan` starts. Most protocols start none.
+    fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
+        let _ = plan;
+        Vec::new()
+    }
+
     /// Returns the configuration used when a scenario has no `[config]` table.
     fn default_config(&self) -> Value;
 
@@ -183,6 +190,26 @@ pub trait Subject: Send + Sync {
     /// list.
     fn findings(&self) -> Vec<Finding> {
         Vec::new()
+    }
+}
+
+/// A command that a run starts.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ProgramCommand {
+    /// The kind of node that runs the command.
+    pub kind: String,
+    /// The program and its arguments.
+    pub words: Vec<String>,
+    /// Its executable and scripts, as far as they have changed since the plan was made.
+    pub changed_files: Vec<PathBuf>,
+}
+
+impl ProgramCommand {
+    /// Creates a command from its parts.
+    #[must_use]
+    pub fn new(kind: String, words: Vec<String>, changed_files: Vec<PathBuf>) -> ProgramCommand {
+        ProgramCommand { kind, words, changed_files }
     }
 }
 

@@ -72,7 +72,8 @@ impl<'a> Executor<'a> {
     }
 
     /// Allows the next run of real programs to save its files in the directory named by
-    /// `config.keep`. All other runs ignore that setting, so that shrinking, explaining and sweeps
+    /// `config.keep`, and its syscall log. All other runs ignore these settings,
+    /// so that shrinking, explaining and sweeps
     /// cannot overwrite the saved files.
     pub fn keep_next_run(&mut self) {
         self.keep_next = true;
@@ -247,6 +248,7 @@ fn remove_keep_setting(subject: &dyn Subject, plan: &mut Plan) {
         && let Some(config) = plan.config.as_object_mut()
     {
         config.remove("keep");
+        config.remove("strace");
     }
 }
 

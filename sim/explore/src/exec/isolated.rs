@@ -205,6 +205,10 @@ impl Subject for Isolated {
 
     squall_engine::forward_to_run_with!();
 
+    fn commands(&self, plan: &Plan) -> Vec<squall_engine::subject::ProgramCommand> {
+        self.subject.commands(plan)
+    }
+
     fn starts_programs(&self) -> bool {
         self.subject.starts_programs()
     }

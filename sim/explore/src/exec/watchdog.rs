@@ -42,16 +42,19 @@ pub struct HangReport {
     pub outside: Callback,
     /// The timeout that was exceeded.
     pub patience: Duration,
+    /// What a real program was doing, or an empty string.
+    pub diagnosis: String,
 }
 
 impl std::fmt::Display for HangReport {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let HangReport { run, handler, outside: callback, patience: timeout } = self;
+        let HangReport { run, handler, outside: callback, patience: timeout, diagnosis } = self;
         let culprit = match handler {
             Some((node, event)) => format!("the handler of {node} for {event}"),
             None => callback.to_string(),
         };
-        write!(f, "{run}: {culprit} has not returned for {} s", timeout.as_secs_f32())
+        write!(f, "{run}: {culprit} has not returned for {} s", timeout.as_secs_f32())?;
+        diagnosis.lines().try_for_each(|line| write!(f, "\n  {line}"))
     }
 }
 
@@ -72,6 +75,17 @@ struct WatchdogState {
     node: AtomicU64,
     run: Mutex<RunInfo>,
     shutdown: Condvar,
+    diagnose: Mutex<Diagnose>,
+}
+
+/// Describes what the programs of the current run are doing.
+#[derive(Default)]
+struct Diagnose(Option<Box<dyn Fn() -> String + Send>>);
+
+impl std::fmt::Debug for Diagnose {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Diagnose").finish_non_exhaustive()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -134,6 +148,7 @@ impl Watchdog {
 
     /// Stops watching the current run.
     pub fn end_run(&mut self) {
+        lock(&self.shared.diagnose).0 = None;
         self.shared.node.store(IDLE, Ordering::Release);
     }
 }
@@ -174,6 +189,7 @@ fn watch_for_hangs(shared: &WatchdogState, timeout: Duration, on_hang: impl Fn(H
                 handler,
                 outside: callback,
                 patience: timeout,
+                diagnosis: lock(&shared.diagnose).0.as_ref().map_or_else(String::new, |it| it()),
             });
         }
     }
@@ -204,6 +220,10 @@ impl HandlerTracker for Heartbeat {
 
     fn checks_history(&self) {
         self.0.node.store(IDLE, Ordering::Release);
+    }
+
+    fn set_diagnosis(&self, diagnose: Box<dyn Fn() -> String + Send>) {
+        lock(&self.0.diagnose).0 = Some(diagnose);
     }
 
     fn leaves(&self) {

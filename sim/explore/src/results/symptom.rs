@@ -167,6 +167,7 @@ mod tests {
     #[test]
     fn stuck_handler_cause_is_stable() {
         let stuck = HangReport {
+            diagnosis: String::new(),
             run: "a/b, seed 1".to_string(),
             handler: Some(("n1".to_string(), EventId(5))),
             outside: Callback::View,

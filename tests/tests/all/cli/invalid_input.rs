@@ -111,6 +111,14 @@ fn invalid_options_are_rejected() {
         "squall: --trace needs a single run: name one scenario and one --seed",
     );
     assert_usage_error(
+        "run office/quiet --seeds 5 --strace x.log",
+        "squall: --strace needs a single run: name one scenario and one --seed",
+    );
+    assert_usage_error(
+        "run office/quiet --seed 1 --strace x.log",
+        "squall: --strace is for real programs, not for Rust nodes",
+    );
+    assert_usage_error(
         "run office/* --events",
         "squall: --events needs a single run: name one scenario and one --seed",
     );

@@ -28,11 +28,14 @@ pub(crate) struct RunArgs {
     /// Save the files and output of real programs in this directory.
     #[arg(long, value_name = "DIR")]
     pub(super) keep: Option<String>,
+    /// Log every syscall of real programs to this file.
+    #[arg(long, value_name = "FILE")]
+    pub(super) strace: Option<String>,
     /// Save the run as a repro: a .json file that `run` can repeat even if the scenario changes.
     #[arg(long, value_name = "FILE")]
     pub(super) pin: Option<String>,
-    /// Repeat the run in a second process and compare the two event by event.
-    #[arg(long, conflicts_with_all = ["json", "seeds"])]
+    /// Repeat each run in a second process and compare the two event by event.
+    #[arg(long, conflicts_with = "json")]
     pub(super) check_determinism: bool,
     /// Execute the run exactly once, so that the protocol's own output appears once.
     #[arg(long, conflicts_with_all = ["check_determinism", "seeds"])]

@@ -4,15 +4,19 @@
 
 mod args;
 mod multi_run;
+mod seed_checks;
 mod slow_property;
 mod stale_repro;
+mod strace;
 
 pub(crate) use args::RunArgs;
 
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
+use crate::ops::determinism::Cause;
 use crate::ops::inputs::SelectedScenario;
+use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::{shell_quote, shell_quote_path};
@@ -35,6 +39,7 @@ use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers, Tally};
 use stale_repro::StaleRepro;
 use std::ops::RangeInclusive;
+use strace::StraceLog;
 
 /// Runs the scenarios or repros named on the command line.
 pub(crate) fn run(
@@ -92,7 +97,7 @@ pub(crate) fn run(
         }
     };
     if several || range.start() != range.end() {
-        reject_keep_option(&selected, *range.start())?;
+        reject_output_settings(&selected, *range.start())?;
     }
     let variants = selected.into_iter().map(SelectedScenario::into_variant);
     if single {
@@ -121,7 +126,8 @@ fn reject_single_run_options(options: &RunArgs) -> Result<(), CliError> {
     let flags = [
         ("--trace", options.trace.is_some()),
         ("--pin", options.pin.is_some()),
-        ("--check-determinism", options.check_determinism),
+        ("--strace", options.strace.is_some()),
+        ("--check-determinism", options.check_determinism && options.seeds.is_none()),
         ("--events", options.events),
         ("--once", options.once),
         ("--break", options.break_at.is_some()),
@@ -137,18 +143,26 @@ fn reject_single_run_options(options: &RunArgs) -> Result<(), CliError> {
 const KEEP_NEEDS_ONE_RUN: &str =
     "--keep and `config.keep` need a single run: name one scenario and one --seed";
 
-/// Rejects `--keep` for multiple runs, whose files would overwrite each other.
-fn reject_keep_option(selected: &[SelectedScenario<'_>], seed: u64) -> Result<(), CliError> {
+/// Rejects `--keep` and `config.strace` for multiple runs, whose files would overwrite each other.
+fn reject_output_settings(selected: &[SelectedScenario<'_>], seed: u64) -> Result<(), CliError> {
     for SelectedScenario { planner, .. } in selected {
-        if planner.subject().starts_programs() && planner.plan(seed)?.config["keep"].is_string() {
+        if !planner.subject().starts_programs() {
+            continue;
+        }
+        let config = planner.plan(seed)?.config;
+        if config["keep"].is_string() {
             return Err(CliError::Usage(KEEP_NEEDS_ONE_RUN.to_string()));
+        }
+        if config[strace::CONFIG_KEY].is_string() {
+            let message = "`config.strace` needs a single run: name one scenario and one --seed";
+            return Err(CliError::Usage(message.to_string()));
         }
     }
     Ok(())
 }
 
-/// Returns the plan to run for a repro. A stored `config.keep` points to the original run's
-/// directory, so it is removed. `--keep` is applied instead.
+/// Returns the plan to run for a repro. A stored `config.keep` or `config.strace` points to the
+/// original run's files, so it is removed. `--keep` is applied instead.
 fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result<Plan, CliError> {
     let mut plan = repro.plan.clone();
     if !subject.starts_programs() {
@@ -159,6 +173,7 @@ fn repro_plan(subject: &dyn Subject, repro: &Repro, options: &RunArgs) -> Result
         }
     } else if let Some(config) = plan.config.as_object_mut() {
         config.remove("keep");
+        config.remove(strace::CONFIG_KEY);
         config.extend(options.keep.iter().map(|dir| ("keep".into(), Value::from(&**dir))));
     }
     Ok(plan)
@@ -234,6 +249,7 @@ fn run_repro(
     watchdog: &mut Watchdog,
 ) -> Result<Exit, CliError> {
     let (subject, repro) = repro_file::read(catalogue, path)?;
+    repro_file::warn_changed_files(subject, &repro, path, console);
     let command = |subcommand| format_repro_command(&console.program, subcommand, path, options);
     let case = RunCase {
         name: path,
@@ -267,7 +283,7 @@ struct RunCase<'a> {
 /// Runs one plan, prints the verdict, and writes the requested trace and repro files.
 fn run_plan(
     case: &RunCase<'_>,
-    plan: Plan,
+    mut plan: Plan,
     options: &RunArgs,
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
@@ -275,29 +291,22 @@ fn run_plan(
     let executor = &mut Executor::new(case.subject, console.clock, watchdog);
     let kinds = case.subject.facts().kinds;
     let mut breakpoint = set_breakpoint(executor, &plan, options)?;
+    let strace = StraceLog::create(case.subject, &mut plan, options.strace.as_deref())?;
     let mut trace =
         options.trace.as_ref().map(|path| TraceFile::create(path, &plan, &kinds)).transpose()?;
     print_heading(&format_heading(case.name, &plan), options, console)?;
 
     let mut capture = (case.subject.starts_programs() || options.runs_once()).then(Capture::new);
     let mut observer = options.check_determinism.then(Observer::default);
-    let (paint, flush) = (console.paint, capture.is_some());
-    let (out, json) = (&mut *console.out, options.json);
-    let mut log = options.events.then_some(EventLog { out, paint, json, flush, error: None });
-    let mut readers = Readers::default()
-        .and(log.as_mut().map(|log| log as _))
+    let readers = Readers::default()
         .and(trace.as_mut().map(|trace| trace as _))
         .and(capture.as_mut().map(|capture| capture as _))
         .and(breakpoint.as_mut().map(|breakpoint| breakpoint as _))
         .and(observer.as_mut().map(|observer| observer as _));
-    executor.keep_next_run();
-    // The history of a passing run is needed only for a trace or a determinism check.
-    let run = if options.trace.is_some() || options.check_determinism {
-        executor.run(plan, readers.as_reader())?
-    } else {
-        executor.run_without_history(plan, readers.as_reader())?
-    };
-    ignore_broken_pipe(log.and_then(|log| log.error).map_or(Ok(()), Err))?;
+    if let Some(strace) = strace {
+        strace.enable(&mut plan, console);
+    }
+    let run = execute_first_run(executor, plan, readers, options, console)?;
     let finished = ReplayableRun { run: &run, capture: capture.as_ref() };
 
     let stale = check_stale_repro(case, &run, options, console, executor)?;
@@ -329,6 +338,38 @@ fn run_plan(
     let stopped = breakpoint.map_or(Ok(()), Breakpoint::finish);
     stopped.map_err(|error| CliError::Usage(format!("--break: {error}")))?;
     Ok(exit)
+}
+
+/// Executes the run that the user asked for. Unlike reruns, it saves files, prints its events and
+/// shows progress.
+fn execute_first_run(
+    executor: &mut Executor<'_>,
+    plan: Plan,
+    mut readers: Readers<'_>,
+    options: &RunArgs,
+    console: &mut Console<'_>,
+) -> Result<FinishedRun, CliError> {
+    let subject = executor.subject();
+    let (paint, flush) = (console.paint, subject.starts_programs() || options.runs_once());
+    let (out, json) = (&mut *console.out, options.json);
+    let mut log = options.events.then_some(EventLog { out, paint, json, flush, error: None });
+    // An updating line would garble the events, which may reach the same terminal through a pipe.
+    let in_place = console.err_is_terminal && !options.events;
+    let show = show_on_stderr(console.err, in_place);
+    let mut progress = RunProgress::for_programs(subject, &plan, console.clock, in_place, show);
+    let mut readers = Readers::default()
+        .and(log.as_mut().map(|log| log as _))
+        .and(readers.as_reader())
+        .and(progress.as_mut().map(|progress| progress as _));
+    executor.keep_next_run();
+    // The history of a passing run is needed only for a trace or a determinism check.
+    let run = if options.trace.is_some() || options.check_determinism {
+        executor.run(plan, readers.as_reader())?
+    } else {
+        executor.run_without_history(plan, readers.as_reader())?
+    };
+    ignore_broken_pipe(log.and_then(|log| log.error).map_or(Ok(()), Err))?;
+    Ok(run)
 }
 
 /// Sets the breakpoint that `--break` requests for the executor's next run.
@@ -491,7 +532,7 @@ fn print_verdict(
     match &story {
         Some(story) if !story.same => {
             console.flush()?;
-            console.eprint_line("squall: not deterministic: a second run diverged");
+            Cause::find(*subject, Some(&run.report.outcome)).report_divergence(console);
             Ok(Exit::Nondeterministic)
         }
         Some(_) | None => Ok(run.judgement.into()),

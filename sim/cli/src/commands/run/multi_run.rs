@@ -1,6 +1,7 @@
 //! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
 //! summary. The runs use a single-threaded sweep so that results appear in order.
 
+use super::seed_checks::SeedChecks;
 use super::stale_repro::StaleRepro;
 use super::{
     RunArgs, format_repro_command, format_rerun_command, format_rerun_range_command, print_heading,
@@ -9,21 +10,24 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
+use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::output::formatting::{format_count, to_single_line, truncate_middle};
 use crate::output::{json, tally};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
+use squall_explore::determinism::Observer;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
 };
 use squall_explore::watchdog::Watchdog;
-use squall_explore::{Executor, FinishedRun, RunVerdict, Tally};
+use squall_explore::{Executor, FinishedRun, Readers, RunVerdict, Tally};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The maximum number of non-passing seeds that are listed individually.
@@ -56,7 +60,8 @@ pub(super) fn run_seed_range(
         listed.then(|| format!("  seed {seed:>width$}  {}", format_run_line(run, width + 7, paint)))
     };
     let max_lines = if options.json { usize::MAX } else { MAX_LISTED_SEEDS };
-    let tallies = run_sequentially(vec![variant], seeds, (&line, max_lines), options, console)?;
+    let (tallies, checks) =
+        run_sequentially(vec![variant], seeds, (&line, max_lines), options, console)?;
     let tally = &tallies[0];
     if options.json {
         console.print_line(&tally::summary_json(tally, &name, (first, last)).to_string())?;
@@ -76,7 +81,10 @@ pub(super) fn run_seed_range(
     for command in commands {
         console.print_line(&format!("{}   {command}", console.paint.bold("again")))?;
     }
-    Ok(tally::exit_code(tally))
+    let Some(checks) = checks else { return Ok(tally::exit_code(tally)) };
+    let exit =
+        checks.print(|seed| format_rerun_command(&program, &name, seed, options), console)?;
+    Ok(exit.max_severity(tally::exit_code(tally)))
 }
 
 /// Runs several scenarios with the same seed.
@@ -101,7 +109,7 @@ pub(super) fn run_scenarios(
             false => format!("  {name:<width$}  {}", format_run_line(run, width + 2, paint)),
         })
     };
-    let tallies =
+    let (tallies, _) =
         run_sequentially(variants, &(seed..=seed), (&line, usize::MAX), options, console)?;
     let exits: Vec<Exit> = tallies.iter().map(tally::exit_code).collect();
     let failed = names.iter().zip(&exits).filter(|(_, exit)| **exit != Exit::Fine);
@@ -131,7 +139,14 @@ pub(super) fn run_repros(
     let mut exit = Exit::Fine;
     for (path, (subject, repro)) in paths.iter().zip(&repros) {
         let mut executor = Executor::new(*subject, console.clock, &mut *watchdog);
-        let repro_run = executor.run_without_history(repro.plan.clone(), None)?;
+        repro_file::warn_changed_files(*subject, repro, path, console);
+        let (clock, is_terminal) = (console.clock, console.err_is_terminal);
+        let show = show_on_stderr(console.err, is_terminal);
+        let mut progress =
+            RunProgress::for_programs(*subject, &repro.plan, clock, is_terminal, show);
+        let reader = progress.as_mut().map(|progress| progress as _);
+        let repro_run = executor.run_without_history(repro.plan.clone(), reader)?;
+        drop(progress);
         let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
         let run = stale.as_ref().map_or(&repro_run, |stale| stale.deciding_run(&repro_run));
         exit = exit.max_severity(run.judgement.into());
@@ -161,7 +176,7 @@ fn run_sequentially(
     (line, max_lines): (RunFormatter<'_>, usize),
     options: &RunArgs,
     console: &mut Console<'_>,
-) -> Result<Vec<Tally>, CliError> {
+) -> Result<(Vec<Tally>, Option<SeedChecks>), CliError> {
     let (sender, lines) = channel();
     let handler_timeout = options.handler_timeout()?;
     let host = SequentialHost {
@@ -170,6 +185,9 @@ fn run_sequentially(
         line,
         lines: sender,
         closed: AtomicBool::new(false),
+        err_is_terminal: console.err_is_terminal,
+        run_status: Mutex::default(),
+        checks: Mutex::new(options.check_determinism.then(SeedChecks::default)),
     };
     let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
     let space = RunSpace { lanes: variants.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
@@ -183,7 +201,13 @@ fn run_sequentially(
         if console.err_is_terminal {
             let progress = progress();
             let failed = progress.tallies.iter().map(|tally| tally.runs - tally.passed).sum();
-            console.show_progress(&tally::format_progress(failed, progress.runs, total_runs));
+            let mut status = tally::format_progress(failed, progress.runs, total_runs);
+            if let Some(run_status) = &*lock(&host.run_status) {
+                status = format!("{status} · {run_status}");
+            }
+            console.show_progress(&status);
+        } else if let Some(run_status) = lock(&host.run_status).take() {
+            console.eprint_line(&run_status);
         }
     });
     printer.print_pending(console);
@@ -193,7 +217,13 @@ fn run_sequentially(
     if printer.received > max_lines {
         console.print_line(&format!("  and {} more", printer.received - max_lines))?;
     }
-    Ok(result?.tallies)
+    let checks = lock(&host.checks).take();
+    Ok((result?.tallies, checks))
+}
+
+/// A panic on the sweep's thread is reported by the sweep, so poisoning is ignored.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Prints result lines as the sweep produces them.
@@ -226,6 +256,11 @@ struct SequentialHost<'a> {
     lines: Sender<String>,
     /// Whether standard output has been closed by its reader.
     closed: AtomicBool,
+    err_is_terminal: bool,
+    /// The progress of the current run, for the thread that owns the console.
+    run_status: Mutex<Option<String>>,
+    /// Present with `--check-determinism`.
+    checks: Mutex<Option<SeedChecks>>,
 }
 
 impl SweepEnvironment for SequentialHost<'_> {
@@ -252,7 +287,21 @@ impl SweepEnvironment for SequentialHost<'_> {
         // Runs cannot overwrite each other's saved files, because `squall run` rejects
         // `config.keep` when there is more than one seed.
         executor.keep_next_run();
-        executor.run_without_history(plan, reader)
+        let show = |status: &str| {
+            *lock(&self.run_status) = (!status.is_empty()).then(|| status.to_string());
+        };
+        let mut progress =
+            RunProgress::for_programs(subject, &plan, self.clock, self.err_is_terminal, show);
+        let mut readers =
+            Readers::default().and(reader).and(progress.as_mut().map(|progress| progress as _));
+        let mut checks = lock(&self.checks);
+        let Some(checks) = checks.as_mut().filter(|checks| !checks.has_problem()) else {
+            return executor.run_without_history(plan, readers.as_reader());
+        };
+        let mut observer = Observer::default();
+        let run = executor.run(plan, readers.and(Some(&mut observer)).as_reader())?;
+        checks.check(&mut executor, &run, observer, self.handler_timeout);
+        Ok(run)
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {

@@ -7,7 +7,7 @@ use super::host::SweepHost;
 use super::recheck::{RecheckResults, ShardResult};
 use super::report::{ReportOptions, print_sweep_report};
 use super::shrinking::{Finalizer, ShrinkMode};
-use super::{NOT_DETERMINISTIC, github, output};
+use super::{github, output};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -57,7 +57,7 @@ pub(crate) fn merge(
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
     let paths = output::host_paths(&merged, &options.out, console);
-    let reproduced = copy_recorded_traces(&merged.groups, &rechecked, &dir)
+    let divergence = copy_recorded_traces(&merged.groups, &rechecked, &dir)
         .and_then(|others| output::write_results(catalogue, &merged, &others, &host, &paths));
     let dirs = options.dirs.iter().map(|name| shell_quote_path(name));
     let dirs = dirs.collect::<Vec<_>>().join(" ");
@@ -71,8 +71,8 @@ pub(crate) fn merge(
         console.eprint_line(&format!("squall: {}", to_single_line(remark)));
     }
     github::report_to_github(&merged, &report_options, &paths, console)?;
-    if !reproduced? || rechecked.diverged {
-        console.eprint_line(NOT_DETERMINISTIC);
+    if let Some(cause) = divergence?.as_ref().or(rechecked.divergence.as_ref()) {
+        cause.report_divergence(console);
         return Ok(exit.max_severity(Exit::Nondeterministic));
     }
     Ok(exit)

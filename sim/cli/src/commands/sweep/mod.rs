@@ -44,8 +44,6 @@ const DEFAULT_SEEDS: RangeInclusive<u64> = 0..=999;
 /// How often the summary file is updated during a sweep.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(1);
 
-const NOT_DETERMINISTIC: &str = "squall: not deterministic: a second run diverged";
-
 impl From<OutputDirError> for CliError {
     fn from(error: OutputDirError) -> CliError {
         CliError::Usage(error.to_string())
@@ -107,11 +105,11 @@ pub(crate) fn sweep(
     let summary = summary_builder.build_summary(&progress, finished, state);
     let paths = output::host_paths(&summary, &options.out, console);
     let written = output::write_results(catalogue, &summary, &summary.groups, &host, &paths);
-    let written = written.and_then(|reproduced| {
+    let written = written.and_then(|divergence| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
             baseline::write_baseline(path, known, &summary.groups)?;
         }
-        Ok(reproduced)
+        Ok(divergence)
     });
     let command = options.format_rerun_command(&console.program);
     let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
@@ -122,9 +120,9 @@ pub(crate) fn sweep(
     }
     github::report_to_github(&summary, &report_options, &paths, console)?;
     // Check for write errors only now, so that the findings are printed even if writing failed.
-    if !written? {
+    if let Some(cause) = written? {
         console.flush()?;
-        console.eprint_line(NOT_DETERMINISTIC);
+        cause.report_divergence(console);
         return Ok(Exit::Nondeterministic);
     }
     Ok(match state {

@@ -9,6 +9,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::host::paths::HostPaths;
+use crate::ops::determinism::Cause;
 use serde_json::{Value, json};
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
@@ -79,46 +80,49 @@ pub(super) fn host_paths(summary: &Summary, out: &str, console: &Console<'_>) ->
     HostPaths::new(console).with_inputs(scenarios).with_inputs([out])
 }
 
-/// Writes the traces of the `traced` groups, then the reports and the summary. Returns true if
-/// every traced run reproduced its recorded result.
+/// Writes the traces of the `traced` groups, then the reports and the summary. Returns the cause if
+/// a traced run did not reproduce its recorded result.
 pub(super) fn write_results(
     catalogue: &Catalogue,
     summary: &Summary,
     traced: &[Finding],
     host: &SweepHost<'_>,
     paths: &HostPaths,
-) -> Result<bool, CliError> {
+) -> Result<Option<Cause>, CliError> {
     let dir = host.dir;
     if let Some(message) = dir.first_write_error() {
         return Err(CliError::Usage(message));
     }
-    let mut reproduced = true;
+    let mut divergence = None;
     for group in traced {
-        reproduced &= write_trace(catalogue, dir, group, host)?;
+        divergence = divergence.or(write_trace(catalogue, dir, group, host)?);
     }
     let mut coverage = coverage_json(summary).to_string();
     coverage.push('\n');
     dir.write("coverage.json", coverage.as_bytes())?;
     dir.write("junit.xml", paths.redact(&super::junit::format_junit_report(summary)).as_bytes())?;
     dir.write_summary(summary)?;
-    Ok(reproduced)
+    Ok(divergence)
 }
 
-/// Reruns a failure group's plan and writes the trace. Returns true if the run reproduced the
-/// recorded signature and event count.
+/// Reruns a failure group's plan and writes the trace. Returns the cause if the run did not
+/// reproduce the recorded signature and event count.
 fn write_trace(
     catalogue: &Catalogue,
     dir: &OutputDir,
     group: &Finding,
     host: &SweepHost<'_>,
-) -> Result<bool, CliError> {
+) -> Result<Option<Cause>, CliError> {
     let plan = dir.read_repro(&group.stem)?.plan;
-    let Some(subject) = catalogue.subject(&plan.scenario.protocol) else { return Ok(false) };
+    let Some(subject) = catalogue.subject(&plan.scenario.protocol) else {
+        return Ok(Some(Cause::default()));
+    };
     let path = dir.file_path(&format!("{}.trace", group.stem));
     let mut executor = Executor::new(subject, host.clock, host.watchdog(0));
     let run = executor.write_trace(plan, &path, None)?;
-    Ok(run.signature().as_ref() == Some(&group.signature)
-        && run.report.outcome.events == group.events)
+    let reproduced = run.signature().as_ref() == Some(&group.signature)
+        && run.report.outcome.events == group.events;
+    Ok((!reproduced).then(|| Cause::find(subject, Some(&run.report.outcome))))
 }
 
 fn coverage_json(summary: &Summary) -> Value {

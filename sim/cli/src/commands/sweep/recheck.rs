@@ -6,6 +6,7 @@ use super::rerun_saved_repros;
 use super::shrinking::sample_stem;
 use crate::catalogue::Catalogue;
 use crate::host::exit::CliError;
+use crate::ops::determinism::Cause;
 use crate::ops::repro_file;
 use crate::output::formatting::format_count;
 use squall_explore::repro::Repro;
@@ -29,8 +30,8 @@ pub(super) struct RecheckResults<'a> {
     pub(super) changed: Vec<(&'a Repro, PathBuf)>,
     /// Messages that describe how each changed run differs from its recording.
     pub(super) warnings: Vec<String>,
-    /// Whether rerunning the same repro twice gave different results.
-    pub(super) diverged: bool,
+    /// Set if rerunning the same repro twice gave different results.
+    pub(super) divergence: Option<Cause>,
 }
 
 impl ShardResult<'_> {
@@ -125,7 +126,7 @@ impl<'a> RecheckResults<'a> {
             return Ok(());
         }
         if executor.first_difference(run)?.is_some() {
-            self.diverged = true;
+            self.divergence = Some(Cause::find(executor.subject(), Some(&run.report.outcome)));
         } else {
             self.warnings.extend(changes.iter().map(|change| format!("{file}: {change}")));
         }

@@ -288,6 +288,21 @@ impl Document {
         result.map_err(|error| self.locate_deserialize_error(&error, &steps))
     }
 
+    /// Returns true if the document sets a key, given as the path of its tables and its name.
+    #[must_use]
+    pub fn has_key(&self, path: &[&str]) -> bool {
+        let steps: Vec<PathSegment> = path.iter().map(|key| (*key).into()).collect();
+        self.root.get_path(&steps).is_some()
+    }
+
+    /// Returns an error that points to a key, or to the nearest table above it that the document
+    /// has.
+    #[must_use]
+    pub fn error_at(&self, path: &[&str], message: String) -> ScenarioError {
+        let steps: Vec<PathSegment> = path.iter().map(|key| (*key).into()).collect();
+        self.error(&steps, message)
+    }
+
     /// Like [`Document::config`], but the keys of the table at `steps` override those of
     /// `[config]`.
     ///

@@ -39,12 +39,14 @@ struct ActiveRestart {
     restart: Restart,
     /// Nodes that have not been stopped yet.
     waiting: VecDeque<NodeId>,
-    /// Nodes that are currently stopped.
+    /// Nodes that are stopped or shutting down.
     down: Vec<NodeId>,
 }
 
-/// The alarm value that stops the next node. Any other value is the index of a node to boot.
+/// The alarm value that stops the next node. The index of a node boots that node.
 const STOP_NEXT_ALARM: u32 = u32::MAX;
+/// Added to the index of a node in the alarm that reports that it has shut down by itself.
+const STOPPED_ALARM: u32 = 1 << 30;
 
 impl FaultBehaviour for Restart {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
@@ -80,16 +82,26 @@ impl ActiveRestart {
     fn stop_next_node(&mut self, cx: &mut FaultContext<'_>) {
         while let Some(node) = self.waiting.pop_front() {
             self.down.push(node);
-            let down = cx.effect_stream.span(self.restart.down);
             cx.system.configure(node, &self.restart.config);
-            cx.system.stop(node, cx.cause);
-            cx.system.hold(node, cx.fault_index);
-            cx.set_alarm(down, node.raw());
-            if let Some(gap) = self.restart.gap
-                && !self.waiting.is_empty()
-            {
-                return cx.set_alarm(gap, STOP_NEXT_ALARM);
+            if !cx.system.request_stop(node, cx.fault_index, STOPPED_ALARM + node.raw(), cx.cause) {
+                cx.system.stop(node, cx.cause);
+                cx.system.hold(node, cx.fault_index);
+                self.on_stopped(node, cx);
             }
+            if self.restart.gap.is_some() {
+                return;
+            }
+        }
+    }
+
+    /// Schedules the boot of a node that is down, and the shutdown of the next one.
+    fn on_stopped(&mut self, node: NodeId, cx: &mut FaultContext<'_>) {
+        let down = cx.effect_stream.span(self.restart.down);
+        cx.set_alarm(down, node.raw());
+        if let Some(gap) = self.restart.gap
+            && !self.waiting.is_empty()
+        {
+            cx.set_alarm(gap, STOP_NEXT_ALARM);
         }
     }
 }
@@ -98,6 +110,10 @@ impl ActiveFault for ActiveRestart {
     fn on_alarm(&mut self, alarm: u32, cx: &mut FaultContext<'_>) -> bool {
         if alarm == STOP_NEXT_ALARM {
             self.stop_next_node(cx);
+            return false;
+        }
+        if let Some(index) = alarm.checked_sub(STOPPED_ALARM) {
+            self.on_stopped(NodeId::node(index), cx);
             return false;
         }
         let node = NodeId::node(alarm);

@@ -127,6 +127,12 @@ pub trait System {
     }
     /// Gracefully stops the node if it is running. All of its writes are preserved.
     fn stop(&mut self, node: NodeId, cause: EventId);
+    /// Asks a node to shut down by itself. Once it is down, it is held for `fault`, which gets
+    /// `alarm`. Returns false if the node cannot do that, as the default implementation does.
+    fn request_stop(&mut self, node: NodeId, fault: u32, alarm: u32, cause: EventId) -> bool {
+        let _ = (node, fault, alarm, cause);
+        false
+    }
     /// Pauses the node if it is running.
     fn pause(&mut self, node: NodeId, cause: EventId);
     /// Keeps a node down or paused until [`System::release`] is called.

@@ -122,7 +122,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 let responses = own.filter_map(Operation::answer);
                 let generated = P::Model::generate_after(kind, &mut source, responses);
                 let history = &self.operations.history;
-                Some((P::adapt_operation(&self.config, generated, client + 1, history), Some(kind)))
+                let adapted =
+                    self.host.adapt_operation(&self.config, generated, client + 1, history);
+                Some((adapted, Some(kind)))
             }
         }
     }

@@ -102,7 +102,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.probe_recovery(&probes, class.template, limit, observe)
             };
             if let Some(outage) = outage {
-                self.core.report_outage((name, &class), since, outage, (probes.last_error)());
+                self.core.report_outage((name, &class), since, outage, self.host.last_error());
                 if self.core.extension.failure.as_ref().is_some_and(|it| it.property == SERVES) {
                     return;
                 }

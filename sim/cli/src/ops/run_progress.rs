@@ -1,0 +1,144 @@
+//! Shows how far a slow run of real programs has advanced in simulated time.
+
+use crate::host::console::write_progress;
+use crate::output::formatting::format_duration;
+use squall_engine::event::Event;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use squall_engine::trace::{Reader, RunState};
+use std::io::Write;
+use std::time::Duration;
+
+/// Runs that end sooner show no progress on a terminal.
+const TERMINAL_DELAY: Duration = Duration::from_secs(3);
+const TERMINAL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval between lines when stderr is not a terminal.
+const LINE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// A reader that periodically passes a status line to `show`, and an empty line when it is dropped.
+pub(crate) struct RunProgress<'a, F: FnMut(&str)> {
+    clock: &'a dyn Fn() -> Duration,
+    show: F,
+    seed: u64,
+    duration_ns: u64,
+    interval: Duration,
+    next_update: Duration,
+    has_shown: bool,
+}
+
+impl<'a, F: FnMut(&str)> RunProgress<'a, F> {
+    /// Returns `None` for Rust nodes, whose runs are short and are slowed down by any reader.
+    pub(crate) fn for_programs(
+        subject: &dyn Subject,
+        plan: &Plan,
+        clock: &'a dyn Fn() -> Duration,
+        is_terminal: bool,
+        show: F,
+    ) -> Option<Self> {
+        let duration_ns = plan.scenario.duration.as_nanos();
+        subject
+            .starts_programs()
+            .then(|| Self::new(plan.seed, duration_ns, clock, is_terminal, show))
+    }
+
+    fn new(
+        seed: u64,
+        duration_ns: u64,
+        clock: &'a dyn Fn() -> Duration,
+        is_terminal: bool,
+        show: F,
+    ) -> Self {
+        let (delay, interval) = if is_terminal {
+            (TERMINAL_DELAY, TERMINAL_INTERVAL)
+        } else {
+            (LINE_INTERVAL, LINE_INTERVAL)
+        };
+        let next_update = clock() + delay;
+        RunProgress { clock, show, seed, duration_ns, interval, next_update, has_shown: false }
+    }
+
+    fn update(&mut self, simulated_ns: u64) {
+        let now = (self.clock)();
+        if now < self.next_update {
+            return;
+        }
+        self.next_update = now + self.interval;
+        self.has_shown = true;
+        // Final reads can continue past the scenario's duration.
+        let simulated = format_duration(simulated_ns.min(self.duration_ns));
+        let duration = format_duration(self.duration_ns);
+        (self.show)(&format!("seed {}: {simulated} of {duration} simulated", self.seed));
+    }
+}
+
+impl<F: FnMut(&str)> Reader for RunProgress<'_, F> {
+    fn wants_text(&self) -> bool {
+        false
+    }
+
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
+    fn event(&mut self, event: &Event, _: &dyn RunState) {
+        self.update(event.at.as_nanos());
+    }
+}
+
+impl<F: FnMut(&str)> Drop for RunProgress<'_, F> {
+    fn drop(&mut self) {
+        if self.has_shown {
+            (self.show)("");
+        }
+    }
+}
+
+/// Returns a `show` function that rewrites one line on a terminal and appends lines otherwise.
+pub(crate) fn show_on_stderr(err: &mut dyn Write, is_terminal: bool) -> impl FnMut(&str) {
+    move |status| {
+        if is_terminal {
+            write_progress(err, status);
+        } else if !status.is_empty() {
+            let _ = writeln!(err, "{status}");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    const SECOND: u64 = 1_000_000_000;
+
+    /// Returns stderr of a 10 s run whose n-th simulated second ends at the n-th wall time.
+    fn stderr_of_run(is_terminal: bool, wall_ms: &[u64]) -> String {
+        let (now, mut err) = (Cell::new(Duration::ZERO), Vec::new());
+        let clock = || now.get();
+        let show = show_on_stderr(&mut err, is_terminal);
+        let mut progress = RunProgress::new(7, 10 * SECOND, &clock, is_terminal, show);
+        for (second, wall_ms) in (1..).zip(wall_ms) {
+            now.set(Duration::from_millis(*wall_ms));
+            progress.update(second * SECOND);
+        }
+        drop(progress);
+        String::from_utf8(err).expect("progress is UTF-8")
+    }
+
+    #[test]
+    fn terminal_shows_one_line_after_a_delay_and_clears_it() {
+        assert_eq!(stderr_of_run(true, &[100, 2_900]), "");
+        assert_eq!(
+            stderr_of_run(true, &[100, 3_000, 3_100, 3_200]),
+            "\r\x1b[2Kseed 7: 2 s of 10 s simulated\r\x1b[2Kseed 7: 4 s of 10 s simulated\r\x1b[2K"
+        );
+    }
+
+    #[test]
+    fn log_gets_a_line_every_30_seconds() {
+        assert_eq!(
+            stderr_of_run(false, &[29_000, 30_000, 59_000, 60_000]),
+            "seed 7: 2 s of 10 s simulated\nseed 7: 4 s of 10 s simulated\n"
+        );
+    }
+}

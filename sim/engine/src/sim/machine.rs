@@ -1,0 +1,77 @@
+//! Runs the machine of a real program while the program is paused or down. See
+//! [`MachineInput`]. Nothing here is used for nodes that are Rust values.
+
+use super::core::Core;
+use super::{InFlight, Scheduled, Sim};
+use crate::api::decider::Decider;
+use crate::api::event::EventKind;
+use crate::api::host::{Host, MessageOf};
+use crate::api::machine::{MachineClock, MachineInput};
+use crate::api::protocol::Protocol;
+use crate::base::ids::{EventId, NodeId};
+use crate::base::units::Span;
+
+impl Core {
+    /// Schedules a wake-up of the node's machine, after it was paused or resumed or its clock was
+    /// changed.
+    pub(super) fn wake_machine(&mut self, node: usize) {
+        if self.declared.readiness {
+            let entry = self.schedule(self.now, Scheduled::Machine { node: node as u32 });
+            self.nodes[node].machine_entry = Some(entry);
+        }
+    }
+}
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    pub(super) const HAS_MACHINES: bool = P::PROCESSES.is_some();
+
+    /// Delivers a message to the machine of a node that is not running. Returns false if the
+    /// message is for the program, or if the machine has no power.
+    pub(super) fn deliver_to_machine(&mut self, node: usize, envelope: u32) -> bool {
+        let InFlight { to, ref message, .. } = *self.messages.get(envelope);
+        if self.core.nodes[node].is_running() || !self.host.machine_receives(to, message) {
+            return false;
+        }
+        let message = self.take_message(envelope);
+        let event = self.emit_delivery(&message);
+        self.run_machine(to, MachineInput::Message(message.message), event);
+        true
+    }
+
+    pub(super) fn handle_machine_entry(&mut self, node: usize, entry: u64) {
+        let state = &mut self.core.nodes[node];
+        let Some(processes) = P::PROCESSES else { return };
+        if state.machine_entry.take_if(|current| *current == entry).is_none() || state.booting {
+            return;
+        }
+        if state.is_running() {
+            return self.arm_timer(node, (processes.wake_timer)(), Span::ZERO, EventId::BEGINNING);
+        }
+        let id = state.env.id;
+        let text = self.core.text_enabled.then(|| "Wake".into());
+        let event = self.core.emit(Some(id), EventKind::Timer, EventId::BEGINNING, (), text);
+        self.run_machine(id, MachineInput::Wake, event);
+    }
+
+    pub(super) fn run_machine(
+        &mut self,
+        id: NodeId,
+        input: MachineInput<MessageOf<P>>,
+        event: EventId,
+    ) {
+        let now = self.core.now;
+        let clock = &self.core.nodes[id.index()].env.clock;
+        let readings = MachineClock { now: clock.now(now), wall: clock.wall(now) };
+        let output = self.host.run_machine(id, readings, input);
+        let due = output.wake_after.map(|after| clock.due(readings.now + after).max(now));
+        let entry = due.map(|at| self.core.schedule(at, Scheduled::Machine { node: id.raw() }));
+        self.core.nodes[id.index()].machine_entry = entry;
+        self.core.stats.writes_lost += output.writes_lost;
+        if let Some(note) = &output.note {
+            self.core.annotate(event, note);
+        }
+        for (to, message) in output.sends {
+            self.send_message(id, to, message, event);
+        }
+    }
+}

@@ -1,0 +1,85 @@
+//! Emulates the instructions that expose the host's time or processor. They raise SIGSEGV.
+
+use super::{Call, Registers};
+use std::arch::x86_64::{__cpuid_count, CpuidResult};
+use std::collections::BTreeMap;
+
+/// `arch_prctl(ARCH_SET_CPUID, 0)`. Fails on processors without CPUID faulting.
+pub(crate) const TRAP_CPUID: Call =
+    Call { number: libc::SYS_arch_prctl, arguments: [0x1012, 0, 0, 0, 0, 0] };
+
+/// Time-stamp counter ticks per nanosecond.
+const TICKS: u64 = 2;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Instruction {
+    Rdtsc,
+    Rdtscp,
+    Cpuid,
+}
+
+impl Instruction {
+    pub(crate) fn decode(code: &[u8]) -> Option<Instruction> {
+        match code {
+            [0x0f, 0x31, ..] => Some(Instruction::Rdtsc),
+            [0x0f, 0x01, 0xf9, ..] => Some(Instruction::Rdtscp),
+            [0x0f, 0xa2, ..] => Some(Instruction::Cpuid),
+            _ => None,
+        }
+    }
+
+    /// Returns the registers after the instruction. `cache` holds the results of `cpuid`, which is
+    /// slow in a virtual machine.
+    pub(crate) fn emulate(
+        self,
+        mut registers: Registers,
+        monotonic: u64,
+        cache: &mut BTreeMap<(u32, u32), [u32; 4]>,
+    ) -> Registers {
+        if let Instruction::Cpuid = self {
+            let key = (registers.get(libc::RAX) as u32, registers.get(libc::RCX) as u32);
+            let values = *cache.entry(key).or_insert_with(|| cpuid(key.0, key.1));
+            for (register, value) in [libc::RAX, libc::RBX, libc::RCX, libc::RDX].iter().zip(values)
+            {
+                registers.set(*register, value.into());
+            }
+            return registers.advanced(2);
+        }
+        let ticks = monotonic.wrapping_mul(TICKS);
+        registers.set(libc::RAX, ticks & 0xffff_ffff);
+        registers.set(libc::RDX, ticks >> 32);
+        if let Instruction::Rdtsc = self {
+            return registers.advanced(2);
+        }
+        registers.set(libc::RCX, 0);
+        registers.advanced(3)
+    }
+}
+
+/// The host's answer without the core's id and without features that are not deterministic.
+fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
+    const RDRAND: u32 = 1 << 30;
+    const RDSEED: u32 = 1 << 18;
+    const TRANSACTIONS: u32 = 1 << 4 | 1 << 11;
+    const RDPID: u32 = 1 << 22;
+    let CpuidResult { eax, ebx, ecx, edx } = __cpuid_count(leaf, subleaf);
+    match (leaf, subleaf) {
+        (1, _) => [eax, ebx & 0x00ff_ffff, ecx & !RDRAND, edx],
+        (7, 0) => [eax, ebx & !(RDSEED | TRANSACTIONS), ecx & !RDPID, edx],
+        (0xb | 0x1f, _) => [eax, ebx, ecx, 0],
+        (0x8000_001e, _) => [0, ebx & !0xff, ecx & !0xff, edx],
+        _ => [eax, ebx, ecx, edx],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cpuid_hides_hardware_randomness_and_the_core() {
+        let [_, ebx, ecx, _] = cpuid(1, 0);
+        assert_eq!((ebx >> 24, ecx >> 30 & 1), (0, 0));
+        assert_eq!(cpuid(0, 0)[1], __cpuid_count(0, 0).ebx);
+    }
+}

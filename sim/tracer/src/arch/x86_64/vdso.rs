@@ -1,0 +1,155 @@
+//! Lets programs read virtual time without a syscall: the functions of the vDSO jump to code that
+//! reads a page shared with the tracer.
+
+#![expect(unsafe_code, reason = "assembly source and a shared mapping")]
+
+use crate::error::{During, Error};
+use crate::ipc::Clock;
+use elf::ElfBytes;
+use elf::endian::LittleEndian;
+use procfs_core::FromRead;
+use procfs_core::process::{MMapPath, MemoryMaps};
+use rustix::mm::{MapFlags, ProtFlags, mmap, munmap};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
+use std::ptr::NonNull;
+use std::sync::atomic::AtomicI64;
+use std::sync::atomic::Ordering::Relaxed;
+
+const PAGE: usize = 4096;
+/// The bytes reserved for each function in `vdso.s`.
+const SLOT: usize = 128;
+/// The replaced functions, in the order of their slots.
+const FUNCTIONS: [&str; 5] = [
+    "__vdso_clock_gettime",
+    "__vdso_gettimeofday",
+    "__vdso_time",
+    "__vdso_getcpu",
+    "__vdso_getrandom",
+];
+/// How often a node may read its clocks before that counts as polling.
+const READ_BUDGET: i64 = 20_000;
+
+// Indices of the words in the clock page. A clock is seconds, followed by nanoseconds.
+const WALL: usize = 0;
+const MONOTONIC: usize = 2;
+const MICROSECONDS: usize = 4;
+const BUDGET: usize = 5;
+
+std::arch::global_asm!(
+    include_str!("vdso.s"),
+    slot = const SLOT,
+    wall = const WALL * 8,
+    monotonic = const MONOTONIC * 8,
+    microseconds = const MICROSECONDS * 8,
+    budget = const BUDGET * 8,
+    wall_clocks = const 1 << libc::CLOCK_REALTIME | 1 << libc::CLOCK_REALTIME_COARSE
+        | 1 << libc::CLOCK_TAI,
+    monotonic_clocks = const 1 << libc::CLOCK_MONOTONIC | 1 << libc::CLOCK_MONOTONIC_RAW
+        | 1 << libc::CLOCK_MONOTONIC_COARSE | 1 << libc::CLOCK_BOOTTIME,
+    clock_gettime = const libc::SYS_clock_gettime,
+    gettimeofday = const libc::SYS_gettimeofday,
+    time = const libc::SYS_time,
+    enosys = const libc::ENOSYS,
+);
+
+unsafe extern "C" {
+    safe static squall_vdso_code: [u8; SLOT * FUNCTIONS.len()];
+}
+
+/// The tracer's mapping of a node's clock page.
+#[derive(Debug)]
+pub(crate) struct ClockPage(NonNull<[AtomicI64; BUDGET + 1]>);
+
+impl ClockPage {
+    /// The size of the file that programs map: the clock page and the code.
+    pub(crate) const FILE_SIZE: u64 = 2 * PAGE as u64;
+
+    pub(crate) fn new(file: &File) -> Result<ClockPage, Error> {
+        file.write_all_at(&squall_vdso_code, PAGE as u64).during("write the clock page")?;
+        let access = ProtFlags::READ | ProtFlags::WRITE;
+        // SAFETY: The kernel chooses an unused address.
+        let page = unsafe { mmap(std::ptr::null_mut(), PAGE, access, MapFlags::SHARED, file, 0) };
+        let page = NonNull::new(page.during("map the clock page")?.cast());
+        Ok(ClockPage(page.expect("mmap does not return null")))
+    }
+
+    fn words(&self) -> &[AtomicI64; BUDGET + 1] {
+        // SAFETY: The page is mapped until `drop`, and is accessed only through atomics.
+        unsafe { self.0.as_ref() }
+    }
+
+    pub(crate) fn set(&self, Clock { monotonic, wall }: Clock) {
+        const SECOND: u64 = 1_000_000_000;
+        let words = self.words();
+        for (index, nanos) in [(WALL, wall), (MONOTONIC, monotonic)] {
+            words[index].store((nanos / SECOND) as i64, Relaxed);
+            words[index + 1].store((nanos % SECOND) as i64, Relaxed);
+        }
+        words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
+        words[BUDGET].store(READ_BUDGET, Relaxed);
+    }
+
+    /// Uses up `reads` of the budget. If it is exhausted, renews it and returns true.
+    pub(crate) fn spend(&self, reads: i64) -> bool {
+        let budget = &self.words()[BUDGET];
+        let left = budget.load(Relaxed).saturating_sub(reads);
+        budget.store(if left < 0 { READ_BUDGET } else { left }, Relaxed);
+        left < 0
+    }
+}
+
+impl Drop for ClockPage {
+    fn drop(&mut self) {
+        // SAFETY: No reference to the page outlives `self`.
+        let _ = unsafe { munmap(self.0.as_ptr().cast(), PAGE) };
+    }
+}
+
+/// The offset in the vDSO and the slot of each replaced function.
+#[derive(Debug)]
+pub(crate) struct Vdso(Vec<(u64, usize)>);
+
+impl Vdso {
+    /// Reads the tracer's own vDSO, which is the same as that of every other process.
+    pub(crate) fn read() -> Result<Vdso, Error> {
+        let operation = "read the vDSO";
+        let maps = MemoryMaps::from_file("/proc/self/maps").during(operation)?;
+        let Some(map) = maps.iter().find(|map| map.pathname == MMapPath::Vdso) else {
+            return Ok(Vdso(Vec::new()));
+        };
+        let mut image = vec![0; (map.address.1 - map.address.0) as usize];
+        let memory = File::open("/proc/self/mem").during(operation)?;
+        memory.read_exact_at(&mut image, map.address.0).during(operation)?;
+        let elf = ElfBytes::<LittleEndian>::minimal_parse(&image).during(operation)?;
+        let tables = elf.dynamic_symbol_table().during(operation)?;
+        let (symbols, names) = tables.ok_or("it has no symbols").during(operation)?;
+        let functions = symbols.iter().filter_map(|symbol| {
+            let name = names.get(symbol.st_name as usize).ok()?;
+            Some((symbol.st_value, FUNCTIONS.iter().position(|function| *function == name)?))
+        });
+        Ok(Vdso(functions.collect()))
+    }
+
+    /// Returns the code to write into a process, with its addresses, given where the process has
+    /// mapped its vDSO and the clock file.
+    pub(crate) fn patches(&self, vdso: u64, clock: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
+        const MOV_RAX: [u8; 2] = [0x48, 0xb8];
+        const JMP_RAX: [u8; 2] = [0xff, 0xe0];
+        self.0.iter().map(move |(offset, slot)| {
+            let target = clock + (PAGE + slot * SLOT) as u64;
+            (vdso + offset, [&MOV_RAX[..], &target.to_le_bytes(), &JMP_RAX].concat())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_clock_functions_are_found_in_the_vdso() {
+        let Vdso(functions) = Vdso::read().unwrap();
+        assert!((0..4).all(|slot| functions.iter().any(|(_, found)| *found == slot)));
+    }
+}

@@ -1,0 +1,84 @@
+// Replacements for the functions of the vDSO. They are copied to the page after the clock page, so
+// `.Lclock` is the address of that page. Each read of a clock uses up part of a budget. When that
+// is exhausted, they make the syscall, so that a loop that waits for the clock lets time pass.
+.pushsection .rodata.squall_vdso, "a"
+.balign 16
+.globl squall_vdso_code
+.hidden squall_vdso_code
+squall_vdso_code:
+.Lstart:
+.set .Lclock, .Lstart - 4096
+
+// clock_gettime
+    cmp edi, 11
+    ja 3f
+    dec qword ptr [rip + .Lclock + {budget}]
+    js 3f
+    lea rax, [rip + .Lclock + {wall}]
+    mov ecx, {wall_clocks}
+    bt ecx, edi
+    jc 2f
+    lea rax, [rip + .Lclock + {monotonic}]
+    mov ecx, {monotonic_clocks}
+    bt ecx, edi
+    jnc 3f
+2:  mov rdx, [rax]
+    mov rcx, [rax + 8]
+    mov [rsi], rdx
+    mov [rsi + 8], rcx
+    xor eax, eax
+    ret
+3:  mov eax, {clock_gettime}
+    syscall
+    ret
+
+// gettimeofday
+.org .Lstart + {slot}
+    test rdi, rdi
+    jz 3f
+    dec qword ptr [rip + .Lclock + {budget}]
+    js 3f
+    mov rdx, [rip + .Lclock + {wall}]
+    mov rcx, [rip + .Lclock + {microseconds}]
+    mov [rdi], rdx
+    mov [rdi + 8], rcx
+    xor eax, eax
+    test rsi, rsi
+    jz 2f
+    mov [rsi], rax
+2:  ret
+3:  mov eax, {gettimeofday}
+    syscall
+    ret
+
+// time
+.org .Lstart + 2 * {slot}
+    dec qword ptr [rip + .Lclock + {budget}]
+    js 3f
+    mov rax, [rip + .Lclock + {wall}]
+    test rdi, rdi
+    jz 2f
+    mov [rdi], rax
+2:  ret
+3:  mov eax, {time}
+    syscall
+    ret
+
+// getcpu: always CPU 0 of NUMA node 0.
+.org .Lstart + 3 * {slot}
+    xor eax, eax
+    test rdi, rdi
+    jz 2f
+    mov [rdi], eax
+2:  test rsi, rsi
+    jz 3f
+    mov [rsi], eax
+3:  ret
+
+// getrandom: callers fall back to the syscall.
+.org .Lstart + 4 * {slot}
+    mov rax, -{enosys}
+    ret
+
+.org .Lstart + 5 * {slot}
+.popsection

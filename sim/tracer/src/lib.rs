@@ -1,0 +1,74 @@
+//! Runs unmodified Linux programs deterministically, in virtual time.
+//!
+//! A simulator starts a [`Tracer`] process for each run and sends it [requests](ipc::Request): a
+//! packet has arrived, time has passed, the power has failed. The tracer runs the node's threads
+//! until all of them are blocked, and responds with what they sent and printed. It knows nothing
+//! about the simulator.
+//!
+//! ```text
+//! simulator ── tracer ─┬─ init of n1 ── command ── …     each node has its own namespaces
+//!                      └─ init of n2 ── command ── …
+//! ```
+//!
+//! * **One thread runs at a time.** All others are in a ptrace stop, so the host's scheduler
+//!   decides nothing.
+//! * **No thread blocks in the kernel.** `syscall/table.rs` classifies every syscall, and a seccomp
+//!   filter traps all that do not pass through. A handler returns a result or the conditions to
+//!   wait for, and is called again when one of them may have changed.
+//! * **Objects with timers are emulated**: TCP and UDP sockets, epoll, timers, futexes. Pipes, Unix
+//!   sockets, signals and files are the kernel's.
+//! * **Files are on a tmpfs.** The tracer logs their changes and keeps the image that a power loss
+//!   would leave.
+//!
+//! The tracer is the simulator's own executable, whose `main` must call [`take_part`] first.
+
+#![cfg_attr(
+    not(all(target_os = "linux", target_arch = "x86_64")),
+    allow(dead_code, unused_imports)
+)]
+
+mod client;
+mod disk;
+mod error;
+pub mod ipc;
+mod net;
+mod random;
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+#[path = "arch/x86_64/mod.rs"]
+mod arch;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod keep;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod node;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod procfs;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod ptrace;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod sandbox;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod server;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod storage;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod syscall;
+
+pub use client::{Tracer, TracerHandle};
+pub use error::Error;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub use syscall::table::refused_syscalls;
+
+/// The only argument of a tracer process.
+const MARKER: &str = "--squall-tracer";
+
+/// Runs the tracer and returns its exit code if this process was started as one. Otherwise returns
+/// `None` immediately.
+#[must_use]
+pub fn take_part() -> Option<std::process::ExitCode> {
+    #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+    if std::env::args_os().nth(1).is_some_and(|argument| argument == MARKER) {
+        return Some(server::serve());
+    }
+    None
+}

@@ -1,0 +1,235 @@
+//! Calls the handler of a trapped syscall, and carries out what it decides.
+
+use super::Node;
+use super::process::{Suspension, Tid};
+use super::run::Turn;
+use super::scheduler::{Deadline, Interruption, Polling, Wait, WaitKey};
+use super::signals::{Dispositions, blocked_signals};
+use super::watch::Token;
+use crate::arch::Call;
+use crate::ptrace::{Failure, interrupts};
+use crate::syscall::{Action, Context, Progress, log, table};
+use std::fmt;
+
+/// After this many syscalls at one instant, the running thread sleeps for `OVERWORK_SLEEP`
+/// nanoseconds. So time passes even if threads never stop waking each other.
+const WORK_MAX: u64 = 20_000;
+const OVERWORK_SLEEP: u64 = 1_000_000;
+/// With shuffled threads, one in this many syscalls is preempted.
+const PREEMPTION_ODDS: u64 = 4;
+
+/// The kernel's codes for a syscall that is restarted after a handler with `SA_RESTART`, and for
+/// one that is restarted only if no handler runs.
+const ERESTARTSYS: i64 = 512;
+const ERESTARTNOHAND: i64 = 514;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Flow {
+    Continue,
+    EndTurn,
+}
+
+impl Node {
+    pub(super) fn enter_syscall(&mut self, tid: Tid, turn: &mut Turn) -> Result<Flow, Failure> {
+        let is_logged = self.shared.log.is_some();
+        let thread = self.thread_mut(tid);
+        let call = thread.tracee.enter_syscall()?;
+        if is_logged {
+            thread.unlogged = Some(log::format_call(&thread.tracee, call));
+            // These are trapped only for the log, which must not change the run.
+            if table::passes_through(call) {
+                return Ok(Flow::Continue);
+            }
+        }
+        interrupts::set_last_syscall(call.number);
+        (thread.call, thread.last_syscall) = (Some(call), call.number);
+        let restarted = thread.restart.take().filter(|(interrupted, _)| *interrupted == call);
+        thread.progress.deadline = restarted.and_then(|(_, deadline)| deadline);
+        if self.preempt(tid) {
+            return Ok(Flow::EndTurn);
+        }
+        self.handle_syscall(tid, turn)
+    }
+
+    /// Decides whether other threads run before a thread's syscall is handled.
+    fn preempt(&mut self, tid: Tid) -> bool {
+        self.work += 1;
+        if self.work > WORK_MAX {
+            self.work = 0;
+            self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
+            return true;
+        }
+        let preempts =
+            self.shared.settings.shuffle_threads && self.random.below(PREEMPTION_ODDS) == 0;
+        if preempts {
+            self.scheduler.enqueue(tid);
+        }
+        preempts
+    }
+
+    fn sleep(&mut self, tid: Tid, nanos: u64, wait: Wait) {
+        let deadline = Deadline::Monotonic(self.clock.monotonic + nanos);
+        self.scheduler.block(tid, wait.until(Some(deadline)));
+    }
+
+    pub(super) fn handle_syscall(&mut self, tid: Tid, turn: &mut Turn) -> Result<Flow, Failure> {
+        if self.must_poll_kernel {
+            self.poll_kernel();
+        }
+        let thread = self.thread_mut(tid);
+        let call = thread.call.take().expect("the thread is in a syscall");
+        let (pid, tracee) = (thread.pid, thread.tracee.clone());
+        let progress = std::mem::take(&mut thread.progress);
+        let mut cx = Context { node: self, tid, pid, tracee, call, progress };
+        let handled = table::dispatch(&mut cx);
+        let Context { tracee, progress, .. } = cx;
+        self.thread_mut(tid).tracee = tracee;
+        self.notify_sockets();
+        let action = match handled {
+            Ok(action) => action,
+            Err(Failure::Errno(errno)) => Action::Return(-i64::from(errno.raw_os_error())),
+            Err(failure) => return Err(failure),
+        };
+        match action {
+            Action::Return(result) => self.finish(tid, result),
+            Action::PassThrough if self.threads[&tid].tracee.is_at_entry() => Ok(Flow::Continue),
+            Action::PassThrough => {
+                let result = self.thread_mut(tid).tracee.execute_raw(call)?;
+                self.finish(tid, result)
+            }
+            Action::Block(wait) => self.block(tid, call, progress, wait),
+            Action::Polled { result, polls } => {
+                self.finish(tid, result)?;
+                self.count_polls(tid, polls, false, turn)
+            }
+            Action::Yield => {
+                self.finish(tid, 0)?;
+                self.count_polls(tid, 1, true, turn)
+            }
+            Action::Signalled { result, process, thread } => {
+                self.finish(tid, result)?;
+                self.scheduler.run_next(tid);
+                match process {
+                    Some(pid) => self.notice_signals(pid, thread)?,
+                    None => self.notice_all_signals()?,
+                }
+                turn.was_active = true;
+                Ok(Flow::EndTurn)
+            }
+            Action::ExitThread | Action::ExitProcess => {
+                self.log_outcome(tid, "?");
+                self.exit(tid, call, matches!(action, Action::ExitProcess))?;
+                Ok(Flow::EndTurn)
+            }
+            Action::Suspend => {
+                let thread = self.thread_mut(tid);
+                (thread.call, thread.suspension) = (Some(call), Some(Suspension::Exited));
+                Ok(Flow::EndTurn)
+            }
+        }
+    }
+
+    fn finish(&mut self, tid: Tid, result: i64) -> Result<Flow, Failure> {
+        self.log_outcome(tid, log::Outcome(result));
+        self.thread_mut(tid).tracee.finish(result)?;
+        Ok(Flow::Continue)
+    }
+
+    /// Blocks a thread, unless a signal interrupts its syscall.
+    fn block(
+        &mut self,
+        tid: Tid,
+        call: Call,
+        progress: Progress,
+        wait: Wait,
+    ) -> Result<Flow, Failure> {
+        let is_stopping = self.processes[&self.threads[&tid].pid].stopped;
+        let thread = self.thread_mut(tid);
+        if wait.interruption != Interruption::Never {
+            let (mut is_interrupted, mut is_caught) = (is_stopping, false);
+            if std::mem::take(&mut thread.signalled) || !wait.mask.is_null() {
+                let mut pending = thread.tracee.pending_signals()?;
+                if !pending.is_empty() {
+                    pending = pending.without(blocked_signals(&thread.tracee, wait.mask)?);
+                }
+                if !pending.is_empty() {
+                    let dispositions = Dispositions::read(&thread.tracee)?;
+                    is_interrupted |= !pending.without(dispositions.ignored).is_empty();
+                    is_caught = pending.intersects(dispositions.caught);
+                }
+            }
+            if is_interrupted && progress.transferred > 0 {
+                return self.finish(tid, progress.transferred as i64);
+            } else if is_interrupted {
+                thread.restart = (!is_caught).then_some((call, progress.deadline));
+                let restarts = wait.interruption == Interruption::Restartable;
+                let code = if restarts { ERESTARTSYS } else { ERESTARTNOHAND };
+                thread.tracee.interrupt(code, wait.mask)?;
+                self.log_outcome(tid, "? (interrupted)");
+                return Ok(Flow::Continue);
+            }
+        }
+        let is_first = !progress.has_blocked;
+        (thread.call, thread.polling) = (Some(call), Polling::default());
+        thread.progress = Progress { has_blocked: true, ..progress };
+        if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
+            self.log(tid, format_args!("{text} blocks"));
+        }
+        for (copy, events) in &wait.descriptors {
+            self.watch.add(copy, Token::Thread(tid), *events)?;
+        }
+        self.scheduler.block(tid, wait);
+        Ok(Flow::EndTurn)
+    }
+
+    /// Lets a thread that polls in vain continue, yield, or sleep until something happens.
+    fn count_polls(
+        &mut self,
+        tid: Tid,
+        polls: u32,
+        yields: bool,
+        turn: &mut Turn,
+    ) -> Result<Flow, Failure> {
+        let now = self.clock.monotonic;
+        let polling = &mut self.thread_mut(tid).polling;
+        let was_sleeping = polling.has_slept();
+        if let Some(nanos) = polling.count(polls, now) {
+            self.sleep(tid, nanos, Wait::new(Interruption::Fails).on(WaitKey::Activity));
+            // Two threads that only poll must not keep waking each other.
+            turn.was_active = false;
+            if !was_sleeping {
+                self.scheduler.wake_others(WaitKey::Activity, tid);
+            }
+        } else if yields {
+            self.poll_kernel();
+            self.scheduler.enqueue(tid);
+        } else {
+            return Ok(Flow::Continue);
+        }
+        Ok(Flow::EndTurn)
+    }
+
+    pub(crate) fn note_progress(&mut self, tid: Tid) {
+        self.thread_mut(tid).polling = Polling::default();
+    }
+
+    pub(super) fn log_native_result(&mut self, tid: Tid) -> Result<(), Failure> {
+        let result = self.threads[&tid].tracee.result()?;
+        self.log_outcome(tid, log::Outcome(result));
+        Ok(())
+    }
+
+    pub(super) fn log_outcome(&mut self, tid: Tid, outcome: impl fmt::Display) {
+        if self.shared.log.is_some()
+            && let Some(call) = self.thread_mut(tid).unlogged.take()
+        {
+            self.log(tid, format_args!("{call} = {outcome}"));
+        }
+    }
+
+    pub(super) fn log(&self, tid: Tid, text: fmt::Arguments<'_>) {
+        if let Some(log) = &self.shared.log {
+            log.borrow_mut().write(self.run_time, &self.boot.name, tid, text);
+        }
+    }
+}

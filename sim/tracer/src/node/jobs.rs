@@ -1,0 +1,147 @@
+//! The commands of a node: their standard streams, and how they start and end.
+
+use super::Node;
+use super::descriptors::{File, READABLE};
+use super::process::{Tid, read_status};
+use super::watch::Token;
+use crate::error::{During, Error};
+use crate::ipc::{Command, ExitStatus, JobId, Output, Stream};
+use crate::syscall::log::signal_name;
+use std::collections::{BTreeSet, VecDeque};
+use std::os::fd::OwnedFd;
+
+#[derive(Debug)]
+pub(super) struct Job {
+    first: Tid,
+    /// The wait status of the first process.
+    status: Option<i32>,
+    has_ended: bool,
+    /// Once the job is being terminated: the processes that have got SIGTERM.
+    terminated: Option<BTreeSet<Tid>>,
+    stdin: Option<OwnedFd>,
+    /// Input that does not fit into the pipe yet.
+    unwritten: VecDeque<u8>,
+    /// Writes are emulated, so the pipes only carry what is spliced into them.
+    outputs: [(Stream, OwnedFd); 2],
+}
+
+impl Node {
+    pub(super) fn spawn(&mut self, id: JobId, command: &Command) -> Result<(), Error> {
+        let sandbox = self.sandbox.as_mut().ok_or("the node is down").during("start a command")?;
+        let spawned = sandbox.spawn(command)?;
+        let outputs = [(Stream::Stdout, spawned.stdout), (Stream::Stderr, spawned.stderr)];
+        for (stream, pipe) in &outputs {
+            let stat = rustix::fs::fstat(pipe).during("inspect a pipe")?;
+            self.descriptions.known.insert((stat.st_dev, stat.st_ino), File::Output(id, *stream));
+            self.watch.add(pipe, Token::Output, READABLE)?;
+        }
+        let job = Job {
+            first: self.add_first_process(spawned.pid, id)?,
+            status: None,
+            has_ended: false,
+            terminated: None,
+            stdin: spawned.stdin,
+            unwritten: VecDeque::new(),
+            outputs,
+        };
+        self.jobs.insert(id, job);
+        Ok(())
+    }
+
+    pub(super) fn write_stdin(&mut self, job: JobId, bytes: &[u8]) {
+        if let Some(job) = self.jobs.get_mut(&job) {
+            job.unwritten.extend(bytes);
+        }
+        self.flush_stdin();
+    }
+
+    pub(super) fn flush_stdin(&mut self) {
+        for Job { stdin, unwritten, .. } in self.jobs.values_mut() {
+            while let Some(pipe) = stdin.as_ref().filter(|_| !unwritten.is_empty()) {
+                match rustix::io::write(pipe, unwritten.make_contiguous()) {
+                    Ok(count) => drop(unwritten.drain(..count)),
+                    Err(rustix::io::Errno::AGAIN) => break,
+                    Err(_) => unwritten.clear(),
+                }
+            }
+        }
+    }
+
+    pub(crate) fn add_output(&mut self, job: JobId, stream: Stream, bytes: Vec<u8>) {
+        match self.response.output.last_mut() {
+            Some(last) if (last.job, last.stream) == (job, stream) => last.bytes.extend(bytes),
+            _ => self.response.output.push(Output { job, stream, bytes }),
+        }
+    }
+
+    pub(crate) fn read_output_pipes(&mut self) {
+        let (mut buffer, mut chunks) = (vec![0; 1 << 16], Vec::new());
+        for (id, job) in &self.jobs {
+            for (stream, pipe) in &job.outputs {
+                while let Ok(count @ 1..) = rustix::io::read(pipe, &mut buffer) {
+                    chunks.push((*id, *stream, buffer[..count].to_vec()));
+                }
+            }
+        }
+        chunks.into_iter().for_each(|(job, stream, bytes)| self.add_output(job, stream, bytes));
+    }
+
+    /// Sends SIGTERM once to each process of a job whose parent is the node's init.
+    pub(super) fn terminate(&mut self, id: JobId) -> Result<(), Error> {
+        let (Some(job), Some(sandbox)) = (self.jobs.get_mut(&id), &self.sandbox) else {
+            return Ok(());
+        };
+        let terminated = job.terminated.get_or_insert_default();
+        for (pid, process) in self.processes.iter().filter(|(_, process)| process.job == id) {
+            if read_status(process.host_pid)?.ppid == sandbox.init_pid() && terminated.insert(*pid)
+            {
+                self.threads[pid].tracee.raise(libc::SIGTERM);
+            }
+        }
+        self.notice_all_signals()
+    }
+
+    /// Records that a process of a job has ended with a wait status.
+    pub(super) fn update_job(&mut self, id: JobId, pid: Tid, status: i32) -> Result<(), Error> {
+        let Some(job) = self.jobs.get_mut(&id).filter(|job| !job.has_ended) else { return Ok(()) };
+        if pid == job.first {
+            job.status.get_or_insert(status);
+        }
+        let Some(status) = job.status else { return Ok(()) };
+        if self.processes.values().any(|process| process.job == id) {
+            if job.terminated.is_some() {
+                return self.terminate(id);
+            } else if status == 0 {
+                // It has gone into the background.
+                return Ok(());
+            }
+        }
+        job.has_ended = true;
+        let status = if libc::WIFEXITED(status) {
+            ExitStatus::Code(libc::WEXITSTATUS(status) as u8)
+        } else {
+            ExitStatus::Signal(signal_name(libc::WTERMSIG(status)))
+        };
+        self.response.exits.push((id, status));
+        Ok(())
+    }
+
+    /// Kills all processes, and closes what they had open.
+    pub(crate) fn kill(&mut self) {
+        let Some(sandbox) = self.sandbox.take() else { return };
+        sandbox.kill();
+        while let Some(pid) = self.processes.keys().next().copied() {
+            self.remove_process(pid);
+        }
+        sandbox.wait();
+        self.storage.on_kill();
+        while let Some(id) = self.descriptions.all.keys().next().copied() {
+            self.release_description(id);
+        }
+        self.descriptions = Default::default();
+        self.jobs.clear();
+        self.fifo_writers.clear();
+        self.clock_page = None;
+        (self.shares_descriptor_tables, self.has_signal_driven_io) = (false, false);
+    }
+}

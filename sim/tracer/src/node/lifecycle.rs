@@ -1,0 +1,238 @@
+//! Follows threads and processes through `clone`, `exec` and `exit`.
+
+use super::Node;
+use super::dispatch::Flow;
+use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status};
+use super::scheduler::WaitKey;
+use super::timers::TimerKey;
+use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID};
+use crate::error::{During, Error};
+use crate::ipc::JobId;
+use crate::ptrace::{Failure, Ptr, Tracee, reap};
+use crate::sandbox::CLOCK_PATH;
+
+impl Node {
+    fn new_address_space(&mut self) -> AddressSpace {
+        self.address_spaces += 1;
+        AddressSpace(self.address_spaces)
+    }
+
+    /// Returns a thread's id in the node's pid namespace.
+    fn read_tid(&self, host_tid: i32) -> Result<Tid, Error> {
+        let ids = read_status(host_tid)?.nspid.unwrap_or_default();
+        let id = ids.get(self.shared.pid_namespace_depth).ok_or("it has none");
+        id.map(|id| Tid(*id)).during("read the id of a thread")
+    }
+
+    fn add_thread(&mut self, tid: Tid, pid: Tid, tracee: Tracee) {
+        self.process_mut(pid).threads.insert(tid);
+        self.threads.insert(tid, Thread::new(tracee, pid));
+        self.scheduler.enqueue(tid);
+    }
+
+    /// Adds the first process of a command, which is stopped at its `exec`.
+    pub(super) fn add_first_process(&mut self, host_pid: i32, job: JobId) -> Result<Tid, Error> {
+        let (pid, space) = (self.read_tid(host_pid)?, self.new_address_space());
+        self.processes.insert(pid, Process::new(host_pid, job, space, self.clock.monotonic)?);
+        self.add_thread(pid, pid, Tracee::new(host_pid));
+        match self.prepare_program(pid) {
+            Ok(()) => Ok(pid),
+            Err(Failure::Fatal(error)) => Err(error),
+            Err(failure) => Err(format!("{failure:?}")).during("prepare a program"),
+        }
+    }
+
+    /// Adds the thread or process that `tid` has just created. It runs after its creator.
+    pub(super) fn add_child(&mut self, tid: Tid, is_vfork: bool) -> Result<Flow, Failure> {
+        let Thread { ref tracee, pid, clone_flags, .. } = self.threads[&tid];
+        let tracee = Tracee::new(tracee.event_message()? as i32);
+        tracee.wait()?;
+        let child = self.read_tid(tracee.host_tid)?;
+        let has = |flag: i32| clone_flags & flag as u64 != 0;
+        if has(libc::CLONE_THREAD) {
+            self.add_thread(child, pid, tracee);
+            return Ok(Flow::Continue);
+        }
+        self.shares_descriptor_tables |= has(libc::CLONE_FILES);
+        let Process { job, address_space, .. } = self.processes[&pid];
+        let space = if has(libc::CLONE_VM) { address_space } else { self.new_address_space() };
+        let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
+        process.vfork_parent = is_vfork.then_some(tid);
+        self.processes.insert(child, process);
+        self.add_thread(child, child, tracee);
+        if !is_vfork {
+            return Ok(Flow::Continue);
+        }
+        self.thread_mut(tid).suspension = Some(Suspension::Vfork);
+        Ok(Flow::EndTurn)
+    }
+
+    fn release_vfork_parent(&mut self, pid: Tid) {
+        if let Some(parent) = self.process_mut(pid).vfork_parent.take()
+            && let Some(thread) = self.threads.get_mut(&parent)
+        {
+            thread.suspension = None;
+            self.scheduler.enqueue(parent);
+        }
+    }
+
+    /// Handles a successful `exec`, after which the thread is the only one of its process and has
+    /// the id that is returned.
+    pub(super) fn handle_exec(&mut self, tid: Tid) -> Result<Tid, Failure> {
+        self.log_outcome(tid, 0);
+        let (pid, space) = (self.threads[&tid].pid, self.new_address_space());
+        for old in std::mem::take(&mut self.process_mut(pid).threads) {
+            self.remove_thread(old);
+        }
+        let process = self.process_mut(pid);
+        process.files.clear();
+        process.threads.insert(pid);
+        process.address_space = space;
+        let tracee = Tracee::new(process.host_pid);
+        self.threads.insert(pid, Thread::new(tracee, pid));
+        self.timers.0.retain(|key, _| !matches!(key, TimerKey::Posix(owner, _) if *owner == pid));
+        self.note_closed_descriptors();
+        self.release_vfork_parent(pid);
+        self.prepare_program(pid)?;
+        Ok(pid)
+    }
+
+    /// Replaces a new program's sources of time and randomness.
+    fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
+        let (shared, random) = (self.shared.clone(), self.random.bytes(16));
+        self.thread_mut(pid).tracee.before_first_instruction(|tracee, registers| {
+            if !registers.is_64_bit() {
+                let reason = "only 64-bit programs are supported";
+                return Err(reason).during("execute a program").map_err(Failure::Fatal);
+            }
+            if let Some(address) = auxiliary_value(tracee, registers, libc::AT_RANDOM)? {
+                tracee.write_array(Ptr::new(address), &random)?;
+            }
+            tracee.execute_raw(TRAP_CPUID)?;
+            let Some(vdso) = auxiliary_value(tracee, registers, libc::AT_SYSINFO_EHDR)? else {
+                return Ok(());
+            };
+            let clock = match map_clock_file(tracee) {
+                // After a `chroot`, the program makes real syscalls instead.
+                Err(Failure::Errno(_)) => return hide_vdso(tracee, registers),
+                other => other?,
+            };
+            for (address, code) in shared.vdso.patches(vdso, clock) {
+                tracee.write_code(address, &code)?;
+            }
+            Ok(())
+        })
+    }
+
+    /// Lets the kernel execute a syscall that ends a thread or its process.
+    pub(super) fn exit(&mut self, tid: Tid, call: Call, ends_process: bool) -> Result<(), Failure> {
+        let Thread { ref mut tracee, pid, .. } = *self.thread_mut(tid);
+        if tracee.is_at_entry() {
+            tracee.resume(0, false)?;
+        } else {
+            tracee.execute_raw(call)?;
+        }
+        if ends_process {
+            return Err(Failure::Gone(None));
+        }
+        reap(tracee.host_tid);
+        self.remove_thread(tid);
+        let threads = &mut self.process_mut(pid).threads;
+        threads.remove(&tid);
+        if threads.len() == 1
+            && self.thread_mut(pid).suspension.take_if(|it| *it == Suspension::Exited).is_some()
+        {
+            self.scheduler.enqueue(pid);
+        }
+        crate::syscall::wake_after_exit(self);
+        Ok(())
+    }
+
+    fn remove_thread(&mut self, tid: Tid) {
+        let wait = self.scheduler.remove(tid);
+        self.watch.remove(wait);
+        self.threads.remove(&tid);
+    }
+
+    /// Waits until a dying process is gone, and removes it. Returns its job and its wait status.
+    pub(super) fn remove_process(&mut self, pid: Tid) -> (JobId, Option<i32>) {
+        self.release_vfork_parent(pid);
+        let process = self.processes.remove(&pid).expect("a process is removed once");
+        for file in process.files.values() {
+            if let super::File::Regular(file) = file {
+                self.storage
+                    .closed(crate::storage::FileKey { device: file.device, inode: file.inode });
+            }
+        }
+        for tid in process.threads {
+            if tid != pid {
+                reap(self.threads[&tid].tracee.host_tid);
+            }
+            self.remove_thread(tid);
+        }
+        self.timers.0.retain(|key, _| match key {
+            TimerKey::Interval(owner, _) | TimerKey::Posix(owner, _) => *owner != pid,
+            TimerKey::Descriptor(_) => true,
+        });
+        (process.job, reap(process.host_pid))
+    }
+
+    /// Handles the end of a process. `status` is that of a thread that has been reaped already.
+    pub(super) fn reap_process(&mut self, pid: Tid, status: Option<i32>) -> Result<(), Error> {
+        let (job, reported) = self.remove_process(pid);
+        self.note_closed_descriptors();
+        self.poll_kernel();
+        for key in [WaitKey::Child, WaitKey::Ipc, WaitKey::Activity] {
+            self.scheduler.wake(key);
+        }
+        crate::syscall::wake_after_exit(self);
+        self.update_job(job, pid, reported.or(status).unwrap_or(libc::SIGKILL))?;
+        self.notice_all_signals()
+    }
+}
+
+/// Finds an entry of the auxiliary vector, which follows the arguments and the environment on a
+/// new program's stack.
+fn find_auxiliary(
+    tracee: &Tracee,
+    registers: &Registers,
+    key: u64,
+) -> Result<Option<Ptr<u64>>, Failure> {
+    let stack = Ptr::<u64>::new(registers.stack_pointer());
+    let mut index = tracee.read(stack)? as usize + 2;
+    while tracee.read(stack.at(index))? != 0 {
+        index += 1;
+    }
+    let mut entry = stack.at(index + 1);
+    loop {
+        match tracee.read(entry)? {
+            libc::AT_NULL => return Ok(None),
+            found if found == key => return Ok(Some(entry)),
+            _ => entry = entry.at(2),
+        }
+    }
+}
+
+fn auxiliary_value(
+    tracee: &Tracee,
+    registers: &Registers,
+    key: u64,
+) -> Result<Option<u64>, Failure> {
+    find_auxiliary(tracee, registers, key)?.map(|entry| tracee.read(entry.at(1))).transpose()
+}
+
+fn hide_vdso(tracee: &Tracee, registers: &Registers) -> Result<(), Failure> {
+    let entry = find_auxiliary(tracee, registers, libc::AT_SYSINFO_EHDR)?;
+    entry.map_or(Ok(()), |entry| tracee.write(entry, &libc::AT_IGNORE))
+}
+
+fn map_clock_file(tracee: &mut Tracee) -> Result<u64, Failure> {
+    let path = tracee.scratch();
+    tracee.write_array(path, format!("{CLOCK_PATH}\0").as_bytes())?;
+    let fd = tracee.execute(libc::SYS_open, &[path.raw(), libc::O_RDWR as u64])? as u64;
+    let access = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
+    let arguments = [0, ClockPage::FILE_SIZE, access, libc::MAP_SHARED as u64, fd, 0];
+    let address = tracee.execute(libc::SYS_mmap, &arguments);
+    tracee.execute(libc::SYS_close, &[fd])?;
+    Ok(address? as u64)
+}

@@ -1,0 +1,261 @@
+//! A node: its machine, which survives kills and restarts, and the processes that run on it.
+
+mod descriptors;
+mod dispatch;
+mod epoll;
+mod jobs;
+mod lifecycle;
+mod process;
+mod run;
+mod scheduler;
+mod signals;
+mod timers;
+mod watch;
+
+pub(crate) use descriptors::{
+    Description, DescriptionId, File, Handle, HandleListener, Object, READABLE, RegularFile,
+    WRITABLE,
+};
+pub(crate) use epoll::{Epoll, EpollEvent, Interest};
+pub(crate) use process::{AddressSpace, Suspension, Tid};
+pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
+pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
+pub(crate) use watch::{Token, poll_now};
+
+use crate::arch::{ClockPage, Vdso};
+use crate::error::Error;
+use crate::ipc::{Boot, Clock, Input, JobId, Request, Response, Settings, Warning};
+use crate::net::Stack;
+use crate::ptrace::interrupts;
+use crate::random::Random;
+use crate::sandbox::{Host, Sandbox, Volumes};
+use crate::storage::Storage;
+use crate::syscall::log::SyscallLog;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// What all nodes of a run use.
+pub(crate) struct Shared {
+    pub(crate) settings: Settings,
+    pub(crate) host: Host,
+    pub(crate) filter: seccompiler::BpfProgram,
+    pub(crate) vdso: Vdso,
+    pub(crate) handles: HandleListener,
+    /// How many pid namespaces enclose that of a node.
+    pub(crate) pid_namespace_depth: usize,
+    pub(crate) log: Option<RefCell<SyscallLog>>,
+    /// The results of `cpuid`, by leaf and subleaf.
+    pub(crate) cpuid: RefCell<BTreeMap<(u32, u32), [u32; 4]>>,
+}
+
+pub(crate) struct Node {
+    pub(crate) shared: Rc<Shared>,
+    /// The settings of the latest boot.
+    pub(crate) boot: Boot,
+    pub(crate) clock: Clock,
+    run_time: u64,
+    pub(crate) random: Random,
+    pub(crate) network: Stack,
+    pub(crate) volumes: Volumes,
+    pub(crate) storage: Storage,
+    pub(crate) disk_full: bool,
+    /// The namespaces, from a boot until a kill or a power loss.
+    pub(crate) sandbox: Option<Sandbox>,
+    pub(crate) clock_page: Option<ClockPage>,
+    /// Changes with every power loss.
+    pub(crate) boot_id: [u64; 2],
+    has_power: bool,
+    /// Whether the next boot finds a new disk.
+    is_wiped: bool,
+
+    jobs: BTreeMap<JobId, jobs::Job>,
+    pub(crate) processes: BTreeMap<Tid, process::Process>,
+    pub(crate) threads: BTreeMap<Tid, process::Thread>,
+    pub(crate) scheduler: scheduler::Scheduler,
+    pub(crate) descriptions: descriptors::Descriptions,
+    pub(crate) timers: timers::Timers,
+    pub(crate) watch: watch::Watch,
+    /// How often each FIFO has been opened for writing, by the host's inode number.
+    pub(crate) fifo_writers: BTreeMap<u64, u64>,
+    address_spaces: u64,
+    /// Whether two processes have one descriptor table.
+    pub(crate) shares_descriptor_tables: bool,
+    /// Whether a descriptor has `O_ASYNC`, so that I/O can send signals.
+    pub(crate) has_signal_driven_io: bool,
+    /// Whether a handle may have been closed, which must be noticed before the next syscall.
+    must_poll_kernel: bool,
+    /// The work done since the node last let time pass, counted in syscalls.
+    pub(crate) work: u64,
+
+    response: Response,
+    warnings: BTreeSet<Warning>,
+}
+
+impl std::fmt::Debug for Node {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Node").field("name", &self.boot.name).finish_non_exhaustive()
+    }
+}
+
+impl Node {
+    /// Creates a machine without power.
+    pub(crate) fn new(shared: Rc<Shared>, boot: &Boot, clock: Clock) -> Result<Node, Error> {
+        let volumes = Volumes::create(&shared.host, boot)?;
+        Ok(Node {
+            boot: boot.clone(),
+            clock,
+            run_time: 0,
+            random: Random::new(boot.seed),
+            network: Stack::new(boot.address, shared.settings.tcp, boot.seed),
+            storage: Storage::new(volumes.disk(), volumes.memory(), shared.settings.disk, clock)?,
+            volumes,
+            disk_full: false,
+            sandbox: None,
+            clock_page: None,
+            boot_id: [0; 2],
+            has_power: false,
+            is_wiped: false,
+            jobs: BTreeMap::new(),
+            processes: BTreeMap::new(),
+            threads: BTreeMap::new(),
+            scheduler: scheduler::Scheduler::default(),
+            descriptions: descriptors::Descriptions::default(),
+            timers: timers::Timers::default(),
+            watch: watch::Watch::new()?,
+            fifo_writers: BTreeMap::new(),
+            address_spaces: 0,
+            shares_descriptor_tables: false,
+            has_signal_driven_io: false,
+            must_poll_kernel: false,
+            work: 0,
+            response: Response::default(),
+            warnings: BTreeSet::new(),
+            shared,
+        })
+    }
+
+    pub(crate) fn handle(&mut self, request: Request) -> Result<Response, Error> {
+        let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
+        if clock.monotonic != self.clock.monotonic {
+            self.work = 0;
+        }
+        (self.clock, self.run_time) = (clock, run_time);
+        interrupts::set_memory_limit(self.boot.limits.memory);
+        self.storage.advance(clock);
+        self.network.set_time(clock.monotonic);
+        if !inputs.is_empty() {
+            self.scheduler.wake(WaitKey::Activity);
+        }
+        for input in inputs {
+            self.apply(input)?;
+        }
+        if let Some(page) = self.clock_page.as_ref().filter(|_| !paused) {
+            page.set(clock);
+            self.set_disk_full(disk_full)?;
+            self.run_until_idle()?;
+        } else {
+            self.notify_sockets();
+        }
+        Ok(self.take_response(paused))
+    }
+
+    fn apply(&mut self, input: Input) -> Result<(), Error> {
+        match input {
+            Input::Boot(boot) => self.start(*boot)?,
+            Input::Spawn(job, command) => self.spawn(job, &command)?,
+            Input::Stdin(job, bytes) => self.write_stdin(job, &bytes),
+            Input::Terminate(job) => self.terminate(job)?,
+            Input::Kill => self.kill(),
+            Input::PowerLoss { survival, seed } => {
+                self.power_off()?;
+                self.response.lost = self.storage.lose_power(survival, seed)?;
+            }
+            Input::Wipe { backup } => {
+                self.power_off()?;
+                match backup {
+                    Some(age) => self.storage.restore_backup(age)?,
+                    None => self.is_wiped = true,
+                }
+            }
+            Input::Packet(packet) => self.network.receive(packet),
+            Input::SyncDone { id, ok } => {
+                self.storage.complete_sync(id, ok);
+                self.scheduler.wake(WaitKey::Sync(id));
+                self.scheduler.wake(WaitKey::Aio);
+            }
+            Input::Client(id, action) => self.network.client(id, action),
+        }
+        Ok(())
+    }
+
+    fn take_response(&mut self, paused: bool) -> Response {
+        let mut response = std::mem::take(&mut self.response);
+        response.clients = self.network.take_client_events();
+        response.packets = self.network.take_packets();
+        response.listening = self.network.take_listening();
+        response.connections = self.network.take_connections();
+        response.syncs = self.storage.take_started_syncs();
+        let timeouts =
+            [self.scheduler.next_timeout(self.clock), self.timers.next_timeout(self.clock)];
+        let deadlines = timeouts.into_iter().flatten().filter(|_| !paused);
+        // Far deadlines stand for "never", and would overflow the simulator's clock.
+        let deadlines = deadlines.filter(|nanos| *nanos < 1 << 60);
+        let deadlines = deadlines.map(|nanos| self.clock.monotonic + nanos);
+        response.wake = deadlines.chain(self.network.next_deadline()).min();
+        response
+    }
+
+    fn start(&mut self, boot: Boot) -> Result<(), Error> {
+        self.kill();
+        self.set_disk_full(false)?;
+        let shared = self.shared.clone();
+        self.random = Random::new(boot.seed);
+        if !std::mem::replace(&mut self.has_power, true) {
+            self.boot_id = [self.random.next(), self.random.next()];
+            self.network = Stack::new(boot.address, shared.settings.tcp, self.random.next());
+            self.network.set_time(self.clock.monotonic);
+        }
+        if std::mem::take(&mut self.is_wiped) {
+            self.volumes.reset_disk(&shared.host, &boot)?;
+            let (disk, memory) = (self.volumes.disk(), self.volumes.memory());
+            self.storage = Storage::new(disk, memory, shared.settings.disk, self.clock)?;
+        } else {
+            let changed = self.volumes.update(&shared.host, &boot)?;
+            self.storage.adopt(&changed)?;
+        }
+        let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;
+        self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
+        (self.sandbox, self.boot) = (Some(sandbox), boot);
+        Ok(())
+    }
+
+    fn power_off(&mut self) -> Result<(), Error> {
+        self.kill();
+        self.set_disk_full(false)?;
+        self.has_power = false;
+        self.network = Stack::new(self.boot.address, self.shared.settings.tcp, 0);
+        self.volumes.reset_memory(&self.shared.host, &self.boot)
+    }
+
+    fn set_disk_full(&mut self, full: bool) -> Result<(), Error> {
+        if std::mem::replace(&mut self.disk_full, full) != full {
+            self.volumes.set_full(full)?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn warn(&mut self, warning: Warning) {
+        if self.warnings.insert(warning.clone()) {
+            self.response.warnings.push(warning);
+        }
+    }
+
+    pub(crate) fn process_mut(&mut self, pid: Tid) -> &mut process::Process {
+        self.processes.get_mut(&pid).expect("a live thread has a process")
+    }
+
+    pub(crate) fn thread_mut(&mut self, tid: Tid) -> &mut process::Thread {
+        self.threads.get_mut(&tid).expect("the thread is alive")
+    }
+}

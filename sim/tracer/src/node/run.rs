@@ -1,0 +1,177 @@
+//! Runs the threads of a node, one at a time, until all of them are blocked.
+
+use super::Node;
+use super::dispatch::Flow;
+use super::process::Tid;
+use super::scheduler::WaitKey;
+use super::signals::Dispositions;
+use crate::arch::Instruction;
+use crate::error::{During, Error};
+use crate::ptrace::{Address, Failure, Stop, interrupts, wait_any};
+
+/// What has happened in a thread's turn so far.
+#[derive(Debug, Default)]
+pub(super) struct Turn {
+    /// The signal to deliver when the thread is resumed.
+    signal: i32,
+    /// Whether the thread did anything that a polling thread might be waiting for.
+    pub(super) was_active: bool,
+    /// Whether signals may be pending that no thread has been woken for.
+    has_seen_signals: bool,
+}
+
+impl Node {
+    pub(super) fn run_until_idle(&mut self) -> Result<(), Error> {
+        self.notify_sockets();
+        self.fire_timers()?;
+        self.scheduler.expire(self.clock);
+        let shuffles = self.shared.settings.shuffle_threads;
+        loop {
+            while let Some(tid) = self.scheduler.pick(shuffles.then_some(&mut self.random)) {
+                self.run_turn(tid)?;
+            }
+            self.flush_stdin();
+            self.poll_kernel();
+            if self.has_signal_driven_io {
+                self.notice_all_signals()?;
+            }
+            if !self.scheduler.has_runnable() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn run_turn(&mut self, tid: Tid) -> Result<(), Error> {
+        // While the thread is still in its wait queues, it keeps its description open.
+        if self.must_poll_kernel {
+            self.poll_kernel();
+        }
+        let wait = self.scheduler.unblock(tid);
+        self.watch.remove(wait);
+        let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
+        interrupts::set_last_syscall(self.threads[&tid].last_syscall);
+        match self.run_thread(tid, &mut turn) {
+            Ok(()) => {}
+            Err(Failure::Gone(status)) => self.reap_process(pid, status)?,
+            Err(Failure::Errno(errno)) => return Err(errno).during("trace a thread"),
+            Err(Failure::Fatal(error)) => return Err(error),
+        }
+        if turn.has_seen_signals {
+            self.notice_all_signals()?;
+        }
+        if turn.was_active {
+            self.scheduler.wake_others(WaitKey::Activity, tid);
+        }
+        self.release_lingering_descriptions();
+        self.notify_sockets();
+        Ok(())
+    }
+
+    fn run_thread(&mut self, mut tid: Tid, turn: &mut Turn) -> Result<(), Failure> {
+        if self.threads[&tid].call.is_some() && self.handle_syscall(tid, turn)? == Flow::EndTurn {
+            return Ok(());
+        }
+        turn.was_active = true;
+        loop {
+            let stop = self.resume(tid, std::mem::take(&mut turn.signal))?;
+            if interrupts::take_tick() {
+                self.check_host_limits(tid)?;
+            }
+            let flow = match stop {
+                Stop::Seccomp => self.enter_syscall(tid, turn)?,
+                Stop::Syscall => {
+                    self.log_native_result(tid)?;
+                    Flow::Continue
+                }
+                Stop::Clone { is_vfork } => self.add_child(tid, is_vfork)?,
+                Stop::Exec => {
+                    tid = self.handle_exec(tid)?;
+                    Flow::Continue
+                }
+                Stop::Group => {
+                    self.stop_thread(tid)?;
+                    Flow::EndTurn
+                }
+                Stop::Trap => {
+                    turn.has_seen_signals = true;
+                    Flow::Continue
+                }
+                Stop::Signal(signal) => {
+                    self.handle_signal_stop(tid, signal, turn)?;
+                    Flow::Continue
+                }
+                Stop::Exited(status) => return Err(Failure::Gone(Some(status))),
+            };
+            if flow == Flow::EndTurn {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Resumes a thread, and waits for its next stop.
+    fn resume(&mut self, tid: Tid, signal: i32) -> Result<Stop, Failure> {
+        let thread = self.threads.get_mut(&tid).expect("the thread is alive");
+        let process = &self.processes[&thread.pid];
+        let has_siblings = process.threads.len() > 1;
+        let is_exec = matches!(thread.last_syscall, libc::SYS_execve | libc::SYS_execveat);
+        if has_siblings && is_exec && thread.tracee.is_at_entry() {
+            // The kernel waits until the other threads are reaped, and may change this one's id.
+            thread.tracee.resume(signal, true)?;
+            loop {
+                match wait_any()? {
+                    (host, Stop::Exited(status)) if host == process.host_pid => {
+                        return Err(Failure::Gone(Some(status)));
+                    }
+                    (_, Stop::Exited(_)) => {}
+                    (_, stop) => return Ok(stop),
+                }
+            }
+        }
+        // The end of the first thread is not reported until the others have been reaped.
+        let is_fatal = signal != 0
+            && has_siblings
+            && tid == thread.pid
+            && Dispositions::read(&thread.tracee)?.is_fatal(signal);
+        thread.tracee.resume(signal, thread.unlogged.is_some())?;
+        if is_fatal { Err(Failure::Gone(None)) } else { thread.tracee.wait() }
+    }
+
+    fn handle_signal_stop(
+        &mut self,
+        tid: Tid,
+        signal: i32,
+        turn: &mut Turn,
+    ) -> Result<(), Failure> {
+        let tracee = &self.threads[&tid].tracee;
+        if signal == libc::SIGSEGV && tracee.signal_info()?.code == libc::SI_KERNEL {
+            let registers = tracee.registers()?;
+            let address = Address::new(registers.instruction_pointer());
+            let code = tracee.read_array(address, 3).unwrap_or_default();
+            if let Some(instruction) = Instruction::decode(&code) {
+                let cache = &mut self.shared.cpuid.borrow_mut();
+                return tracee.set_registers(&instruction.emulate(
+                    registers,
+                    self.clock.monotonic,
+                    cache,
+                ));
+            }
+        }
+        if signal == libc::SIGCHLD {
+            tracee.set_signal_info(&tracee.signal_info()?.without_cpu_times())?;
+        }
+        self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
+        (turn.signal, turn.has_seen_signals) = (signal, true);
+        Ok(())
+    }
+
+    /// Stops the run if it was cancelled, or if the node uses too much of the host's memory.
+    fn check_host_limits(&self, running: Tid) -> Result<(), Error> {
+        interrupts::poll(self.threads[&running].tracee.host_tid)?;
+        let pids = self.processes.values().map(|process| process.host_pid);
+        let limit = self.boot.limits.memory;
+        if pids.map(interrupts::resident_memory).sum::<u64>() > limit {
+            return Err(Error::Memory(limit));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,331 @@
+//! Decides which thread of a node runs next, and keeps the conditions that the others wait for.
+//!
+//! Invariant: a thread is running, in the run queue, blocked or suspended. A thread that was woken
+//! stays in its wait queues until it runs, as in the kernel. Blocked threads cost nothing.
+
+use super::descriptors::DescriptionId;
+use super::process::{AddressSpace, Tid};
+use crate::ipc::{Clock, SyncId};
+use crate::ptrace::Address;
+use crate::random::Random;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::os::fd::OwnedFd;
+
+/// An instant on one of a node's clocks, in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Deadline {
+    Monotonic(u64),
+    Wall(u64),
+}
+
+impl Deadline {
+    pub(crate) fn remaining(self, clock: Clock) -> u64 {
+        match self {
+            Deadline::Monotonic(at) => at.saturating_sub(clock.monotonic),
+            Deadline::Wall(at) => at.saturating_sub(clock.wall),
+        }
+    }
+
+    pub(crate) fn overdue(self, clock: Clock) -> u64 {
+        match self {
+            Deadline::Monotonic(at) => clock.monotonic.saturating_sub(at),
+            Deadline::Wall(at) => clock.wall.saturating_sub(at),
+        }
+    }
+
+    pub(crate) fn later_by(self, nanos: u64) -> Deadline {
+        match self {
+            Deadline::Monotonic(at) => Deadline::Monotonic(at.saturating_add(nanos)),
+            Deadline::Wall(at) => Deadline::Wall(at.saturating_add(nanos)),
+        }
+    }
+}
+
+/// Something that threads wait for. Waking is only a hint: the handler checks its condition again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum WaitKey {
+    /// The readiness of an emulated file has changed.
+    Description(DescriptionId),
+    Futex(AddressSpace, u64),
+    /// Lists the waiters on futexes that other processes may share.
+    SharedFutex,
+    /// A file lock may have been released.
+    Locks,
+    /// A System V semaphore or message queue has changed.
+    Ipc,
+    /// A FIFO was opened.
+    Fifo,
+    /// A process has ended, stopped or continued.
+    Child,
+    /// A signal was sent to this process.
+    Signal(Tid),
+    Sync(SyncId),
+    /// An asynchronous I/O request was submitted or has completed.
+    Aio,
+    /// Another thread has run, or an input has arrived.
+    Activity,
+}
+
+/// What a signal handler does to a blocked syscall. See signal(7).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Interruption {
+    /// It is restarted if the handler has `SA_RESTART`.
+    Restartable,
+    /// It fails with `EINTR`.
+    Fails,
+    /// The signal stays pending until the syscall has returned.
+    Never,
+}
+
+/// The conditions under which a blocked syscall is handled again.
+#[derive(Debug)]
+pub(crate) struct Wait {
+    pub(crate) keys: Vec<WaitKey>,
+    pub(crate) deadline: Option<Deadline>,
+    /// Copies of the program's descriptors for files of the kernel, with their epoll events.
+    pub(crate) descriptors: Vec<(OwnedFd, u32)>,
+    pub(crate) interruption: Interruption,
+    /// The signal mask during the wait, or null.
+    pub(crate) mask: Address,
+}
+
+impl Wait {
+    pub(crate) fn new(interruption: Interruption) -> Wait {
+        let (keys, descriptors) = (Vec::new(), Vec::new());
+        Wait { keys, deadline: None, descriptors, interruption, mask: Address::NULL }
+    }
+
+    pub(crate) fn on(mut self, key: WaitKey) -> Wait {
+        self.keys.push(key);
+        self
+    }
+
+    pub(crate) fn on_descriptor(mut self, copy: OwnedFd, events: u32) -> Wait {
+        self.descriptors.push((copy, events));
+        self
+    }
+
+    pub(crate) fn until(self, deadline: Option<Deadline>) -> Wait {
+        Wait { deadline, ..self }
+    }
+
+    pub(crate) fn with_mask(self, mask: Address) -> Wait {
+        Wait { mask, ..self }
+    }
+}
+
+/// Makes time pass for a thread that polls in vain. The sleeps grow with the time that it has
+/// polled, so a short spin costs little virtual time and an endless one little CPU time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Polling {
+    polls: u32,
+    since: Option<u64>,
+}
+
+impl Polling {
+    const FREE_POLLS: u32 = 32;
+    const SLEEP_MIN: u64 = 10_000;
+    const SLEEP_MAX: u64 = 5_000_000;
+
+    pub(super) fn has_slept(self) -> bool {
+        self.since.is_some()
+    }
+
+    /// Counts `polls`, and returns how long the thread should sleep, if at all.
+    pub(super) fn count(&mut self, polls: u32, now: u64) -> Option<u64> {
+        self.polls = self.polls.saturating_add(polls);
+        if self.polls <= Polling::FREE_POLLS {
+            return None;
+        }
+        let elapsed = now - *self.since.get_or_insert(now);
+        let sleep = (elapsed / 32).max(Polling::SLEEP_MIN).saturating_mul(polls.into());
+        Some(sleep.min(Polling::SLEEP_MAX))
+    }
+}
+
+#[derive(Debug)]
+struct Waiter {
+    wait: Wait,
+    /// Orders waiters by the time at which they blocked.
+    sequence: u64,
+    is_woken: bool,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Scheduler {
+    runnable: VecDeque<Tid>,
+    waiters: BTreeMap<Tid, Waiter>,
+    queues: BTreeSet<(WaitKey, u64, Tid)>,
+    deadlines: BTreeSet<(Deadline, u64, Tid)>,
+    sequence: u64,
+}
+
+impl Scheduler {
+    pub(super) fn enqueue(&mut self, tid: Tid) {
+        self.runnable.push_back(tid);
+    }
+
+    /// Makes a blocked or runnable thread the next one to run.
+    pub(super) fn run_next(&mut self, tid: Tid) {
+        if let Some(waiter) = self.waiters.get_mut(&tid) {
+            waiter.is_woken = true;
+        }
+        self.runnable.retain(|other| *other != tid);
+        self.runnable.push_front(tid);
+    }
+
+    /// Takes the thread that has been runnable for longest, or a random one.
+    pub(super) fn pick(&mut self, shuffle: Option<&mut Random>) -> Option<Tid> {
+        let count = self.runnable.len() as u64;
+        let index = shuffle.filter(|_| count > 1).map_or(0, |random| random.below(count));
+        self.runnable.remove(index as usize)
+    }
+
+    pub(super) fn has_runnable(&self) -> bool {
+        !self.runnable.is_empty()
+    }
+
+    pub(super) fn block(&mut self, tid: Tid, wait: Wait) {
+        self.sequence += 1;
+        let sequence = self.sequence;
+        self.queues.extend(wait.keys.iter().map(|key| (*key, sequence, tid)));
+        self.deadlines.extend(wait.deadline.map(|deadline| (deadline, sequence, tid)));
+        self.waiters.insert(tid, Waiter { wait, sequence, is_woken: false });
+    }
+
+    /// Removes a thread from its wait queues, and returns what it waited for.
+    pub(super) fn unblock(&mut self, tid: Tid) -> Option<Wait> {
+        let Waiter { wait, sequence, .. } = self.waiters.remove(&tid)?;
+        for key in &wait.keys {
+            self.queues.remove(&(*key, sequence, tid));
+        }
+        if let Some(deadline) = wait.deadline {
+            self.deadlines.remove(&(deadline, sequence, tid));
+        }
+        Some(wait)
+    }
+
+    /// Removes a thread that has ended.
+    pub(super) fn remove(&mut self, tid: Tid) -> Option<Wait> {
+        self.runnable.retain(|other| *other != tid);
+        self.unblock(tid)
+    }
+
+    /// Returns what a thread waits for, even if it has been woken.
+    pub(crate) fn wait_of(&self, tid: Tid) -> Option<&Wait> {
+        self.waiters.get(&tid).map(|waiter| &waiter.wait)
+    }
+
+    pub(crate) fn is_woken(&self, tid: Tid) -> bool {
+        self.waiters.get(&tid).is_some_and(|waiter| waiter.is_woken)
+    }
+
+    pub(crate) fn wake_thread(&mut self, tid: Tid) {
+        if let Some(waiter) = self.waiters.get_mut(&tid)
+            && !std::mem::replace(&mut waiter.is_woken, true)
+        {
+            self.runnable.push_back(tid);
+        }
+    }
+
+    /// Returns the threads that wait for `key`, in the order in which they blocked.
+    pub(crate) fn waiting_for(&self, key: WaitKey) -> Vec<Tid> {
+        let queue = self.queues.range((key, 0, Tid(0))..).take_while(|entry| entry.0 == key);
+        queue.map(|(_, _, tid)| *tid).collect()
+    }
+
+    pub(crate) fn wake(&mut self, key: WaitKey) {
+        self.waiting_for(key).into_iter().for_each(|tid| self.wake_thread(tid));
+    }
+
+    pub(super) fn wake_others(&mut self, key: WaitKey, except: Tid) {
+        let others = self.waiting_for(key).into_iter().filter(|tid| *tid != except);
+        others.for_each(|tid| self.wake_thread(tid));
+    }
+
+    /// Wakes threads in the order in which they blocked.
+    pub(super) fn wake_in_order(&mut self, mut tids: Vec<Tid>) {
+        tids.sort_by_key(|tid| self.waiters.get(tid).map(|waiter| waiter.sequence));
+        tids.into_iter().for_each(|tid| self.wake_thread(tid));
+    }
+
+    /// Moves a waiter to the end of the queue of another key.
+    pub(crate) fn requeue(&mut self, tid: Tid, from: WaitKey, to: WaitKey) {
+        let was_woken = self.is_woken(tid);
+        let Some(mut wait) = self.unblock(tid) else { return };
+        wait.keys.iter_mut().filter(|key| **key == from).for_each(|key| *key = to);
+        self.block(tid, wait);
+        self.waiters.entry(tid).and_modify(|waiter| waiter.is_woken = was_woken);
+    }
+
+    /// Iterates over the deadlines of each clock, earliest first.
+    fn deadlines_by_clock(&self) -> [impl Iterator<Item = &(Deadline, u64, Tid)>; 2] {
+        use std::ops::Bound::{Excluded, Included, Unbounded};
+        let first_wall = (Deadline::Wall(0), 0, Tid(0));
+        [(Unbounded, Excluded(first_wall)), (Included(first_wall), Unbounded)]
+            .map(|bounds| self.deadlines.range(bounds))
+    }
+
+    /// Wakes the threads whose deadline has passed, earliest first.
+    pub(super) fn expire(&mut self, clock: Clock) {
+        let mut due = Vec::new();
+        for deadlines in self.deadlines_by_clock() {
+            due.extend(deadlines.take_while(|entry| entry.0.remaining(clock) == 0).copied());
+        }
+        due.sort_by_key(|(deadline, _, _)| std::cmp::Reverse(deadline.overdue(clock)));
+        due.into_iter().for_each(|(_, _, tid)| self.wake_thread(tid));
+    }
+
+    /// Returns the nanoseconds until the next deadline.
+    pub(super) fn next_timeout(&self, clock: Clock) -> Option<u64> {
+        let firsts = self.deadlines_by_clock().into_iter().filter_map(|mut all| all.next());
+        firsts.map(|(deadline, _, _)| deadline.remaining(clock)).min()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn run_all(scheduler: &mut Scheduler) -> Vec<i32> {
+        let next = || scheduler.pick(None).inspect(|tid| drop(scheduler.unblock(*tid)));
+        std::iter::from_fn(next).map(|tid| tid.0).collect()
+    }
+
+    #[test]
+    fn waiters_wake_once_and_in_the_order_in_which_they_blocked() {
+        let mut scheduler = Scheduler::default();
+        for tid in [9, 3, 5] {
+            let wait = Wait::new(Interruption::Fails).on(WaitKey::Locks).on(WaitKey::Ipc);
+            scheduler.block(Tid(tid), wait);
+        }
+        scheduler.wake(WaitKey::Fifo);
+        assert!(!scheduler.has_runnable());
+        scheduler.wake(WaitKey::Locks);
+        scheduler.wake(WaitKey::Ipc);
+        assert_eq!(run_all(&mut scheduler), [9, 3, 5]);
+        assert_eq!(scheduler.waiting_for(WaitKey::Ipc), []);
+    }
+
+    #[test]
+    fn only_wall_deadlines_follow_a_clock_jump() {
+        let mut scheduler = Scheduler::default();
+        let until = |deadline| Wait::new(Interruption::Fails).until(Some(deadline));
+        scheduler.block(Tid(2), until(Deadline::Monotonic(50)));
+        scheduler.block(Tid(3), until(Deadline::Wall(1_090)));
+        assert_eq!(scheduler.next_timeout(Clock { monotonic: 10, wall: 1_000 }), Some(40));
+        scheduler.expire(Clock { monotonic: 10, wall: 2_000 });
+        assert_eq!(run_all(&mut scheduler), [3]);
+    }
+
+    #[test]
+    fn a_short_spin_takes_little_time_and_a_long_one_few_polls() {
+        let (mut polling, mut now, mut elapsed) = (Polling::default(), 0, Vec::new());
+        for _ in 0..2_500 {
+            now += polling.count(1, now).unwrap_or(0);
+            elapsed.push(now);
+        }
+        assert_eq!(elapsed[31], 0);
+        assert!(elapsed[100] < 2_000_000 && now > 10_000_000_000, "{} {now}", elapsed[100]);
+    }
+}

@@ -1,0 +1,157 @@
+//! Wakes the threads that pending signals are for.
+//!
+//! The kernel queues and delivers signals, but wakes no thread that is in a ptrace stop, and gives
+//! a signal for a process to whichever thread resumes first. So after anything that can send a
+//! signal, the tracer finds the thread that Linux would choose and runs it next.
+
+use super::Node;
+use super::descriptors::READABLE;
+use super::process::{Suspension, Tid, read_status};
+use super::scheduler::{Interruption, WaitKey};
+use crate::error::Error;
+use crate::ptrace::{Address, Failure, SignalSet, Tracee};
+
+const IGNORED_BY_DEFAULT: SignalSet =
+    SignalSet::of(&[libc::SIGCHLD, libc::SIGCONT, libc::SIGURG, libc::SIGWINCH]);
+const STOPPING: SignalSet =
+    SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
+
+/// What a process does with each signal.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Dispositions {
+    pub(super) caught: SignalSet,
+    /// Traced processes get these signals too, but they must interrupt nothing.
+    pub(super) ignored: SignalSet,
+}
+
+impl Dispositions {
+    pub(super) fn read(tracee: &Tracee) -> Result<Dispositions, Error> {
+        let status = read_status(tracee.host_tid)?;
+        let caught = SignalSet(status.sigcgt);
+        let ignored = SignalSet(status.sigign | IGNORED_BY_DEFAULT.without(caught).0);
+        Ok(Dispositions { caught, ignored })
+    }
+
+    pub(super) fn is_fatal(self, signal: i32) -> bool {
+        [self.caught, self.ignored, STOPPING].iter().all(|set| !set.contains(signal))
+    }
+}
+
+/// Returns the signals that a thread blocks, while it waits with `mask` unless that is null.
+pub(super) fn blocked_signals(tracee: &Tracee, mask: Address) -> Result<SignalSet, Failure> {
+    if mask.is_null() {
+        return tracee.signal_mask();
+    }
+    Ok(SignalSet(tracee.read(mask.cast())?).without(SignalSet::of(&[libc::SIGSTOP])))
+}
+
+impl Node {
+    pub(super) fn notice_all_signals(&mut self) -> Result<(), Error> {
+        let pids: Vec<Tid> = self.processes.keys().copied().collect();
+        pids.into_iter().rev().try_for_each(|pid| self.notice_signals(pid, None))
+    }
+
+    /// Acts on the signals that are pending for a process, and for one of its threads.
+    pub(super) fn notice_signals(&mut self, pid: Tid, thread: Option<Tid>) -> Result<(), Error> {
+        match self.wake_for_signals(pid, thread) {
+            Ok(()) | Err(Failure::Errno(_)) => Ok(()),
+            Err(Failure::Gone(status)) => self.reap_process(pid, status),
+            Err(Failure::Fatal(error)) => Err(error),
+        }
+    }
+
+    fn wake_for_signals(&mut self, pid: Tid, thread: Option<Tid>) -> Result<(), Failure> {
+        let Some(leader) = self.threads.get(&pid).map(|it| it.tracee.clone()) else {
+            return Ok(());
+        };
+        let shared = leader.queued_signals(true)?;
+        let thread = thread.filter(|tid| self.threads.contains_key(tid));
+        let own = match thread {
+            Some(tid) => self.threads[&tid].tracee.queued_signals(false)?,
+            None => SignalSet::default(),
+        };
+        if shared.is_empty() && own.is_empty() {
+            return Ok(());
+        }
+        if SignalSet(shared.0 | own.0).contains(libc::SIGCONT) {
+            self.continue_process(pid);
+        }
+        self.scheduler.wake(WaitKey::Signal(pid));
+        for id in self.descriptions.signalfds.clone() {
+            self.notify(id, READABLE);
+        }
+        let mut dispositions = None;
+        if let Some(tid) = thread
+            && !self.take_signals(tid, own, &mut dispositions)?.is_empty()
+        {
+            self.scheduler.wake_thread(tid);
+        }
+        let (mut left, mut takers) = (shared, Vec::new());
+        let others = self.processes[&pid].threads.iter().filter(|tid| **tid != pid);
+        for tid in std::iter::once(pid).chain(others.copied()).collect::<Vec<_>>() {
+            if left.is_empty() {
+                break;
+            }
+            let taken = self.take_signals(tid, left, &mut dispositions)?;
+            takers.extend((!taken.is_empty()).then_some(tid));
+            left = left.without(taken).without(dispositions.map_or(taken, |it| it.ignored));
+        }
+        takers.into_iter().rev().for_each(|tid| self.scheduler.run_next(tid));
+        Ok(())
+    }
+
+    /// Returns those of `pending` that interrupt a thread, and marks the thread if there are any.
+    fn take_signals(
+        &mut self,
+        tid: Tid,
+        pending: SignalSet,
+        dispositions: &mut Option<Dispositions>,
+    ) -> Result<SignalSet, Failure> {
+        let thread = &self.threads[&tid];
+        if pending.is_empty() || thread.suspension.is_some() {
+            return Ok(SignalSet::default());
+        }
+        let mask = self.scheduler.wait_of(tid).map_or(Address::NULL, |wait| wait.mask);
+        let unblocked = pending.without(blocked_signals(&thread.tracee, mask)?);
+        if unblocked.is_empty() {
+            return Ok(unblocked);
+        }
+        let known = match dispositions {
+            Some(known) => *known,
+            None => *dispositions.insert(Dispositions::read(&thread.tracee)?),
+        };
+        let taken = unblocked.without(known.ignored);
+        self.thread_mut(tid).signalled |= !taken.is_empty();
+        Ok(taken)
+    }
+
+    /// Handles the group stop of a thread. The others join it when they are resumed.
+    pub(super) fn stop_thread(&mut self, tid: Tid) -> Result<(), Error> {
+        self.thread_mut(tid).suspension = Some(Suspension::Stopped);
+        let process = self.process_mut(self.threads[&tid].pid);
+        if !std::mem::replace(&mut process.stopped, true) {
+            for other in process.threads.clone() {
+                let wait = self.scheduler.wait_of(other);
+                if wait.is_some_and(|wait| wait.interruption != Interruption::Never) {
+                    self.scheduler.wake_thread(other);
+                }
+            }
+        }
+        self.scheduler.wake(WaitKey::Child);
+        self.notice_all_signals()
+    }
+
+    fn continue_process(&mut self, pid: Tid) {
+        let process = self.process_mut(pid);
+        if !std::mem::take(&mut process.stopped) {
+            return;
+        }
+        for tid in process.threads.clone() {
+            let suspension = &mut self.thread_mut(tid).suspension;
+            if suspension.take_if(|it| *it == Suspension::Stopped).is_some() {
+                self.scheduler.enqueue(tid);
+            }
+        }
+        self.scheduler.wake(WaitKey::Child);
+    }
+}

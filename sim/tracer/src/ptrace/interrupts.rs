@@ -1,0 +1,109 @@
+//! The signals that the tracer itself handles. They interrupt a wait for a thread that computes for
+//! a long time, and never change what that thread does.
+//!
+//! | signal | meaning |
+//! |---|---|
+//! | SIGALRM | a periodic tick, at which memory use is checked |
+//! | SIGUSR1 | the simulator suspects a hang, and asks for a diagnosis |
+//! | SIGTERM | the simulator is exiting |
+
+use crate::error::{During, Error};
+use procfs_core::FromRead;
+use procfs_core::process::{StatM, Status};
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
+
+const TICK_MICROSECONDS: i64 = 100_000;
+
+static TICKED: AtomicBool = AtomicBool::new(false);
+static DIAGNOSE: AtomicBool = AtomicBool::new(false);
+static TERMINATED: AtomicBool = AtomicBool::new(false);
+/// The memory limit of the running node, in bytes.
+static MEMORY_LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
+/// The last trapped syscall of the running thread, or -1.
+static LAST_SYSCALL: AtomicI64 = AtomicI64::new(-1);
+
+extern "C" fn record(signal: i32) {
+    match signal {
+        libc::SIGALRM => TICKED.store(true, Relaxed),
+        libc::SIGUSR1 => DIAGNOSE.store(true, Relaxed),
+        _ => TERMINATED.store(true, Relaxed),
+    }
+}
+
+#[expect(unsafe_code, reason = "the handler only stores to atomics")]
+pub(crate) fn install() -> Result<(), Error> {
+    let tick = libc::timeval { tv_sec: 0, tv_usec: TICK_MICROSECONDS };
+    let timer = libc::itimerval { it_interval: tick, it_value: tick };
+    unsafe {
+        let mut action: libc::sigaction = std::mem::zeroed();
+        libc::sigprocmask(libc::SIG_SETMASK, &raw const action.sa_mask, std::ptr::null_mut());
+        libc::signal(libc::SIGCHLD, libc::SIG_DFL);
+        action.sa_sigaction = record as *const () as usize;
+        for signal in [libc::SIGALRM, libc::SIGUSR1, libc::SIGTERM] {
+            libc::sigaction(signal, &raw const action, std::ptr::null_mut());
+        }
+        libc::syscall(libc::SYS_setitimer, libc::ITIMER_REAL, &raw const timer, 0_usize);
+    }
+    let signal = Some(rustix::process::Signal::TERM);
+    rustix::process::set_parent_process_death_signal(signal).during("watch the parent")
+}
+
+pub(crate) fn set_memory_limit(bytes: u64) {
+    MEMORY_LIMIT.store(bytes, Relaxed);
+}
+
+pub(crate) fn set_last_syscall(number: i64) {
+    LAST_SYSCALL.store(number, Relaxed);
+}
+
+pub(crate) fn is_terminated() -> bool {
+    TERMINATED.load(Relaxed)
+}
+
+/// Returns true once after each tick.
+pub(crate) fn take_tick() -> bool {
+    TICKED.load(Relaxed) && TICKED.swap(false, Relaxed)
+}
+
+/// Returns the bytes of private memory that a process has in use.
+pub(crate) fn resident_memory(host_pid: i32) -> u64 {
+    let pages = StatM::from_file(format!("/proc/{host_pid}/statm"));
+    pages.map_or(0, |pages| pages.resident.saturating_sub(pages.shared) * 4096)
+}
+
+/// Responds to the signals that have arrived while this thread was running.
+pub(crate) fn poll(host_tid: i32) -> Result<(), Error> {
+    if DIAGNOSE.swap(false, Relaxed) {
+        eprint!("{}\0", diagnose(host_tid));
+    }
+    let limit = MEMORY_LIMIT.load(Relaxed);
+    if resident_memory(host_tid) > limit {
+        return Err(Error::Memory(limit));
+    }
+    if is_terminated() { Err(Error::Terminated) } else { Ok(()) }
+}
+
+fn diagnose(host_tid: i32) -> String {
+    let status = |id: i32| Status::from_file(format!("/proc/{id}/status")).ok();
+    let Some(thread) = status(host_tid) else { return "its running thread has ended".to_string() };
+    let describe = |status: &Status| {
+        let id = status.nspid.as_ref().and_then(|ids| ids.last()).unwrap_or(&0);
+        format!("{id} ({})", status.name)
+    };
+    let process = status(thread.tgid).as_ref().map_or_else(String::new, describe);
+    let name = |number| crate::syscall::table::name(number);
+    let current = std::fs::read_to_string(format!("/proc/{host_tid}/syscall")).unwrap_or_default();
+    let current = current.split(' ').next().and_then(|number| number.parse().ok());
+    let activity = match (current.filter(|number| *number >= 0), LAST_SYSCALL.load(Relaxed)) {
+        (Some(number), _) if thread.state.starts_with(['S', 'D']) => {
+            format!("is blocked in the syscall {}", name(number))
+        }
+        (Some(number), _) => format!("keeps making syscalls, now {}", name(number)),
+        (None, -1) => "computes or spins without a syscall that waits".to_string(),
+        (None, last) => {
+            format!("computes or spins without a syscall that waits, since {}", name(last))
+        }
+    };
+    format!("process {process}, thread {} {activity}", describe(&thread))
+}

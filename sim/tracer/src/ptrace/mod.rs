@@ -1,0 +1,247 @@
+//! Controls one traced thread: its registers, its memory, and syscalls made on its behalf.
+
+pub(crate) mod interrupts;
+mod memory;
+mod signals;
+mod status;
+
+pub(crate) use memory::{Address, Buffers, Ptr, plain_struct};
+pub(crate) use signals::{SignalInfo, SignalSet};
+pub(crate) use status::{Stop, reap, wait_any};
+
+use crate::arch::{Call, RESULT_OFFSET, Registers};
+use crate::error::Error;
+use rustix::io::Errno;
+
+/// Why an operation on a tracee, or a syscall handler, did not succeed.
+#[derive(Debug)]
+pub(crate) enum Failure {
+    /// The syscall fails with this error.
+    Errno(Errno),
+    /// The process is dying. If the thread has been reaped, this is its wait status.
+    Gone(Option<i32>),
+    /// The run cannot continue.
+    Fatal(Error),
+}
+
+impl From<Errno> for Failure {
+    fn from(errno: Errno) -> Failure {
+        Failure::Errno(errno)
+    }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::Fatal(error)
+    }
+}
+
+/// Converts the raw result of a syscall.
+pub(crate) fn checked(result: i64) -> Result<i64, Errno> {
+    match result {
+        -4095..0 => Err(Errno::from_raw_os_error(-result as i32)),
+        _ => Ok(result),
+    }
+}
+
+/// Converts the result of a libc function.
+pub(crate) fn from_libc(result: i64) -> Result<i64, Errno> {
+    if result != -1 {
+        return Ok(result);
+    }
+    Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
+}
+
+/// Where a thread is stopped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Position {
+    /// In a seccomp stop, before the kernel executes the syscall.
+    Entry,
+    /// In a syscall-exit stop. The live registers still hold what the program needs, unless
+    /// `clobbered`.
+    Exit {
+        result: i64,
+        clobbered: bool,
+    },
+    Elsewhere,
+}
+
+/// A stopped thread.
+#[derive(Clone, Debug)]
+pub(crate) struct Tracee {
+    /// The thread's id on the host. It must never influence a run.
+    pub(crate) host_tid: i32,
+    /// The registers at the entry of the current syscall.
+    registers: Registers,
+    position: Position,
+}
+
+impl Tracee {
+    pub(crate) fn new(host_tid: i32) -> Tracee {
+        Tracee { host_tid, registers: Registers::default(), position: Position::Elsewhere }
+    }
+
+    #[expect(unsafe_code, reason = "each caller passes what its request reads or writes")]
+    fn request(&self, request: u32, address: u64, data: u64) -> Result<i64, Failure> {
+        let result =
+            unsafe { libc::syscall(libc::SYS_ptrace, request, self.host_tid, address, data) };
+        from_libc(result).map_err(|errno| match errno {
+            Errno::SRCH => Failure::Gone(None),
+            _ => Failure::Errno(errno),
+        })
+    }
+
+    /// Makes a request that stores one word.
+    fn request_word(&self, request: u32, address: u64) -> Result<u64, Failure> {
+        let mut word = 0_u64;
+        self.request(request, address, (&raw mut word) as u64)?;
+        Ok(word)
+    }
+
+    pub(crate) fn registers(&self) -> Result<Registers, Failure> {
+        let mut registers = Registers::default();
+        self.request(libc::PTRACE_GETREGS, 0, registers.0.as_mut_ptr() as u64)?;
+        Ok(registers)
+    }
+
+    pub(crate) fn set_registers(&self, registers: &Registers) -> Result<(), Failure> {
+        self.request(libc::PTRACE_SETREGS, 0, registers.0.as_ptr() as u64).map(drop)
+    }
+
+    pub(crate) fn event_message(&self) -> Result<u64, Failure> {
+        self.request_word(libc::PTRACE_GETEVENTMSG, 0)
+    }
+
+    /// Resumes the thread with a signal, or with none if `signal` is 0.
+    pub(crate) fn resume(&mut self, signal: i32, stop_at_syscall: bool) -> Result<(), Failure> {
+        self.position = Position::Elsewhere;
+        let request = if stop_at_syscall { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT };
+        self.request(request, 0, signal as u64).map(drop)
+    }
+
+    /// Reads the syscall at which the thread has just stopped.
+    pub(crate) fn enter_syscall(&mut self) -> Result<Call, Failure> {
+        (self.registers, self.position) = (self.registers()?, Position::Entry);
+        Ok(self.registers.call())
+    }
+
+    /// Reads the result at a syscall-exit stop.
+    pub(crate) fn result(&self) -> Result<i64, Failure> {
+        Ok(self.request_word(libc::PTRACE_PEEKUSER, RESULT_OFFSET)? as i64)
+    }
+
+    /// Returns true if the kernel would execute the current syscall on resuming.
+    pub(crate) fn is_at_entry(&self) -> bool {
+        self.position == Position::Entry
+    }
+
+    /// Returns memory below the stack's red zone for the arguments of injected syscalls.
+    pub(crate) fn scratch(&self) -> Address {
+        Address::new((self.registers.stack_pointer() - 128 - 256) & !15)
+    }
+
+    /// Executes a syscall in the thread and returns its raw result. The syscall must not block. The
+    /// thread must be in a syscall, which [`Tracee::finish`] ends later.
+    pub(crate) fn execute_raw(&mut self, call: Call) -> Result<i64, Failure> {
+        let is_original = self.position == Position::Entry && call == self.registers.call();
+        match self.position {
+            Position::Entry if is_original => {}
+            Position::Entry => self.set_registers(&self.registers.replacing(call))?,
+            Position::Exit { .. } => {
+                // No signal handler may run on the way back into the kernel.
+                let mask = self.signal_mask()?;
+                self.set_signal_mask(SignalSet::ALL)?;
+                self.set_registers(&self.registers.repeating(call))?;
+                self.run_to_syscall_stop()?;
+                self.set_signal_mask(mask)?;
+            }
+            Position::Elsewhere => unreachable!("syscalls are executed only from a syscall stop"),
+        }
+        self.run_to_syscall_stop()?;
+        let result = self.result()?;
+        self.position = Position::Exit { result, clobbered: !is_original };
+        Ok(result)
+    }
+
+    /// Like [`Tracee::execute_raw`], with a negative result as an error.
+    pub(crate) fn execute(&mut self, number: i64, arguments: &[u64]) -> Result<i64, Failure> {
+        Ok(checked(self.execute_raw(Call::new(number, arguments))?)?)
+    }
+
+    fn run_to_syscall_stop(&mut self) -> Result<(), Failure> {
+        let mut was_stopped = false;
+        loop {
+            self.resume(0, true)?;
+            match self.wait()? {
+                Stop::Syscall => break,
+                Stop::Signal(libc::SIGSTOP) => was_stopped = true,
+                // A fault, or a seccomp filter of the program itself.
+                Stop::Signal(signal) => {
+                    let operation = "inject a syscall".to_string();
+                    let reason = format!("the thread got signal {signal}");
+                    return Err(Error::Failed { operation, reason }.into());
+                }
+                _ => {}
+            }
+        }
+        if was_stopped {
+            self.raise(libc::SIGSTOP);
+        }
+        Ok(())
+    }
+
+    /// Makes the current syscall return `value` when the thread is resumed.
+    pub(crate) fn finish(&mut self, value: i64) -> Result<(), Failure> {
+        match std::mem::replace(&mut self.position, Position::Elsewhere) {
+            Position::Entry => self.set_registers(&self.registers.skipping().returning(value)),
+            Position::Exit { result, clobbered: false } if result == value => Ok(()),
+            Position::Exit { .. } => self.set_registers(&self.registers.returning(value)),
+            Position::Elsewhere => unreachable!("a syscall is finished only once"),
+        }
+    }
+
+    /// Ends the current syscall with one of the kernel's `ERESTART` codes. A signal must be
+    /// pending. `mask` is the signal mask of the syscall, or null.
+    pub(crate) fn interrupt(&mut self, code: i64, mask: Address) -> Result<(), Failure> {
+        if !mask.is_null() {
+            // Returns at once, and makes the kernel restore the old mask after the handler.
+            self.execute_raw(Call::new(libc::SYS_rt_sigsuspend, &[mask.raw(), 8]))?;
+        } else if self.is_at_entry() {
+            // The kernel does not restart a syscall that was skipped.
+            self.execute_raw(Call::new(libc::SYS_getpid, &[]))?;
+        }
+        self.finish(-code)
+    }
+
+    /// Runs `action` on a thread that is stopped at `PTRACE_EVENT_EXEC`, such that it can execute
+    /// syscalls before the new program's first instruction.
+    pub(crate) fn before_first_instruction<T>(
+        &mut self,
+        action: impl FnOnce(&mut Tracee, &Registers) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        self.run_to_syscall_stop()?;
+        let registers = self.registers()?;
+        let entry = registers.instruction_pointer();
+        let instruction = crate::arch::SYSCALL_INSTRUCTION;
+        let original = self.write_code(entry, &instruction)?;
+        self.registers = registers.advanced(instruction.len() as i64);
+        self.position = Position::Exit { result: 0, clobbered: true };
+        let value = action(self, &registers)?;
+        self.write_code(entry, &original)?;
+        self.position = Position::Elsewhere;
+        self.set_registers(&registers)?;
+        Ok(value)
+    }
+
+    /// Overwrites memory even if it is read-only, and returns the old contents.
+    pub(crate) fn write_code(&self, address: u64, code: &[u8]) -> Result<Vec<u8>, Failure> {
+        let mut old = Vec::new();
+        for (at, chunk) in (address..).step_by(8).zip(code.chunks(8)) {
+            let mut word = self.request_word(libc::PTRACE_PEEKTEXT, at)?.to_le_bytes();
+            old.extend_from_slice(&word[..chunk.len()]);
+            word[..chunk.len()].copy_from_slice(chunk);
+            self.request(libc::PTRACE_POKETEXT, at, u64::from_le_bytes(word))?;
+        }
+        Ok(old)
+    }
+}

@@ -1,0 +1,114 @@
+//! The main loop of the tracer process.
+
+use crate::arch::Vdso;
+use crate::error::{During, Error};
+use crate::ipc::{self, Input, Reply, Request, Response};
+use crate::keep::Keep;
+use crate::node::{HandleListener, Node, Shared};
+use crate::ptrace::interrupts;
+use crate::sandbox;
+use crate::syscall::log::SyscallLog;
+use crate::syscall::seccomp;
+use procfs_core::FromRead;
+use procfs_core::process::Status;
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::os::fd::AsFd;
+use std::process::ExitCode;
+use std::rc::Rc;
+
+/// Standard input, which ends when the tracer is terminated.
+struct Requests(File);
+
+impl Read for Requests {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if interrupts::is_terminated() { Ok(0) } else { self.0.read(buffer) }
+    }
+}
+
+struct Server {
+    shared: Rc<Shared>,
+    keep: Option<Keep>,
+    nodes: BTreeMap<u32, Node>,
+}
+
+/// Handles requests until the simulator closes the pipe or exits.
+pub(crate) fn serve() -> ExitCode {
+    let streams =
+        [io::stdin().as_fd().try_clone_to_owned(), io::stdout().as_fd().try_clone_to_owned()];
+    let [Ok(input), Ok(output)] = streams else { return ExitCode::FAILURE };
+    let (mut input, mut output) = (BufReader::new(Requests(input.into())), File::from(output));
+    let mut server = match Server::start(&mut input, &mut output) {
+        Ok(server) => server,
+        Err(error) => {
+            let _ = ipc::send(&mut output, &Reply::Err(error));
+            return ExitCode::FAILURE;
+        }
+    };
+    let mut reply = Ok(Response::default());
+    while ipc::send(&mut output, &reply).is_ok()
+        && reply.is_ok()
+        && let Ok(request) = ipc::receive(&mut input)
+    {
+        reply = server.handle(request);
+    }
+    match server.shut_down(reply.is_ok()) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("{error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+impl Server {
+    fn start(input: &mut impl Read, output: &mut File) -> Result<Server, Error> {
+        let (settings, host) = sandbox::enter(input, output)?;
+        interrupts::install()?;
+        let keep = settings.keep.as_deref().map(Keep::open).transpose()?;
+        let log = settings.syscall_log.as_deref().map(SyscallLog::create).transpose()?;
+        let status = Status::from_file("/proc/self/status").during("read /proc")?;
+        let shared = Shared {
+            filter: seccomp::filter(log.is_some()),
+            log: log.map(RefCell::new),
+            vdso: Vdso::read()?,
+            handles: HandleListener::bind(&host.scratch().join("handles"))?,
+            pid_namespace_depth: status.nspid.map_or(1, |ids| ids.len()),
+            cpuid: RefCell::default(),
+            settings,
+            host,
+        };
+        Ok(Server { shared: Rc::new(shared), keep, nodes: BTreeMap::new() })
+    }
+
+    fn handle(&mut self, request: Request) -> Reply {
+        let node = match (self.nodes.entry(request.node), request.inputs.first()) {
+            (Entry::Occupied(node), _) => node.into_mut(),
+            (Entry::Vacant(slot), Some(Input::Boot(boot))) => {
+                slot.insert(Node::new(self.shared.clone(), boot, request.clock)?)
+            }
+            (Entry::Vacant(_), _) => return Err("it has not booted").during("run a node"),
+        };
+        node.handle(request)
+    }
+
+    /// Saves what the user asked for. After an error, a thread may still be running or be unknown,
+    /// so the processes are left to the kernel, which kills them with their tracer.
+    fn shut_down(&mut self, is_idle: bool) -> Result<(), Error> {
+        for node in self.nodes.values_mut() {
+            if is_idle {
+                node.kill();
+            } else if let Some(sandbox) = node.sandbox.take() {
+                sandbox.kill();
+                std::mem::forget(sandbox);
+            }
+            if let Some(keep) = &self.keep {
+                keep.save(&node.boot.name, &node.volumes.disk().join("srv"))?;
+            }
+        }
+        self.shared.log.as_ref().map_or(Ok(()), |log| log.borrow_mut().finish())
+    }
+}

@@ -1,0 +1,86 @@
+//! Syscalls that close or replace descriptors, or change their flags.
+
+use super::{Action, Context, Fd, Handled, fail, fs, lock, socket};
+use crate::node::{File, Object};
+use crate::ptrace::{Address, Failure};
+use rustix::io::Errno;
+
+pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
+    if let Some(File::Regular(file)) = cx.node.processes[&cx.pid].files.get(&fd).copied() {
+        fs::before_close(cx, file);
+    }
+    cx.node.forget_descriptors(cx.pid, fd..=fd);
+    Ok(Action::PassThrough)
+}
+
+pub(super) fn close_range(cx: &mut Context<'_>, first: u32, last: u32, _: u32) -> Handled {
+    let fd = |number: u32| Fd(i32::try_from(number).unwrap_or(i32::MAX));
+    if first <= last {
+        cx.node.forget_descriptors(cx.pid, fd(first)..=fd(last));
+    }
+    Ok(Action::PassThrough)
+}
+
+pub(super) fn dup2(cx: &mut Context<'_>, _: Fd, new: Fd) -> Handled {
+    close(cx, new)
+}
+
+/// Records a change of a description's status flags, which all its descriptors share.
+fn set_flags(cx: &mut Context<'_>, fd: Fd, nonblocking: bool) -> Result<(), Failure> {
+    if let File::Emulated(id) = cx.file(fd)? {
+        cx.description(id)?.nonblocking = nonblocking;
+        return Ok(());
+    }
+    for process in cx.node.processes.values_mut() {
+        process.files.retain(|_, file| !matches!(file, File::Regular(_) | File::Stream { .. }));
+    }
+    Ok(())
+}
+
+pub(super) fn fcntl(cx: &mut Context<'_>, fd: Fd, command: i32, argument: u64) -> Handled {
+    match command {
+        libc::F_SETFL => {
+            if argument as i32 & libc::O_ASYNC != 0 {
+                enable_signals(cx, fd)?;
+            }
+            set_flags(cx, fd, argument as i32 & libc::O_NONBLOCK != 0)?;
+        }
+        libc::F_SETLK | libc::F_OFD_SETLK | libc::F_SETLKW | libc::F_OFD_SETLKW => {
+            return lock::set_record_lock(cx, fd, command, Address::new(argument).cast());
+        }
+        // Breaking a lease blocks for a time that the host's clock measures.
+        libc::F_SETLEASE => return cx.refuse("fcntl(F_SETLEASE)", Errno::INVAL),
+        libc::F_NOTIFY => cx.node.has_signal_driven_io = true,
+        _ => {}
+    }
+    Ok(Action::PassThrough)
+}
+
+fn enable_signals(cx: &mut Context<'_>, fd: Fd) -> Result<(), Failure> {
+    if let File::Emulated(_) = cx.file(fd)? {
+        return cx.refuse("O_ASYNC on a network socket", Errno::INVAL);
+    }
+    cx.node.has_signal_driven_io = true;
+    Ok(())
+}
+
+pub(super) fn ioctl(cx: &mut Context<'_>, fd: Fd, request: u32, argument: Address) -> Handled {
+    match (libc::Ioctl::from(request), cx.file(fd)?) {
+        (libc::FIONBIO, _) => set_flags(cx, fd, cx.tracee.read(argument.cast::<i32>())? != 0)?,
+        (libc::FIOASYNC, _) if cx.tracee.read(argument.cast::<i32>())? != 0 => {
+            enable_signals(cx, fd)?
+        }
+        (libc::FIOCLEX | libc::FIONCLEX | libc::FIOASYNC, _) => {}
+        (_, File::Emulated(id)) => {
+            return match cx.description(id)?.object {
+                Object::Socket(_) => socket::ioctl(cx, fd, request, argument),
+                _ => fail(Errno::NOTTY),
+            };
+        }
+        (0x8910..=0x89ff, File::Stream { is_socket: true, .. }) => {
+            return socket::ioctl(cx, fd, request, argument);
+        }
+        _ => {}
+    }
+    Ok(Action::PassThrough)
+}

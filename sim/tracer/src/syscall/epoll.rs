@@ -1,0 +1,165 @@
+//! The epoll syscalls.
+
+use super::poll::milliseconds;
+use super::signal::wait_mask;
+use super::{Context, Fd, Handled, Timespec, fail, ok};
+use crate::node::{DescriptionId, Epoll, EpollEvent, File, Interest, Interruption, Node, Object};
+use crate::node::{READABLE, Token, Wait, WaitKey};
+use crate::ptrace::{Address, Failure, Ptr};
+use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::io::Errno;
+use rustix::process::{Resource, getrlimit};
+
+/// The most events that one wait returns.
+const EVENTS_MAX: usize = 1024;
+
+pub(super) fn epoll_create(cx: &mut Context<'_>, size: i32) -> Handled {
+    if size <= 0 { fail(Errno::INVAL) } else { epoll_create1(cx, 0) }
+}
+
+pub(super) fn epoll_create1(cx: &mut Context<'_>, flags: i32) -> Handled {
+    if flags & !libc::EPOLL_CLOEXEC != 0 {
+        return fail(Errno::INVAL);
+    }
+    let handle = cx.create_handle(flags)?;
+    cx.install(handle, Object::Epoll(Epoll::default()))
+}
+
+fn instance(cx: &mut Context<'_>, fd: Fd) -> Result<DescriptionId, Failure> {
+    match cx.subject(fd)? {
+        File::Emulated(id) if cx.node.epoll(id).is_some() => Ok(id),
+        _ => fail(Errno::INVAL),
+    }
+}
+
+pub(super) fn epoll_ctl(
+    cx: &mut Context<'_>,
+    epoll: Fd,
+    operation: i32,
+    fd: Fd,
+    event: Ptr<EpollEvent>,
+) -> Handled {
+    let event = match operation {
+        libc::EPOLL_CTL_ADD | libc::EPOLL_CTL_MOD => Some(cx.tracee.read(event)?),
+        libc::EPOLL_CTL_DEL => None,
+        _ => return fail(Errno::INVAL),
+    };
+    let (file, id) = (cx.file(fd)?, instance(cx, epoll)?);
+    let is_new = operation == libc::EPOLL_CTL_ADD;
+    let File::Emulated(target) = file else { return control_kernel(cx, id, fd, event, is_new) };
+    if target == id {
+        return fail(Errno::INVAL);
+    } else if is_new && watches(cx.node, target, id) {
+        return fail(Errno::LOOP);
+    }
+    let (key, ready) = ((fd, target), cx.node.readiness(target, &cx.tracee));
+    let epoll = cx.node.epoll_mut(id).expect("it is an epoll instance");
+    match (epoll.interests.get_mut(&key), event) {
+        (Some(_), _) if is_new => return fail(Errno::EXIST),
+        (Some(interest), Some(event)) => interest.modify(event),
+        (Some(_), None) => drop(epoll.interests.remove(&key)),
+        (None, Some(event)) if is_new => drop(epoll.interests.insert(key, Interest::new(event))),
+        (None, _) => return fail(Errno::NOENT),
+    }
+    if epoll.trigger(key, ready) {
+        cx.node.notify(id, READABLE);
+    }
+    let watchers = &mut cx.description(target)?.watchers;
+    watchers.retain(|watcher| *watcher != (id, fd));
+    watchers.extend(event.map(|_| (id, fd)));
+    ok(0)
+}
+
+/// Returns true if `outer` is an epoll instance that watches `inner`, perhaps through others.
+fn watches(node: &Node, outer: DescriptionId, inner: DescriptionId) -> bool {
+    let mut targets = node.epoll(outer).into_iter().flat_map(|epoll| epoll.interests.keys());
+    targets.any(|(_, target)| *target == inner || watches(node, *target, inner))
+}
+
+/// Adds, modifies or deletes a file of the kernel.
+fn control_kernel(
+    cx: &mut Context<'_>,
+    id: DescriptionId,
+    fd: Fd,
+    event: Option<EpollEvent>,
+    is_new: bool,
+) -> Handled {
+    // The kernel identifies an entry by file and descriptor, so the copy needs the same number each
+    // time. The entry outlives the copy, until the program closes the file.
+    let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).min(1 << 15) as i32;
+    let copy = rustix::io::fcntl_dupfd_cloexec(cx.copy(fd)?, limit - 1 - fd.0 % (limit / 4))?;
+    if cx.node.epoll(id).is_some_and(|epoll| epoll.kernel.is_none()) {
+        let kernel = epoll::create(CreateFlags::CLOEXEC)?;
+        cx.node.watch.add(&kernel, Token::Epoll(id), READABLE)?;
+        cx.node.epoll_mut(id).expect("it is an epoll instance").kernel = Some(kernel);
+    }
+    let kernel = cx.node.epoll(id).and_then(|epoll| epoll.kernel.as_ref()).expect("it exists now");
+    let Some(event) = event else { return ok(epoll::delete(kernel, &copy).map(|()| 0)?) };
+    let data = EventData::new_u64(u64::from_ne_bytes(event.data));
+    let flags = EventFlags::from_bits_retain(event.events) - EventFlags::EXCLUSIVE;
+    if is_new {
+        epoll::add(kernel, &copy, data, flags)?;
+    } else {
+        epoll::modify(kernel, &copy, data, flags)?;
+    }
+    ok(0)
+}
+
+pub(super) fn epoll_wait(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    into: Ptr<EpollEvent>,
+    limit: i32,
+    timeout: i32,
+) -> Handled {
+    wait(cx, fd, into, limit, milliseconds(timeout), Address::NULL)
+}
+
+pub(super) fn epoll_pwait(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    into: Ptr<EpollEvent>,
+    limit: i32,
+    timeout: i32,
+    mask: Address,
+    mask_size: usize,
+) -> Handled {
+    let mask = wait_mask(cx, mask, mask_size)?;
+    wait(cx, fd, into, limit, milliseconds(timeout), mask)
+}
+
+pub(super) fn epoll_pwait2(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    into: Ptr<EpollEvent>,
+    limit: i32,
+    timeout: Ptr<Timespec>,
+    mask: Address,
+    mask_size: usize,
+) -> Handled {
+    let timeout = cx.tracee.read_optional(timeout)?.map(Timespec::to_nanos).transpose()?;
+    let mask = wait_mask(cx, mask, mask_size)?;
+    wait(cx, fd, into, limit, timeout, mask)
+}
+
+fn wait(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    into: Ptr<EpollEvent>,
+    limit: i32,
+    timeout: Option<u64>,
+    mask: Address,
+) -> Handled {
+    let id = instance(cx, fd)?;
+    if limit <= 0 {
+        return fail(Errno::INVAL);
+    }
+    let events = cx.node.take_epoll_events(id, (limit as usize).min(EVENTS_MAX), &cx.tracee);
+    if !events.is_empty() {
+        cx.tracee.write_array(into, &events)?;
+        return ok(events.len());
+    }
+    let wait = Wait::new(Interruption::Fails).on(WaitKey::Description(id)).with_mask(mask);
+    let deadline = cx.deadline_after(timeout);
+    cx.block_unless_expired(wait.until(deadline))
+}

@@ -1,0 +1,31 @@
+//! The seccomp filter. It allows what the table passes through, and traps everything else.
+
+use super::table;
+use crate::arch::SECCOMP_ARCH;
+use seccompiler::{
+    BpfProgram, SeccompAction, SeccompCmpArgLen, SeccompCmpOp, SeccompCondition, SeccompFilter,
+    SeccompRule,
+};
+use std::collections::BTreeMap;
+
+/// Builds the filter. The syscall log needs one that `traps_all`.
+pub(crate) fn filter(traps_all: bool) -> BpfProgram {
+    let rule = |exception: &table::Exception| {
+        let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(exception.mask));
+        let condition = SeccompCondition::new(exception.argument, width, operator, exception.value);
+        SeccompRule::new(vec![condition.expect("a syscall has six arguments")])
+            .expect("the rule has a condition")
+    };
+    // A syscall with an empty list of rules is always allowed.
+    let mut allowed: BTreeMap<i64, Vec<SeccompRule>> = BTreeMap::new();
+    if !traps_all {
+        let passed = table::ROWS.iter().filter(|row| row.class == table::Class::Pass);
+        allowed.extend(passed.map(|row| (row.number, Vec::new())));
+        for exception in table::EXCEPTIONS {
+            allowed.entry(exception.number).or_default().push(rule(exception));
+        }
+    }
+    let filter =
+        SeccompFilter::new(allowed, SeccompAction::Trace(0), SeccompAction::Allow, SECCOMP_ARCH);
+    filter.expect("the two actions differ").try_into().expect("the filter is short enough")
+}

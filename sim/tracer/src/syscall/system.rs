@@ -1,0 +1,86 @@
+//! Syscalls that describe the machine. It has one CPU, and the memory that its limit allows.
+
+use super::{Action, Context, Handled, fail, io, ok};
+use crate::ptrace::{Address, Buffers, Ptr};
+use rustix::io::Errno;
+
+/// The CPUs of a node, as an affinity mask.
+const CPUS: u64 = 1;
+
+pub(super) fn getrandom(
+    cx: &mut Context<'_>,
+    buffer: Address,
+    count: usize,
+    flags: u32,
+) -> Handled {
+    if flags & !(libc::GRND_NONBLOCK | libc::GRND_RANDOM | libc::GRND_INSECURE) != 0 {
+        return fail(Errno::INVAL);
+    }
+    io::fill_randomly(cx, &Buffers::single(buffer, count))
+}
+
+pub(super) fn sysinfo(cx: &mut Context<'_>, into: Ptr<[u64; 14]>) -> Handled {
+    let (uptime, memory) = (cx.node.clock.monotonic / 1_000_000_000, cx.node.boot.limits.memory);
+    let (threads, unit) = (cx.node.threads.len() as u64, 1);
+    cx.tracee
+        .write(into, &[uptime, 0, 0, 0, memory, memory / 2, 0, 0, 0, 0, threads, 0, 0, unit])?;
+    ok(0)
+}
+
+pub(super) fn sched_getaffinity(
+    cx: &mut Context<'_>,
+    _: i32,
+    size: usize,
+    into: Ptr<u64>,
+) -> Handled {
+    if size == 0 || !size.is_multiple_of(size_of::<u64>()) {
+        return fail(Errno::INVAL);
+    }
+    cx.tracee.write(into, &CPUS)?;
+    ok(size_of::<u64>())
+}
+
+pub(super) fn sched_setaffinity(
+    cx: &mut Context<'_>,
+    _: i32,
+    size: usize,
+    mask: Address,
+) -> Handled {
+    if size == 0 || u64::from(cx.tracee.read(mask)?) & CPUS == 0 {
+        fail(Errno::INVAL)
+    } else {
+        ok(0)
+    }
+}
+
+pub(super) fn getcpu(cx: &mut Context<'_>, cpu: Ptr<u32>, numa_node: Ptr<u32>) -> Handled {
+    cx.tracee.write_optional(cpu, &0)?;
+    cx.tracee.write_optional(numa_node, &0)?;
+    ok(0)
+}
+
+/// Reports every mapped page as resident, whatever the host has cached.
+pub(super) fn mincore(cx: &mut Context<'_>, _: Address, length: usize, into: Address) -> Handled {
+    cx.execute_original()?;
+    cx.tracee.write_array(into, &vec![1; length.div_ceil(4096)])?;
+    ok(0)
+}
+
+pub(super) fn prctl(cx: &mut Context<'_>, option: i32, _: u64) -> Handled {
+    match option {
+        libc::PR_SET_TSC => cx.refuse("prctl(PR_SET_TSC)", Errno::PERM),
+        _ => Ok(Action::PassThrough),
+    }
+}
+
+pub(super) fn arch_prctl(cx: &mut Context<'_>, option: u64, _: u64) -> Handled {
+    if option == crate::arch::TRAP_CPUID.arguments[0] {
+        return cx.refuse("arch_prctl(ARCH_SET_CPUID)", Errno::NODEV);
+    }
+    Ok(Action::PassThrough)
+}
+
+/// Keeps address-space randomization off.
+pub(super) fn personality(cx: &mut Context<'_>, persona: u32) -> Handled {
+    ok(cx.execute(cx.call.with(0, u64::from(persona | libc::ADDR_NO_RANDOMIZE as u32)))?)
+}

@@ -1,0 +1,124 @@
+//! System V semaphores and message queues, and POSIX message queues.
+
+use super::{Action, Context, Fd, Handled, Timespec, fail, ok};
+use crate::arch::Call;
+use crate::node::{Deadline, Interruption, READABLE, WRITABLE, Wait, WaitKey};
+use crate::ptrace::{Address, Failure, Ptr};
+use rustix::fs::{OFlags, fcntl_getfl};
+use rustix::io::Errno;
+
+/// Executes a non-blocking attempt. Returns `None` if it failed with `busy`.
+fn attempt(cx: &mut Context<'_>, call: Call, busy: Errno) -> Result<Option<i64>, Failure> {
+    match cx.execute(call) {
+        Err(Failure::Errno(errno)) if errno == busy || errno == Errno::INTR => Ok(None),
+        Err(Failure::Errno(Errno::INVAL)) if cx.progress.has_blocked => fail(Errno::IDRM),
+        result => {
+            cx.node.scheduler.wake(WaitKey::Ipc);
+            result.map(Some)
+        }
+    }
+}
+
+fn block(deadline: Option<Deadline>) -> Handled {
+    Ok(Action::Block(Wait::new(Interruption::Fails).on(WaitKey::Ipc).until(deadline)))
+}
+
+/// `semctl` and `msgctl`, which can change or remove what others wait for.
+pub(super) fn control(cx: &mut Context<'_>, _: i32, _: i32, _: i32) -> Handled {
+    cx.node.scheduler.wake(WaitKey::Ipc);
+    Ok(Action::PassThrough)
+}
+
+pub(super) fn semop(
+    cx: &mut Context<'_>,
+    id: i32,
+    operations: Ptr<[i16; 3]>,
+    count: usize,
+) -> Handled {
+    semtimedop(cx, id, operations, count, Ptr::NULL)
+}
+
+pub(super) fn semtimedop(
+    cx: &mut Context<'_>,
+    id: i32,
+    operations: Ptr<[i16; 3]>,
+    count: usize,
+    timeout: Ptr<Timespec>,
+) -> Handled {
+    let timeout = cx.tracee.read_optional(timeout)?.map(Timespec::to_nanos).transpose()?;
+    let (deadline, no_time) = (cx.deadline_after(timeout), cx.tracee.scratch().cast());
+    cx.tracee.write(no_time, &Timespec::from_nanos(0))?;
+    let arguments = [id as u64, operations.raw(), count as u64, no_time.raw()];
+    if let Some(result) = attempt(cx, Call::new(libc::SYS_semtimedop, &arguments), Errno::AGAIN)? {
+        return ok(result);
+    }
+    let never_waits =
+        |[_, change, flags]: &[i16; 3]| *change <= 0 && i32::from(*flags) & libc::IPC_NOWAIT != 0;
+    if cx.has_expired(deadline) || cx.tracee.read_array(operations, count)?.iter().any(never_waits)
+    {
+        return cx.would_block();
+    }
+    block(deadline)
+}
+
+/// Transfers a message. The syscall's flags are its argument at `index`.
+fn transfer(cx: &mut Context<'_>, index: usize, flags: i32, busy: Errno) -> Handled {
+    match attempt(cx, cx.call.with(index, (flags | libc::IPC_NOWAIT) as u64), busy)? {
+        Some(result) => ok(result),
+        None if flags & libc::IPC_NOWAIT != 0 => cx.timed_out(-i64::from(busy.raw_os_error())),
+        None => block(None),
+    }
+}
+
+pub(super) fn msgsnd(cx: &mut Context<'_>, _: i32, _: Address, _: usize, flags: i32) -> Handled {
+    transfer(cx, 3, flags, Errno::AGAIN)
+}
+
+pub(super) fn msgrcv(
+    cx: &mut Context<'_>,
+    _: i32,
+    _: Address,
+    _: usize,
+    _: i64,
+    flags: i32,
+) -> Handled {
+    transfer(cx, 4, flags, Errno::NOMSG)
+}
+
+fn use_queue(cx: &mut Context<'_>, fd: Fd, events: u32, until: Ptr<Timespec>) -> Handled {
+    let queue = cx.copy(fd)?;
+    let until = cx.tracee.read_optional(until)?.map(Timespec::to_nanos).transpose()?;
+    match super::stream::without_blocking(&queue, || cx.execute_original()) {
+        Err(Failure::Errno(Errno::AGAIN)) if !fcntl_getfl(&queue)?.contains(OFlags::NONBLOCK) => {}
+        // `mq_notify` may have sent a signal.
+        result => return Ok(Action::Signalled { result: result?, process: None, thread: None }),
+    }
+    let deadline = cx.deadline_at(until.map(Deadline::Wall));
+    if cx.has_expired(deadline) {
+        return fail(Errno::TIMEDOUT);
+    }
+    let wait = Wait::new(Interruption::Restartable).until(deadline);
+    Ok(Action::Block(wait.on_descriptor(queue, events)))
+}
+
+pub(super) fn mq_timedsend(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    _: Address,
+    _: usize,
+    _: u32,
+    until: Ptr<Timespec>,
+) -> Handled {
+    use_queue(cx, fd, WRITABLE, until)
+}
+
+pub(super) fn mq_timedreceive(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    _: Address,
+    _: usize,
+    _: Address,
+    until: Ptr<Timespec>,
+) -> Handled {
+    use_queue(cx, fd, READABLE, until)
+}
