@@ -73,7 +73,7 @@ fn validate_program(
     }
     for (key, limit) in [("memory", program.limits.memory), ("disk", program.limits.disk)] {
         if limit.is_some_and(|limit| limit.count() < MIN_LIMIT) {
-            return invalid(&["limits", key], format!("`limits.{key}` must be at least 1MiB"));
+            return invalid(&["limits", key], format!("`limits.{key}` must be at least 1MB"));
         }
     }
     Ok(())

@@ -31,7 +31,7 @@ pub enum Error {
         reason: String,
     },
     /// A node exceeded its memory limit, given in bytes.
-    #[error("it uses more than {} MiB of memory", .0 >> 20)]
+    #[error("it uses more than {} MB of memory", .0 / 1_000_000)]
     Memory(u64),
     /// The tracer was asked to exit.
     #[error("the tracer was terminated")]

@@ -59,7 +59,7 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { memory: 8 << 30, disk: 8 << 30, processes: 4096 }
+        Limits { memory: 8_000_000_000, disk: 8_000_000_000, processes: 4096 }
     }
 }
 

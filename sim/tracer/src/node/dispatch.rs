@@ -12,9 +12,11 @@ use crate::syscall::{Action, Context, Progress, log, table};
 use std::fmt;
 
 /// After this many syscalls at one instant, the running thread sleeps for `OVERWORK_SLEEP`
-/// nanoseconds. So time passes even if threads never stop waking each other.
+/// nanoseconds, and again after every `OVERWORK` syscalls until it blocks. So time passes, at about
+/// the speed of a real machine, even if threads never wait or never stop waking each other.
 const WORK_MAX: u64 = 20_000;
-const OVERWORK_SLEEP: u64 = 1_000_000;
+const OVERWORK: u64 = 1_000;
+const OVERWORK_SLEEP: u64 = 5_000_000;
 /// With shuffled threads, one in this many syscalls is preempted.
 const PREEMPTION_ODDS: u64 = 4;
 
@@ -54,8 +56,9 @@ impl Node {
     /// Decides whether other threads run before a thread's syscall is handled.
     fn preempt(&mut self, tid: Tid) -> bool {
         self.work += 1;
-        if self.work > WORK_MAX {
+        if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
             self.work = 0;
+            self.thread_mut(tid).is_overworked = true;
             self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
             return true;
         }
@@ -170,7 +173,7 @@ impl Node {
             }
         }
         let is_first = !progress.has_blocked;
-        (thread.call, thread.polling) = (Some(call), Polling::default());
+        (thread.call, thread.polling, thread.is_overworked) = (Some(call), Polling::default(), false);
         thread.progress = Progress { has_blocked: true, ..progress };
         if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
@@ -207,6 +210,11 @@ impl Node {
             return Ok(Flow::Continue);
         }
         Ok(Flow::EndTurn)
+    }
+
+    /// Returns true if a thread has made so many syscalls that it may be polling.
+    pub(crate) fn may_be_polling(&self, tid: Tid) -> bool {
+        self.work > OVERWORK || self.threads[&tid].polling.has_slept()
     }
 
     pub(crate) fn note_progress(&mut self, tid: Tid) {

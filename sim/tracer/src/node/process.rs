@@ -46,6 +46,8 @@ pub(crate) struct Thread {
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
     pub(super) polling: Polling,
+    /// Whether it has been put to sleep for making too many syscalls, and has not blocked since.
+    pub(super) is_overworked: bool,
     /// The flags of the `clone` that it is executing.
     pub(crate) clone_flags: u64,
     /// The syscall whose result the log is waiting for, as text.
@@ -65,6 +67,7 @@ impl Thread {
             signalled: false,
             suspension: None,
             polling: Polling::default(),
+            is_overworked: false,
             clone_flags: 0,
             unlogged: None,
             last_syscall: -1,

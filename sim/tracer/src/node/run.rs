@@ -156,9 +156,8 @@ impl Node {
                 ));
             }
         }
-        if signal == libc::SIGCHLD {
-            tracee.set_signal_info(&tracee.signal_info()?.without_cpu_times())?;
-        }
+        let info = self.correct_signal(self.threads[&tid].pid, tracee.signal_info()?);
+        tracee.set_signal_info(&info)?;
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
         (turn.signal, turn.has_seen_signals) = (signal, true);
         Ok(())

@@ -131,6 +131,15 @@ impl Node {
         Ok(())
     }
 
+    /// Completes a signal that a process is about to receive with what the kernel does not know.
+    pub(crate) fn correct_signal(&self, pid: Tid, info: SignalInfo) -> SignalInfo {
+        let timer = self.timers.0.get(&TimerKey::Posix(pid, info.pid));
+        match timer.filter(|_| info.code == libc::SI_TIMER) {
+            Some(timer) => SignalInfo { uid: timer.count.min(i32::MAX as u64) as u32, ..info },
+            None => info.without_cpu_times(),
+        }
+    }
+
     fn send_timer_signal(
         &mut self,
         key: TimerKey,

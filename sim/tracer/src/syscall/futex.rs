@@ -139,7 +139,8 @@ fn waiters(cx: &mut Context<'_>, futex: Futex, bits: u32, count: u32) -> Vec<Tid
         let thread = cx.node.thread_mut(tid);
         let Some(waiter) = &mut thread.progress.futex else { continue };
         let (address, own_address) = (waiter.futex.word.raw(), futex.word.raw());
-        if waiter.is_woken || waiter.bits & bits == 0 || address % PAGE != own_address % PAGE {
+        let matches = waiter.bits & bits != 0 && waiter.futex.is_shared == futex.is_shared;
+        if waiter.is_woken || !matches || address % PAGE != own_address % PAGE {
             continue;
         }
         let mut is_same_memory = || {

@@ -77,7 +77,7 @@ fn dequeue(cx: &mut Context<'_>, set: SignalSet) -> Result<Option<SignalInfo>, F
     let arguments = [scratch.raw(), scratch.at(3).raw(), scratch.at(1).raw(), 8];
     cx.tracee.execute(libc::SYS_rt_sigtimedwait, &arguments)?;
     cx.made_progress();
-    Ok(Some(cx.tracee.read(scratch.at(3).cast::<SignalInfo>())?.without_cpu_times()))
+    Ok(Some(cx.node.correct_signal(cx.pid, cx.tracee.read(scratch.at(3).cast())?)))
 }
 
 pub(super) fn rt_sigtimedwait(

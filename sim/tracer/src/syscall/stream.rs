@@ -21,6 +21,21 @@ fn blocking_file(cx: &mut Context<'_>, fd: Fd, flags: i32) -> Result<Option<Owne
     if blocks && flags & libc::MSG_DONTWAIT == 0 { cx.copy(fd).map(Some) } else { Ok(None) }
 }
 
+/// Handles a non-blocking transfer. Its result costs another stop, and is needed only to recognize
+/// polling.
+fn attempt(cx: &mut Context<'_>) -> Handled {
+    if !cx.node.may_be_polling(cx.tid) {
+        return Ok(Action::PassThrough);
+    }
+    match cx.execute_original() {
+        Err(Failure::Errno(Errno::AGAIN)) => cx.would_block(),
+        result => {
+            cx.made_progress();
+            result.and_then(ok)
+        }
+    }
+}
+
 /// Runs `action` with `O_NONBLOCK` set on a file. No other thread runs meanwhile.
 pub(super) fn without_blocking<T>(
     file: &OwnedFd,
@@ -71,7 +86,7 @@ pub(super) fn receive(
     flags: i32,
     plain: bool,
 ) -> Handled {
-    let Some(file) = blocking_file(cx, fd, flags)? else { return Ok(Action::PassThrough) };
+    let Some(file) = blocking_file(cx, fd, flags)? else { return attempt(cx) };
     if plain && buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }
@@ -106,8 +121,8 @@ pub(super) fn receive(
 /// Handles a syscall that sends `buffers`. The thread sends the first part itself, with its
 /// credentials and control messages, and the tracer sends the rest.
 pub(super) fn send(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Handled {
+    let Some(file) = blocking_file(cx, fd, flags)? else { return attempt(cx) };
     cx.made_progress();
-    let Some(file) = blocking_file(cx, fd, flags)? else { return Ok(Action::PassThrough) };
     if cx.progress.transferred == 0 {
         match without_blocking(&file, || cx.execute_original()) {
             Ok(count) if (count as usize) < buffers.len() => {

@@ -23,7 +23,7 @@ pub(super) fn sysinfo(cx: &mut Context<'_>, into: Ptr<[u64; 14]>) -> Handled {
     let (uptime, memory) = (cx.node.clock.monotonic / 1_000_000_000, cx.node.boot.limits.memory);
     let (threads, unit) = (cx.node.threads.len() as u64, 1);
     cx.tracee
-        .write(into, &[uptime, 0, 0, 0, memory, memory / 2, 0, 0, 0, 0, threads, 0, 0, unit])?;
+        .write(into, &[uptime, 0, 0, 0, memory, memory / 4 * 3, 0, 0, 0, 0, threads, 0, 0, unit])?;
     ok(0)
 }
 

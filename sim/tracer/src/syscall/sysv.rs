@@ -23,8 +23,25 @@ fn block(deadline: Option<Deadline>) -> Handled {
     Ok(Action::Block(Wait::new(Interruption::Fails).on(WaitKey::Ipc).until(deadline)))
 }
 
-/// `semctl` and `msgctl`, which can change or remove what others wait for.
-pub(super) fn control(cx: &mut Context<'_>, _: i32, _: i32, _: i32) -> Handled {
+/// The semaphore set and the operations that a thread waits for.
+struct Pending(i32, Vec<[i16; 3]>);
+
+pub(super) fn semctl(cx: &mut Context<'_>, id: i32, semaphore: i32, command: i32) -> Handled {
+    if !matches!(command, libc::GETNCNT | libc::GETZCNT) {
+        return msgctl(cx, id, command);
+    }
+    cx.execute_original()?;
+    let is_counted = |[number, change, _]: &[i16; 3]| {
+        i32::from(*number) == semaphore && if command == libc::GETZCNT { *change == 0 } else { *change < 0 }
+    };
+    let waiters = cx.node.scheduler.waiting_for(WaitKey::Ipc);
+    let states = waiters.iter().filter_map(|tid| cx.node.threads[tid].progress.state.as_ref());
+    let pending = states.filter_map(|state| state.downcast_ref::<Pending>());
+    ok(pending.filter(|Pending(set, operations)| *set == id && operations.iter().any(is_counted)).count())
+}
+
+/// Can change or remove what others wait for.
+pub(super) fn msgctl(cx: &mut Context<'_>, _: i32, _: i32) -> Handled {
     cx.node.scheduler.wake(WaitKey::Ipc);
     Ok(Action::PassThrough)
 }
@@ -54,10 +71,11 @@ pub(super) fn semtimedop(
     }
     let never_waits =
         |[_, change, flags]: &[i16; 3]| *change <= 0 && i32::from(*flags) & libc::IPC_NOWAIT != 0;
-    if cx.has_expired(deadline) || cx.tracee.read_array(operations, count)?.iter().any(never_waits)
-    {
+    let operations = cx.tracee.read_array(operations, count)?;
+    if cx.has_expired(deadline) || operations.iter().any(never_waits) {
         return cx.would_block();
     }
+    cx.progress.state = Some(Box::new(Pending(id, operations)));
     block(deadline)
 }
 

@@ -269,7 +269,8 @@ fn unsupported_settings_are_rejected_before_run() {
     let refused = |change: &str, rest: &str| {
         let text = scenario("'idle'", &format!("[cluster]\nnodes = 1\nclients = 1\n{rest}"));
         let output = printed("refused", 1, &text.replace("client = 'redis'", change));
-        output.trim_end().rsplit_once(".toml: ").map(|it| it.1.to_string())
+        let located = output.trim_end().split_once(".toml:")?.1;
+        located.split_once(": ").map(|it| it.1.to_string())
     };
     let expected = "`{ip.n7}` is the address of nobody in this cluster";
     let placeholder = "environment = { PEER = '{ip.n7}' }";

@@ -81,14 +81,14 @@ fn program_runs_as_configured_user() {
 
 fn memory_limit_ends_run_with_error() {
     assert_eq!(run("memory", PROBE, "allocate").lines("n1"), ["allocated 96 MiB"]);
-    let probe = Probe { program: "limits = { memory = '32MiB' }", ..PROBE };
+    let probe = Probe { program: "limits = { memory = '32MB' }", ..PROBE };
     let error = probe.error("lifecycle-limit", &[&PROGRAM, "allocate"]);
-    assert!(error.contains("more than 32 MiB of memory"), "{error}");
+    assert!(error.contains("more than 32 MB of memory"), "{error}");
 }
 
 fn disk_limit_causes_enospc() {
     assert_eq!(run("disk", PROBE, "fill").lines("n1"), ["wrote 16 MiB"]);
-    let probe = Probe { program: "limits = { disk = '8MiB' }", ..PROBE };
+    let probe = Probe { program: "limits = { disk = '8MB' }", ..PROBE };
     assert_eq!(run("disk", probe, "fill").lines("n1"), ["write: ENOSPC"]);
 }
 
