@@ -7,7 +7,7 @@ use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
 
 /// The smallest limit on memory or disk, in bytes. No program starts with less.
-const MIN_LIMIT: u64 = 1 << 20;
+const MIN_LIMIT: u64 = 1_000_000;
 
 /// A setting that cannot be run.
 #[derive(Debug)]

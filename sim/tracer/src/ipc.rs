@@ -111,7 +111,7 @@ pub enum Input {
     /// Starts a command.
     Spawn(JobId, Box<Command>),
     /// Appends bytes to the standard input of a command.
-    Stdin(JobId, Vec<u8>),
+    Stdin(JobId, #[serde(with = "serde_bytes")] Vec<u8>),
     /// Sends SIGTERM to the first process of a command, and to those that it leaves behind.
     Terminate(JobId),
     /// Kills all processes. The machine keeps running, so their connections are closed.
@@ -196,7 +196,7 @@ pub enum ClientAction {
         port: u16,
     },
     /// Sends bytes. May follow `Connect` immediately.
-    Send(Vec<u8>),
+    Send(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Resets the connection.
     Reset,
 }
@@ -208,7 +208,7 @@ pub enum ClientEvent {
     /// The connection is established.
     Connected,
     /// The server sent bytes.
-    Data(Vec<u8>),
+    Data(#[serde(with = "serde_bytes")] Vec<u8>),
     /// The connection was refused, closed or reset. The id is no longer valid.
     Closed,
 }
@@ -232,6 +232,7 @@ pub struct Output {
     /// The stream that it wrote to.
     pub stream: Stream,
     /// What it wrote.
+    #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
 

@@ -67,6 +67,7 @@ pub struct Segment {
     pub(super) window_end: u64,
     /// Whether this is a keepalive or window probe, which asks for an immediate ACK.
     pub(super) probe: bool,
+    #[serde(with = "serde_bytes")]
     pub(super) payload: Vec<u8>,
 }
 
@@ -127,6 +128,7 @@ pub enum SegmentKind {
 pub struct Datagram {
     pub(crate) source: SocketAddrV4,
     pub(crate) destination: SocketAddrV4,
+    #[serde(with = "serde_bytes")]
     pub(crate) payload: Vec<u8>,
 }
 

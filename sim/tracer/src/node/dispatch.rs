@@ -8,7 +8,7 @@ use super::signals::{Dispositions, blocked_signals};
 use super::watch::Token;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
-use crate::syscall::{Action, Context, Progress, log, table};
+use crate::syscall::{Action, Context, Progress, log, occupies_go_processor, table};
 use std::fmt;
 
 /// After this many syscalls at one instant, the running thread sleeps for `OVERWORK_SLEEP`
@@ -177,6 +177,9 @@ impl Node {
         thread.progress = Progress { has_blocked: true, ..progress };
         if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
+        }
+        if occupies_go_processor(call) {
+            self.scheduler.wake(WaitKey::Blocking(self.threads[&tid].pid));
         }
         for (copy, events) in &wait.descriptors {
             self.watch.add(copy, Token::Thread(tid), *events)?;

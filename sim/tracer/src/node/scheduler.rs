@@ -59,6 +59,8 @@ pub(crate) enum WaitKey {
     Child,
     /// A signal was sent to this process.
     Signal(Tid),
+    /// A thread of this process has blocked, other than to wait for work.
+    Blocking(Tid),
     Sync(SyncId),
     /// An asynchronous I/O request was submitted or has completed.
     Aio,

@@ -28,6 +28,7 @@ mod timer;
 
 pub(crate) use arguments::{Fd, PathPtr, Timespec, Timeval};
 pub(crate) use futex::wake_after_exit;
+pub(crate) use time::occupies_go_processor;
 
 use crate::arch::Call;
 use crate::ipc::Warning;

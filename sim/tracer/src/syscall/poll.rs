@@ -98,7 +98,10 @@ fn poll_until(
     if count > DESCRIPTORS_MAX {
         return fail(Errno::INVAL);
     }
-    let mut entries = cx.tracee.read_array(array, count)?;
+    let mut entries = match cx.progress.state.take().and_then(|state| state.downcast().ok()) {
+        Some(entries) => *entries,
+        None => cx.tracee.read_array(array, count)?,
+    };
     let mut wait = Wait::new(Interruption::Fails).until(deadline).with_mask(mask);
     let mut has_changed = false;
     for entry in &mut entries {
@@ -110,7 +113,10 @@ fn poll_until(
         cx.tracee.write_array(array, &entries)?;
     }
     match entries.iter().filter(|entry| entry.returned != 0).count() {
-        0 => cx.block_unless_expired(wait),
+        0 => {
+            cx.progress.state = Some(Box::new(entries));
+            cx.block_unless_expired(wait)
+        }
         ready => ok(ready),
     }
 }

@@ -1,17 +1,20 @@
 //! Reading clocks, and sleeping.
 
 use super::{Action, Context, Handled, Timespec, Timeval, fail, ok};
-use crate::node::{Deadline, Interruption, TimerClock, Wait};
+use crate::arch::Call;
+use crate::node::{Deadline, Interruption, TimerClock, Wait, WaitKey};
 use crate::ptrace::Ptr;
 use rustix::io::Errno;
 
 const SECOND: u64 = 1_000_000_000;
 /// The unit of `times`, in nanoseconds.
 const TICK: u64 = 10_000_000;
-/// A sleep of less than `SHORT_SLEEP` lasts `NAP`. Go's runtime sleeps for 20 µs again and again,
-/// which would take most of a run's CPU time.
-const SHORT_SLEEP: u64 = 50_000;
-const NAP: u64 = 1_000_000;
+/// The monitor thread of Go's runtime sleeps for 20 µs again and again, which would take most of a
+/// run's CPU time. It sleeps for its longest period instead, except while another thread is in a
+/// syscall, whose processor it has to take over.
+const GO_MONITOR_SLEEP: u64 = 20_000;
+const GO_MONITOR_IDLE: u64 = 10_000_000;
+const GO_MONITOR_BUSY: u64 = 1_000_000;
 /// A clock syscall counts as this many reads through the vDSO.
 const READS_PER_SYSCALL: i64 = 100;
 /// Using up the budget of clock reads counts as this many polls.
@@ -143,7 +146,29 @@ pub(super) fn nanosleep(
     duration: Ptr<Timespec>,
     left: Ptr<Timespec>,
 ) -> Handled {
-    clock_nanosleep(cx, libc::CLOCK_MONOTONIC, 0, duration, left)
+    let is_go_monitor = cx.progress.state.is_some()
+        || !cx.progress.has_blocked
+            && left.is_null()
+            && cx.tracee.read(duration)?.to_nanos()? == GO_MONITOR_SLEEP;
+    if !is_go_monitor {
+        return clock_nanosleep(cx, libc::CLOCK_MONOTONIC, 0, duration, left);
+    }
+    cx.progress.state = Some(Box::new(GoMonitor));
+    let mut threads = cx.node.processes[&cx.pid].threads.iter();
+    let is_busy = threads.any(|tid| cx.node.threads[tid].call.is_some_and(occupies_go_processor));
+    let sleep = if is_busy { GO_MONITOR_BUSY } else { GO_MONITOR_IDLE };
+    let deadline = Deadline::Monotonic(cx.node.clock.monotonic + sleep);
+    let deadline = cx.progress.deadline.flatten().map_or(deadline, |old| old.min(deadline));
+    cx.progress.deadline = Some(Some(deadline));
+    let wait = Wait::new(Interruption::Fails).on(WaitKey::Blocking(cx.pid));
+    cx.block_unless_expired(wait.until(Some(deadline)))
+}
+
+struct GoMonitor;
+
+/// Returns false for the syscalls in which Go's runtime waits for work.
+pub(crate) fn occupies_go_processor(call: Call) -> bool {
+    !matches!(call.number, libc::SYS_futex | libc::SYS_epoll_pwait | libc::SYS_nanosleep)
 }
 
 pub(super) fn clock_nanosleep(
@@ -161,7 +186,6 @@ pub(super) fn clock_nanosleep(
             if nanos == 0 && !is_absolute {
                 return Ok(Action::Yield);
             }
-            let nanos = if nanos < SHORT_SLEEP && !is_absolute { NAP } else { nanos };
             let deadline = to_deadline(cx, parse_clock(id)?, nanos, is_absolute);
             cx.deadline_at(Some(deadline))
         }
