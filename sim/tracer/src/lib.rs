@@ -59,6 +59,13 @@ pub use error::Error;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub use syscall::table::refused_syscalls;
 
+/// Where nothing can be traced, no syscall is refused.
+#[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+#[must_use]
+pub fn refused_syscalls() -> [Vec<&'static str>; 2] {
+    Default::default()
+}
+
 /// The only argument of a tracer process.
 const MARKER: &str = "--squall-tracer";
 

@@ -59,6 +59,7 @@ impl Node {
         if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
             self.work = 0;
             self.thread_mut(tid).is_overworked = true;
+            self.charge_cpu_time(self.threads[&tid].pid, OVERWORK_SLEEP);
             self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
             return true;
         }
@@ -173,7 +174,8 @@ impl Node {
             }
         }
         let is_first = !progress.has_blocked;
-        (thread.call, thread.polling, thread.is_overworked) = (Some(call), Polling::default(), false);
+        (thread.call, thread.polling, thread.is_overworked) =
+            (Some(call), Polling::default(), false);
         thread.progress = Progress { has_blocked: true, ..progress };
         if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
@@ -201,6 +203,7 @@ impl Node {
         let was_sleeping = polling.has_slept();
         if let Some(nanos) = polling.count(polls, now) {
             self.sleep(tid, nanos, Wait::new(Interruption::Fails).on(WaitKey::Activity));
+            self.charge_cpu_time(self.threads[&tid].pid, nanos);
             // Two threads that only poll must not keep waking each other.
             turn.was_active = false;
             if !was_sleeping {

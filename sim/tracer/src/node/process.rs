@@ -87,6 +87,8 @@ pub(crate) struct Process {
     pub(crate) files: BTreeMap<Fd, File>,
     /// The monotonic time at which it was created.
     pub(crate) started: u64,
+    /// The CPU time that it has used by polling, beyond its fixed share.
+    pub(crate) spun: u64,
     /// Whether a signal has stopped it.
     pub(crate) stopped: bool,
     /// The thread that waits for this process to execute a program or to end.
@@ -110,6 +112,7 @@ impl Process {
             address_space,
             files: BTreeMap::new(),
             started,
+            spun: 0,
             stopped: false,
             vfork_parent: None,
             next_timer_id: 0,

@@ -50,6 +50,11 @@ impl Node {
         self.watch.remove(wait);
         let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
         interrupts::set_last_syscall(self.threads[&tid].last_syscall);
+        if let Some(page) = &self.clock_page
+            && self.threads[&tid].polling.is_endless(self.clock.monotonic)
+        {
+            page.reduce_budget();
+        }
         match self.run_thread(tid, &mut turn) {
             Ok(()) => {}
             Err(Failure::Gone(status)) => self.reap_process(pid, status)?,

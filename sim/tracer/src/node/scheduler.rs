@@ -133,6 +133,11 @@ impl Polling {
         self.since.is_some()
     }
 
+    /// Returns true if the thread has polled for so long that it is clearly not just busy.
+    pub(super) fn is_endless(self, now: u64) -> bool {
+        self.since.is_some_and(|since| now - since > 32 * Polling::SLEEP_MAX)
+    }
+
     /// Counts `polls`, and returns how long the thread should sleep, if at all.
     pub(super) fn count(&mut self, polls: u32, now: u64) -> Option<u64> {
         self.polls = self.polls.saturating_add(polls);

@@ -131,6 +131,22 @@ impl Node {
         Ok(())
     }
 
+    /// Counts the time that a thread sleeps instead of spinning as CPU time of its process.
+    pub(super) fn charge_cpu_time(&mut self, pid: Tid, nanos: u64) {
+        let skipped = nanos * (TimerClock::CPU_SCALE - 1);
+        self.process_mut(pid).spun += skipped / TimerClock::CPU_SCALE;
+        for (key, timer) in self.timers.0.iter_mut().filter(|(_, it)| it.clock == TimerClock::Cpu) {
+            if let (
+                TimerKey::Interval(owner, _) | TimerKey::Posix(owner, _),
+                Some(Deadline::Monotonic(at)),
+            ) = (key, &mut timer.deadline)
+                && *owner == pid
+            {
+                *at = at.saturating_sub(skipped).max(self.clock.monotonic);
+            }
+        }
+    }
+
     /// Completes a signal that a process is about to receive with what the kernel does not know.
     pub(crate) fn correct_signal(&self, pid: Tid, info: SignalInfo) -> SignalInfo {
         let timer = self.timers.0.get(&TimerKey::Posix(pid, info.pid));

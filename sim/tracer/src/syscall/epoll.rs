@@ -11,7 +11,7 @@ use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
 /// The most events that one wait returns.
-const EVENTS_MAX: usize = 1024;
+const EVENTS_MAX: usize = 1 << 16;
 
 pub(super) fn epoll_create(cx: &mut Context<'_>, size: i32) -> Handled {
     if size <= 0 { fail(Errno::INVAL) } else { epoll_create1(cx, 0) }

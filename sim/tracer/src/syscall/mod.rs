@@ -38,9 +38,9 @@ use rustix::io::Errno;
 use std::any::Any;
 use std::os::fd::OwnedFd;
 
-/// Timeouts expire this many nanoseconds late. Linux never wakes a thread exactly on time, and
-/// programs that round their clock readings rely on that.
-const TIMER_SLACK: u64 = 1_000;
+/// Timeouts expire this many nanoseconds late, as with Linux's default timer slack. Programs that
+/// round their clock readings rely on waking late.
+const TIMER_SLACK: u64 = 50_000;
 
 /// What happens to a trapped syscall.
 #[derive(Debug)]

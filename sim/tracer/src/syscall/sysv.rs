@@ -32,12 +32,15 @@ pub(super) fn semctl(cx: &mut Context<'_>, id: i32, semaphore: i32, command: i32
     }
     cx.execute_original()?;
     let is_counted = |[number, change, _]: &[i16; 3]| {
-        i32::from(*number) == semaphore && if command == libc::GETZCNT { *change == 0 } else { *change < 0 }
+        i32::from(*number) == semaphore
+            && if command == libc::GETZCNT { *change == 0 } else { *change < 0 }
     };
     let waiters = cx.node.scheduler.waiting_for(WaitKey::Ipc);
     let states = waiters.iter().filter_map(|tid| cx.node.threads[tid].progress.state.as_ref());
     let pending = states.filter_map(|state| state.downcast_ref::<Pending>());
-    ok(pending.filter(|Pending(set, operations)| *set == id && operations.iter().any(is_counted)).count())
+    ok(pending
+        .filter(|Pending(set, operations)| *set == id && operations.iter().any(is_counted))
+        .count())
 }
 
 /// Can change or remove what others wait for.

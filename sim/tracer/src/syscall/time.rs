@@ -41,7 +41,8 @@ fn now(cx: &Context<'_>, clock: TimerClock) -> u64 {
         TimerClock::Wall => cx.node.clock.wall,
         TimerClock::Monotonic => cx.node.clock.monotonic,
         TimerClock::Cpu => {
-            (cx.node.clock.monotonic - cx.node.processes[&cx.pid].started) / clock.scale()
+            let process = &cx.node.processes[&cx.pid];
+            (cx.node.clock.monotonic - process.started) / clock.scale() + process.spun
         }
     }
 }

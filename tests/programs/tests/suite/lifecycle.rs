@@ -17,6 +17,7 @@ tests![
     clock_jump_ends_only_absolute_wall_clock_waits,
     busy_polling_advances_time,
     refused_syscall_fails_and_causes_warning,
+    guide_lists_the_refused_syscalls,
 ];
 
 pub(crate) static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/machine.c"));
@@ -127,4 +128,12 @@ fn refused_syscall_fails_and_causes_warning() {
     let warning = &run.outcome["oversights"][0];
     assert_eq!(warning["reason"], "refused-syscall", "{}", run.outcome);
     assert!(warning.to_string().contains("bpf"), "{warning}");
+}
+
+fn guide_lists_the_refused_syscalls() {
+    let page = include_str!("../../../../sim/squall/guide/linux.md");
+    let (_, section) = page.split_once("## Refused syscalls").expect("the section exists");
+    let blocks = section.split("```text").skip(1).filter_map(|rest| rest.split("```").next());
+    let listed: Vec<Vec<&str>> = blocks.map(|block| block.split_whitespace().collect()).collect();
+    assert_eq!(listed, squall_tracer::refused_syscalls());
 }

@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
 /// must gate the dependency.
-const ALLOWED: [(&str, &[&str]); 7] = [
+const ALLOWED: [(&str, &[&str]); 9] = [
     ("squall-check", &[]),
     ("squall-engine", &["squall-check"]),
     ("squall-explore", &["squall-engine", "squall-check"]),
     ("squall-replay", &["squall-explore", "squall-engine", "squall-check"]),
     ("squall-cli", &["squall-explore", "squall-replay", "squall-engine", "squall-check"]),
     ("squall", &["squall-explore", "squall-engine", "squall-check", "squall-cli (cli)"]),
+    ("squall-tracer", &[]),
+    ("squall-programs", &["squall", "squall-tracer"]),
     ("squall-scenarios", &["squall-programs", "squall-protocols", "squall"]),
 ];
 
@@ -22,7 +24,7 @@ const ALLOWED: [(&str, &[&str]); 7] = [
 const ALLOWED_FOR_PROTOCOLS: &[&str] = &["squall", "squall-shared", "squall-raft", "squall-swim"];
 
 /// The crates that may depend on any other crate: the protocol registry and the tests.
-const UNRESTRICTED: [&str; 2] = ["squall-protocols", "squall-tests"];
+const UNRESTRICTED: [&str; 3] = ["squall-protocols", "squall-tests", "squall-program-tests"];
 
 /// Maps each crate to its workspace dependencies, including the features that enable them.
 fn dependency_graph() -> BTreeMap<String, Vec<String>> {

@@ -29,6 +29,7 @@ const FUNCTIONS: [&str; 5] = [
 ];
 /// How often a node may read its clocks before that counts as polling.
 const READ_BUDGET: i64 = 20_000;
+const REDUCED_READ_BUDGET: i64 = 1_000;
 
 // Indices of the words in the clock page. A clock is seconds, followed by nanoseconds.
 const WALL: usize = 0;
@@ -88,6 +89,10 @@ impl ClockPage {
         }
         words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
         words[BUDGET].store(READ_BUDGET, Relaxed);
+    }
+
+    pub(crate) fn reduce_budget(&self) {
+        self.words()[BUDGET].fetch_min(REDUCED_READ_BUDGET, Relaxed);
     }
 
     /// Uses up `reads` of the budget. If it is exhausted, renews it and returns true.
