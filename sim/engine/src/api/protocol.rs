@@ -174,6 +174,14 @@ pub trait Protocol: Sized + 'static {
         None
     }
 
+    /// Returns the roles that a configuration of real programs defines, in addition to
+    /// [`Protocol::ROLES`].
+    #[doc(hidden)]
+    fn configured_roles(config: &Self::Config) -> Vec<&'static str> {
+        let _ = config;
+        Vec::new()
+    }
+
     /// Returns the cluster-wide properties to check.
     fn properties(config: &Self::Config) -> Properties<Self> {
         let _ = config;

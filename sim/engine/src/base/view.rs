@@ -30,6 +30,8 @@ struct SerializedView {
 const FIELD_CAPACITY: usize = 12;
 const TEXT_CAPACITY: usize = 96;
 
+const REACHED_FIELD: &str = "reached";
+
 impl View {
     /// Rebuilds a view from a recorded role and fields.
     #[must_use]
@@ -83,6 +85,16 @@ impl View {
     #[must_use]
     pub fn prints(&self) -> &str {
         self.fields().find(|(name, _)| *name == "prints").map_or("", |(_, value)| value)
+    }
+
+    /// Records that a real program satisfied the assertion `id` in its latest event.
+    #[doc(hidden)]
+    pub fn reached(&mut self, id: &str) {
+        self.field(REACHED_FIELD, id);
+    }
+
+    pub(crate) fn has_reached(&self, id: &str) -> bool {
+        self.fields().any(|field| field == (REACHED_FIELD, id))
     }
 
     /// Returns the fields in the order in which they were added.

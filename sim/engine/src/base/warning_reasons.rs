@@ -8,6 +8,8 @@ pub(crate) const STREAM_OVERFLOW: &str = "stream-overflow";
 pub(crate) const SLOT_AS_FILE: &str = "slot-as-file";
 /// A real program made a syscall that squall refuses.
 const REFUSED_SYSCALL: &str = "refused-syscall";
+/// A real program reported assertions that it had not declared.
+const NO_CATALOG: &str = "no-assertion-catalog";
 
-pub(crate) const ADVISORY: [&str; 4] =
-    [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE, REFUSED_SYSCALL];
+pub(crate) const ADVISORY: [&str; 5] =
+    [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE, REFUSED_SYSCALL, NO_CATALOG];

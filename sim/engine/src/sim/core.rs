@@ -38,6 +38,8 @@ use std::rc::Rc;
 pub(super) struct Core {
     pub(super) plan: Plan,
     pub(super) declared: ProtocolConstants,
+    /// The declared roles, and those that the configuration defines.
+    pub(super) role_names: Vec<&'static str>,
     pub(super) roster: Roster,
     pub(super) context: Rc<RunContext>,
     pub(super) membership: Rc<Membership>,
@@ -127,6 +129,7 @@ impl Core {
             warnings: Warnings::default(),
             last_server: BTreeMap::new(),
             context: RunContext::new(&roster),
+            role_names: declared.roles.to_vec(),
             declared,
             membership,
             points,

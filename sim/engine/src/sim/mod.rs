@@ -157,6 +157,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     #[must_use]
     pub fn with_host(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
         let mut core = Core::new(plan, ProtocolConstants::for_protocol::<P>(), &mut decider);
+        core.role_names.extend(P::configured_roles(&config));
         let storm = Storm::new(&core.plan, &core.roster, &mut decider);
         let (nodes, model) = (core.nodes.len(), host.network(&config));
         let mut sim = Sim {

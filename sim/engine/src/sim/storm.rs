@@ -215,7 +215,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn roles(&self) -> &[&'static str] {
-        self.core.declared.roles
+        &self.core.role_names
     }
 
     fn points(&self) -> &[&'static str] {

@@ -115,7 +115,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
         let scenario = document.scenario()?;
         let config: P::Config = document.config()?;
-        crate::config::scenario::validate(document, &scenario, &self.facts())?;
+        let mut info = self.facts();
+        info.roles.extend(P::configured_roles(&config));
+        crate::config::scenario::validate(document, &scenario, &info)?;
         let roster = Roster::new(&scenario.cluster, P::KINDS);
         let schema = enforced_schema::<P>();
         let check = |config: &P::Config, steps: &[PathSegment]| {
@@ -138,9 +140,10 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
     }
 
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
-        crate::config::scenario::validate_plan(name, plan, &self.facts())?;
-        let result =
-            parse_config::<P>(plan).and_then(|_| check_operations(plan, &validate_operation::<P>));
+        let (mut info, config) = (self.facts(), parse_config::<P>(plan));
+        info.roles.extend(config.iter().flat_map(P::configured_roles));
+        crate::config::scenario::validate_plan(name, plan, &info)?;
+        let result = config.and_then(|_| check_operations(plan, &validate_operation::<P>));
         let result = result.and_then(|()| check_names(plan, P::KINDS));
         // Skip `check_cluster`, because a stored repro may have been shrunk to a cluster that it
         // would reject.

@@ -147,6 +147,13 @@ pub const FINAL_READS: PropertyInfo = PropertyInfo {
 /// Name of the property that a cluster of real programs violates if it does not recover.
 pub(crate) const SERVES: &str = "serves";
 
+/// The property that the assertions inside real programs hold.
+pub const ASSERTIONS: PropertyInfo = PropertyInfo {
+    name: "assertions",
+    form: PropertyKind::Always,
+    about: "no program reports a false `Always` or reaches an `Unreachable` (Antithesis SDKs)",
+};
+
 /// The property that the number of nodes in each role is within the bounds of `[checks.roles]`.
 pub const ROLES: PropertyInfo = PropertyInfo {
     name: "roles",
@@ -192,6 +199,12 @@ impl ProtocolInfo {
         let built_in = clients.then_some(LATENCY).into_iter().chain(derived);
         let own = |name: &str| self.measures.iter().any(|own| own.name == name);
         self.measures.iter().cloned().chain(built_in.filter(|measure| !own(measure.name))).collect()
+    }
+
+    /// Returns true if the nodes are real programs that report assertions, whose ids are only known
+    /// once they run.
+    pub(crate) fn has_program_assertions(&self) -> bool {
+        self.properties.contains(&ASSERTIONS)
     }
 
     /// Returns true if nodes are named by kind and number rather than `n1`, `n2`, ….

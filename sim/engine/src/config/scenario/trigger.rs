@@ -32,6 +32,10 @@ pub struct Trigger {
     /// A string that the node prints. Applies to real programs only.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prints: Option<String>,
+    /// The id of a `Sometimes` or `Reachable` assertion that the node satisfies. Applies to real
+    /// programs only.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub assertion: Option<String>,
     /// Whether the handler must have changed the role or field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub changed: bool,
@@ -104,6 +108,10 @@ impl Trigger {
         }
         self.check_key_combination(table)?;
         let info = table.protocol_info();
+        if self.assertion.is_some() && !info.has_program_assertions() {
+            let message = "`assertion` applies to real programs only; `event` can name a mark";
+            return table.key_error(&steps!["assertion"], message);
+        }
         if let Some(event) = &self.event {
             let known: Vec<&str> = HANDLER_EVENTS.into_iter().chain(info.marks.clone()).collect();
             if !known.contains(&event.as_str()) {
@@ -123,7 +131,7 @@ impl Trigger {
     fn check_key_combination(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         let Trigger { event, role, field, message, prints, point, .. } = self;
         let is_empty = event.is_none() && role.is_none() && field.is_none() && message.is_none();
-        if is_empty && prints.is_none() && point.is_none() {
+        if is_empty && prints.is_none() && self.assertion.is_none() && point.is_none() {
             let known =
                 format_alternatives(&["event", "role", "field", "message", "prints", "point"]);
             return table.key_error(&[], format!("this trigger can never fire; expected {known}"));

@@ -95,6 +95,7 @@ impl ArmedTrigger {
             && role.as_ref().is_none_or(|role| *role == view.shown_role())
             && field.as_ref().is_none_or(|field| matches_field(view, field))
             && prints.as_ref().is_none_or(|text| view.prints().contains(text))
+            && self.trigger.assertion.as_ref().is_none_or(|id| view.has_reached(id))
             && (sends || message.is_none() || *message == input.message)
             && (!changed || is_new)
     }

@@ -257,6 +257,9 @@ impl Validator<'_> {
                 let expected_key = property.form.name();
                 return self.value_error(&at, format!("`{name}` belongs under `{expected_key}`"));
             }
+            if kind == PropertyKind::Sometimes && info.has_program_assertions() {
+                continue;
+            }
             let what =
                 if kind == PropertyKind::Sometimes { "property or mark" } else { "property" };
             let message = format!("{} has no {what} `{name}`", info.protocol);
