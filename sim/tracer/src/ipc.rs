@@ -154,6 +154,8 @@ pub struct Boot {
     /// Files for `/srv`, as relative paths and contents. A new disk gets all of them; later boots
     /// write those that have changed since the previous boot.
     pub files: Vec<(String, Vec<u8>)>,
+    /// The paths in `files` that are executable, besides those that begin with `#!`.
+    pub executables: Vec<String>,
     /// The user who owns `/srv` and runs commands. Default: the user who runs the tracer.
     pub user: Option<String>,
     /// The words of all commands and environment values. Host files that they name stay visible
@@ -167,8 +169,9 @@ impl Boot {
     /// Creates a machine with no files and the default user and limits.
     #[must_use]
     pub fn new(name: String, address: Ipv4Addr, seed: u64) -> Boot {
-        let (files, referenced) = (Vec::new(), Vec::new());
-        Boot { name, address, seed, files, user: None, referenced, limits: Limits::default() }
+        let (files, executables, referenced) = Default::default();
+        let limits = Limits::default();
+        Boot { name, address, seed, files, executables, user: None, referenced, limits }
     }
 }
 
@@ -178,7 +181,8 @@ impl Boot {
 pub struct Command {
     /// The program and its arguments.
     pub words: Vec<String>,
-    /// Environment variables, in addition to `PATH`, `HOME`, `LANG` and `PYTHONUNBUFFERED`.
+    /// Environment variables, in addition to `PATH`, `HOME`, `LANG`, `PYTHONUNBUFFERED` and
+    /// those that name the file of [`Stream::Sdk`].
     pub environment: Vec<(String, String)>,
     /// Whether standard input is a pipe for [`Input::Stdin`] rather than `/dev/null`.
     pub has_stdin: bool,
@@ -221,6 +225,8 @@ pub enum Stream {
     Stdout,
     /// Standard error.
     Stderr,
+    /// The JSON Lines file of the Antithesis SDKs.
+    Sdk,
 }
 
 /// Bytes that a command wrote. They need not end with a line or a character.

@@ -77,6 +77,12 @@ impl Segment {
         self.kind
     }
 
+    /// Returns the offset of the payload in the stream.
+    #[must_use]
+    pub fn sequence(&self) -> u64 {
+        self.sequence
+    }
+
     /// Creates an empty segment in the opposite direction, for a sender that has no socket.
     pub(super) fn reply(&self, kind: SegmentKind) -> Segment {
         Segment {

@@ -29,6 +29,7 @@ impl Node {
     pub(super) fn spawn(&mut self, id: JobId, command: &Command) -> Result<(), Error> {
         let sandbox = self.sandbox.as_mut().ok_or("the node is down").during("start a command")?;
         let spawned = sandbox.spawn(command)?;
+        self.sdk_files.add_command(command);
         let outputs = [(Stream::Stdout, spawned.stdout), (Stream::Stderr, spawned.stderr)];
         for (stream, pipe) in &outputs {
             let stat = rustix::fs::fstat(pipe).during("inspect a pipe")?;
@@ -124,6 +125,16 @@ impl Node {
         };
         self.response.exits.push((id, status));
         Ok(())
+    }
+
+    /// Closes the pipes of a job that has ended and has no process left.
+    pub(super) fn release_job(&mut self, id: JobId) {
+        if self.jobs.get(&id).is_some_and(|job| job.has_ended)
+            && self.processes.values().all(|process| process.job != id)
+        {
+            self.read_output_pipes();
+            self.jobs.remove(&id);
+        }
     }
 
     /// Kills all processes, and closes what they had open.

@@ -187,6 +187,7 @@ impl Node {
         }
         crate::syscall::wake_after_exit(self);
         self.update_job(job, pid, reported.or(status).unwrap_or(libc::SIGKILL))?;
+        self.release_job(job);
         self.notice_all_signals()
     }
 }

@@ -8,6 +8,7 @@ mod lifecycle;
 mod process;
 mod run;
 mod scheduler;
+mod sdk;
 mod signals;
 mod timers;
 mod watch;
@@ -70,6 +71,7 @@ pub(crate) struct Node {
     is_wiped: bool,
 
     jobs: BTreeMap<JobId, jobs::Job>,
+    pub(crate) sdk_files: sdk::SdkFiles,
     pub(crate) processes: BTreeMap<Tid, process::Process>,
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
@@ -117,6 +119,7 @@ impl Node {
             has_power: false,
             is_wiped: false,
             jobs: BTreeMap::new(),
+            sdk_files: sdk::SdkFiles::default(),
             processes: BTreeMap::new(),
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
@@ -224,6 +227,7 @@ impl Node {
             let changed = self.volumes.update(&shared.host, &boot)?;
             self.storage.adopt(&changed)?;
         }
+        self.sdk_files = sdk::SdkFiles::new(&self.volumes);
         let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         (self.sandbox, self.boot) = (Some(sandbox), boot);

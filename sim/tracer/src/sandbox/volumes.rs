@@ -2,9 +2,9 @@
 
 use super::host::{Host, create_directory};
 use super::imports::{self, Import, Imports};
-use super::mounts;
 use super::tree::Tree;
 use super::user::{Owner, User};
+use super::{SDK_DIRECTORY, SDK_FILE, mounts};
 use crate::error::{During, Error};
 use crate::ipc::Boot;
 use rustix::fs::{Mode, OFlags};
@@ -83,7 +83,7 @@ impl Volumes {
     /// Empties `/run` and `/dev/shm`.
     pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
         let owner = User::find(host.identity, boot.user.as_deref())?.owner();
-        create_memory_layout(&self.memory, host).during("create /run")?;
+        create_memory_layout(&self.memory, host, owner).during("create /run")?;
         for (path, import) in &self.imports {
             if let Some(relative) = in_memory(path) {
                 create_import(&self.memory, &relative, path, import, owner)?;
@@ -177,7 +177,8 @@ impl Volumes {
                 }
             }
             self.disk.remove_file(&path);
-            let mode = if contents.starts_with(b"#!") { 0o755 } else { 0o644 };
+            let is_executable = contents.starts_with(b"#!") || boot.executables.contains(name);
+            let mode = if is_executable { 0o755 } else { 0o644 };
             let file = self.disk.create_file(&path, mode, owner);
             file.and_then(|mut file| file.write_all(contents))
                 .during(format_args!("write /srv/{name}"))?;
@@ -200,10 +201,12 @@ fn create_disk_layout(disk: &Tree, host: &Host, owner: Owner) -> io::Result<()> 
     }
 }
 
-fn create_memory_layout(memory: &Tree, host: &Host) -> io::Result<()> {
+fn create_memory_layout(memory: &Tree, host: &Host, owner: Owner) -> io::Result<()> {
     memory.clear()?;
     memory.create_directory(Path::new("run"), 0o755, Owner::default())?;
     memory.create_directory(Path::new("shm"), 0o1777, Owner::default())?;
+    memory.create_directory(Path::new(&SDK_DIRECTORY[1..]), 0o777, owner)?;
+    rustix::fs::fchmod(memory.create_file(Path::new(&SDK_FILE[1..]), 0, owner)?, 0o666.into())?;
     host.run.create_in(memory)
 }
 

@@ -98,6 +98,7 @@ fn open_file(
     }
     let fd = execute(cx)?;
     let file = recorded(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
+    cx.node.sdk_files.on_open(&path, file.key());
     let storage = &mut cx.node.storage;
     if !storage.owns(file.stat.st_dev) || file.file_type() != FileType::RegularFile {
         return ok(fd);

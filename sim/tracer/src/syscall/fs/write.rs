@@ -90,6 +90,13 @@ pub(in crate::syscall) fn write_file(
         return handled;
     }
     cx.made_progress();
+    if cx.node.sdk_files.contains(key_of(file)) && is_writable(file) {
+        let bytes = cx.tracee.gather(buffers, 0, usize::MAX)?;
+        cx.node.add_sdk_output(cx.pid, bytes);
+        if cx.node.sdk_files.is_provided(key_of(file)) {
+            return ok(buffers.len());
+        }
+    }
     if !cx.node.storage.owns(file.device) || !is_writable(file) || buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }
@@ -112,6 +119,10 @@ pub(in crate::syscall) fn copy_into(
 ) -> Handled {
     if let Some(handled) = sync::resume(cx) {
         return handled;
+    }
+    if cx.node.sdk_files.contains(key_of(file)) {
+        // Programs then fall back to `write`, whose bytes are captured.
+        return fail(Errno::INVAL);
     }
     let count = cx.execute_original()?;
     if count == 0 || !cx.node.storage.owns(file.device) {
