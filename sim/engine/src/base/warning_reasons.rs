@@ -10,6 +10,8 @@ pub(crate) const SLOT_AS_FILE: &str = "slot-as-file";
 const REFUSED_SYSCALL: &str = "refused-syscall";
 /// A real program reported assertions that it had not declared.
 const NO_CATALOG: &str = "no-assertion-catalog";
+/// A real program violated a property that `checks.always` leaves out.
+const UNCHECKED: &str = "unchecked-violation";
 
-pub(crate) const ADVISORY: [&str; 5] =
-    [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE, REFUSED_SYSCALL, NO_CATALOG];
+pub(crate) const ADVISORY: [&str; 6] =
+    [STOPPED_SERVING, STREAM_OVERFLOW, SLOT_AS_FILE, REFUSED_SYSCALL, NO_CATALOG, UNCHECKED];
