@@ -1,0 +1,60 @@
+//! A failure that is found in a node's output, and kept until a monitor reports it.
+
+use squall::engine::run::{Ending, Outcome};
+use squall::engine::scenario::protocol_info::PropertyKind;
+use squall::engine::sim::{Progress, PropertyStatus, ProtocolWarning, Violation};
+use squall::prelude::*;
+use std::cell::OnceCell;
+
+/// The first failure of a property in a run, with its cause. It outlives the node that caused it.
+#[derive(Default)]
+pub(crate) struct FirstFailure(OnceCell<(String, PropertyFailure)>);
+
+impl FirstFailure {
+    pub(crate) fn record(&self, cause: &str, failure: PropertyFailure) {
+        self.0.get_or_init(|| (cause.to_string(), failure));
+    }
+
+    pub(crate) fn is_recorded(&self) -> bool {
+        self.0.get().is_some()
+    }
+
+    pub(crate) fn check(&self) -> Result<(), PropertyFailure> {
+        self.0.get().map_or(Ok(()), |(_, failure)| Err(failure.clone()))
+    }
+
+    /// Adds the cause to an outcome that violates `property`. Also reports a failure that no
+    /// monitor has seen, because the run ended before any node was at rest again.
+    pub(crate) fn complete(&self, property: &str, outcome: &mut Outcome) {
+        let Some((cause, failure)) = self.0.get() else { return };
+        let status = outcome.standings.iter_mut().find(|status| is_property(status, property));
+        let Some(status) = status else {
+            let sentence = format!("`checks.always` omits `{property}`, but {}", failure.sentence);
+            return outcome.oversights.push(warning("unchecked-violation", sentence));
+        };
+        if !matches!(outcome.ending, Ending::Violated(_)) {
+            status.progress = Progress::Failed;
+            outcome.ending = Ending::Violated(Violation {
+                property: property.to_string(),
+                reason: failure.reason.to_string(),
+                sentence: failure.sentence.clone(),
+                event: EventId(outcome.events),
+                at: outcome.simulated,
+                witnesses: Vec::new(),
+            });
+        }
+        if outcome.violation().is_some_and(|violation| violation.property == property) {
+            outcome.cause = Some(cause.clone());
+        }
+    }
+}
+
+/// Distinguishes the property `name` from an assertion with that id.
+pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {
+    status.form == PropertyKind::Always && status.name == name
+}
+
+pub(super) fn warning(reason: &str, sentence: String) -> ProtocolWarning {
+    let (reason, event) = (reason.to_string(), EventId::BEGINNING);
+    ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 }
+}

@@ -1,0 +1,194 @@
+//! Assertions inside programs, as the Antithesis SDKs report them: the property `assertions`, the
+//! coverage of each assertion, and `setup_complete`.
+
+mod failure;
+mod reader;
+mod record;
+
+pub(crate) use failure::{FirstFailure, is_property};
+
+use crate::log_patterns::LogPatterns;
+use reader::Reader;
+use record::{Assertion, Record};
+use squall::engine::plan::Plan;
+use squall::engine::run::Outcome;
+use squall::engine::scenario::Roster;
+use squall::engine::scenario::protocol_info::{ASSERTIONS, PropertyKind};
+use squall::engine::sim::{Progress, PropertyStatus};
+use squall::prelude::*;
+use squall_tracer::ipc::{ExitStatus, Input, Output, Request, Response, Stream};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+/// Ids that are built from data would otherwise grow every summary without bound.
+const MAX_IDS: usize = 100_000;
+
+/// Returns the properties `assertions` and `logs`. Of the properties that one event violates, the
+/// first is reported, so these precede the exit that often follows them.
+pub(crate) fn properties<P: Protocol>(
+    assertions: Rc<Assertions>,
+    log_patterns: Rc<LogPatterns>,
+) -> Properties<P> {
+    let observed = assertions.clone();
+    let properties = Properties::<P>::none()
+        .always(ASSERTIONS.name, ASSERTIONS.about, move |_, _| assertions.failure.check())
+        .observe(move |world, _| observed.coverage.borrow_mut().assign_event(world.event()));
+    log_patterns.add_property(properties)
+}
+
+/// What the programs of a run have reported.
+#[derive(Default)]
+pub(crate) struct Assertions {
+    nodes: RefCell<BTreeMap<NodeId, NodeReports>>,
+    coverage: RefCell<Coverage>,
+    failure: FirstFailure,
+}
+
+#[derive(Default)]
+struct NodeReports {
+    reader: Reader,
+    is_setup_complete: bool,
+    /// The ids that the latest event reached. The first event includes what came before time 0.
+    reached: BTreeSet<String>,
+    has_had_event: bool,
+    has_hits: bool,
+    has_catalog: bool,
+}
+
+#[derive(Default)]
+struct Coverage {
+    /// The assertions that should be or have been reached, with the event that first did so.
+    ids: BTreeMap<String, Option<EventId>>,
+    /// The ids that were reached since the monitors last ran.
+    new: Vec<String>,
+}
+
+impl Coverage {
+    fn assign_event(&mut self, event: EventId) {
+        for id in self.new.drain(..) {
+            self.ids.entry(id).or_default().get_or_insert(event);
+        }
+    }
+}
+
+impl Assertions {
+    /// Removes the SDKs' records from a response, and evaluates them.
+    ///
+    /// # Errors
+    /// Returns a message with the node and the line if a record is malformed.
+    pub(crate) fn take_records(
+        &self,
+        request: &Request,
+        roster: &Roster,
+        response: &mut Response,
+    ) -> Result<(), String> {
+        let id = NodeId::node(request.node);
+        let is_record = |output: &mut Output| output.stream == Stream::Sdk;
+        let outputs: Vec<Output> = response.output.extract_if(.., is_record).collect();
+        let locate = |problem: String| format!("{}: {problem}", roster.name(id));
+        let mut nodes = self.nodes.borrow_mut();
+        let node = nodes.entry(id).or_default();
+        if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
+            (node.reader, node.is_setup_complete) = (Reader::default(), false);
+        }
+        for output in outputs {
+            for record in node.reader.read(output.job, &output.bytes).map_err(locate)? {
+                match record {
+                    Record::SetupComplete => node.is_setup_complete = true,
+                    Record::Assertion(it) => self.evaluate(it, node, &roster.name(id)),
+                }
+            }
+            if self.coverage.borrow().ids.len() > MAX_IDS {
+                return Err(locate(format!("programs report more than {MAX_IDS} assertion ids")));
+            }
+        }
+        for (job, _) in response.exits.iter().filter(|(_, it)| *it == ExitStatus::Code(0)) {
+            node.reader.finish(*job).map_err(locate)?;
+        }
+        Ok(())
+    }
+
+    fn evaluate(&self, assertion: Assertion, node: &mut NodeReports, name: &str) {
+        node.has_hits |= assertion.hit;
+        node.has_catalog |= !assertion.hit;
+        if let Some(reason) = assertion.violation() {
+            let failure = PropertyFailure::new(reason, assertion.describe_violation(name));
+            self.failure.record(&assertion.id, failure);
+        }
+        let mut coverage = self.coverage.borrow_mut();
+        if assertion.must_be_reached() || assertion.is_reached() {
+            coverage.ids.entry(assertion.id.clone()).or_default();
+        }
+        if assertion.is_reached() && node.reached.insert(assertion.id.clone()) {
+            coverage.new.push(assertion.id);
+        }
+    }
+
+    pub(crate) fn begin_event(&self, node: NodeId) {
+        let mut nodes = self.nodes.borrow_mut();
+        let node = nodes.entry(node).or_default();
+        if std::mem::replace(&mut node.has_had_event, true) {
+            node.reached.clear();
+        }
+    }
+
+    /// Returns true if the node has sent `setup_complete` since it last booted.
+    pub(crate) fn is_setup_complete(&self, node: NodeId) -> bool {
+        self.nodes.borrow().get(&node).is_some_and(|node| node.is_setup_complete)
+    }
+
+    /// Shows the assertions that the node's latest event reached, which `when.assertion` matches.
+    pub(crate) fn view(&self, node: NodeId, view: &mut View) {
+        if let Some(node) = self.nodes.borrow().get(&node) {
+            node.reached.iter().for_each(|id| view.reached(id));
+        }
+    }
+
+    /// Adds the cause of a violation, the coverage of each assertion and warnings to an outcome.
+    pub(crate) fn complete(&self, plan: &Plan, outcome: &mut Outcome) {
+        self.failure.complete(ASSERTIONS.name, outcome);
+        let nodes = self.nodes.borrow();
+        if !nodes.values().any(|node| node.has_hits || node.has_catalog) {
+            omit_property(plan, outcome);
+        }
+        self.add_coverage(plan, outcome);
+        if let Some((id, _)) = nodes.iter().find(|(_, node)| node.has_hits && !node.has_catalog) {
+            let name = Roster::new(&plan.cluster, &[]).name(*id);
+            let sentence = format!(
+                "{name} reports assertions but no catalogue, so one that is never reached goes \
+                 unnoticed unless `checks.sometimes` lists it"
+            );
+            outcome.oversights.push(failure::warning("no-assertion-catalog", sentence));
+        }
+    }
+
+    fn add_coverage(&self, plan: &Plan, outcome: &mut Outcome) {
+        let mut coverage = self.coverage.borrow_mut();
+        coverage.assign_event(EventId(outcome.events));
+        for id in &plan.checks.sometimes {
+            coverage.ids.entry(id.clone()).or_default();
+        }
+        // The names of the protocol's own milestones take precedence.
+        let form = PropertyKind::Sometimes;
+        for status in outcome.standings.iter().filter(|status| status.form == form) {
+            coverage.ids.remove(&status.name);
+        }
+        for (name, event) in std::mem::take(&mut coverage.ids) {
+            let progress = event.map_or(Progress::NotReached, Progress::Reached);
+            outcome.standings.push(PropertyStatus { name, form, progress });
+        }
+    }
+}
+
+/// Handles a run without assertions. A scenario that asks for the property has not checked it.
+fn omit_property(plan: &Plan, outcome: &mut Outcome) {
+    let Some(index) = outcome.standings.iter().position(|it| it.name == ASSERTIONS.name) else {
+        return;
+    };
+    if plan.checks.always.is_some() {
+        outcome.standings[index].progress = Progress::Held(0);
+    } else {
+        outcome.standings.remove(index);
+    }
+}

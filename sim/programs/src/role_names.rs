@@ -1,0 +1,24 @@
+//! The role names that a configuration defines.
+
+use crate::config::{Config, ROLES};
+use std::collections::BTreeSet;
+use std::sync::{Mutex, PoisonError};
+
+/// Returns a copy of a role's name that views can hold. Each distinct name is leaked once.
+pub(crate) fn intern(name: &str) -> &'static str {
+    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(known) = names.get(name).copied() {
+        return known;
+    }
+    let name: &'static str = name.to_string().leak();
+    names.insert(name);
+    name
+}
+
+/// Returns the configured roles that are not among the conventional [`ROLES`].
+pub(crate) fn configured(config: &Config) -> Vec<&'static str> {
+    let names = config.programs.values().flat_map(|program| program.roles.keys());
+    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    names.into_iter().filter(|name| !ROLES.contains(name)).map(intern).collect()
+}
