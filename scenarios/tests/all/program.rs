@@ -1,5 +1,6 @@
 //! Tests the workflow for a user's own program, from `squall new --program` to the first verdict.
 
+mod compose;
 mod diagnostics;
 mod keep;
 
@@ -40,6 +41,7 @@ fn new_command_generates_runnable_scenario_for_program() {
     }
     assert_eq!(run.status.code(), Some(0), "{output}");
     assert!(output.contains("\npassed: 30 s simulated"), "{output}");
+    assert!(output.contains("\n  faults  "), "{output}");
     // Run the same scenario through the test API, then again with a port that has no listener.
     let check =
         squall::programs(dir.join("app.toml")).with_executable(env!("CARGO_BIN_EXE_squall"));

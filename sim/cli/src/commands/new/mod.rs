@@ -2,7 +2,9 @@
 //!
 //! The directory is created atomically, and existing files are never modified.
 
+mod compose;
 mod program;
+mod scenario_file;
 
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -15,11 +17,14 @@ use std::path::{Path, PathBuf};
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct NewArgs {
     /// The directory to create; its last path component becomes the crate name.
-    #[arg(value_name = "NAME", required_unless_present = "program")]
+    #[arg(value_name = "NAME", required_unless_present_any = ["program", "compose"])]
     path: Option<String>,
     /// Write a scenario for this program instead, such as target/release/my-service or app.py.
     #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall"])]
     program: Option<String>,
+    /// Write a scenario for the services of this Compose file instead, beside that file.
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["path", "squall", "program", "port"])]
+    compose: Option<PathBuf>,
     /// The port on which the program serves HTTP.
     #[arg(long, value_name = "N", default_value_t = 8080, requires = "program")]
     port: u16,
@@ -50,13 +55,16 @@ const TEMPLATE_FILES: &[(&str, &str)] = &[
     ("scenarios/regressions/crashes.txt", include_str!("../../../template/regressions.txt")),
 ];
 
-/// Creates a new crate, or a scenario for an existing program if `--program` is given.
+/// Creates a new crate, or a scenario for existing programs with `--program` or `--compose`.
 pub(crate) fn create_project(
     options: &NewArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     if let Some(program) = &options.program {
         return program::create_program_scenario(program, options.port, console);
+    }
+    if let Some(file) = &options.compose {
+        return compose::create_compose_scenario(file, console);
     }
     let path = options.path.as_deref().unwrap_or_default();
     let dir = Path::new(path);

@@ -1,10 +1,9 @@
 //! `squall new --program`: generates a scenario for an existing program.
 
+use super::scenario_file::{self, command_examples, quote, quote_all};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::shell_quote;
-use std::fs::File;
-use std::io::Write;
 use std::path::Path;
 
 const TEMPLATE: &str = include_str!("../../../template/program.toml.txt");
@@ -30,20 +29,19 @@ pub(super) fn create_program_scenario(
     let command = find_program_command(program)?;
     let stem = Path::new(program).file_stem().and_then(|stem| stem.to_str()).unwrap_or("program");
     let path = format!("{stem}.toml");
-    let args: Vec<String> = command.iter().map(|arg| format!("{arg:?}")).collect();
-    let text = TEMPLATE.replace("@name@", stem).replace("@port@", &port.to_string());
-    let text = text.replace("@command@", &args.join(", "));
-    let written = File::create_new(&path).and_then(|mut file| file.write_all(text.as_bytes()));
-    written.map_err(|error| match error.kind() {
-        std::io::ErrorKind::AlreadyExists => CliError::Usage(format!("{path} already exists")),
-        _ => CliError::Usage(format!("cannot create {path}: {error}")),
-    })?;
+    let about = format!("{stem} stays available while its servers crash and are partitioned");
+    let text = TEMPLATE
+        .replace("@examples@", &command_examples(&format!("server:{port}")))
+        .replace("@port@", &port.to_string())
+        .replace("@about@", &quote(&about))
+        .replace("@command@", &quote_all(&command));
+    scenario_file::create(Path::new(&path), &text)?;
     let (program, path) = (console.program.clone(), shell_quote(&path));
     let run = format!("run     {program} run {path} --seeds 10");
     console.print_line(&format!("{path}: three servers, whose clients GET / on port {port}"))?;
     console.print_line(&run)?;
-    let edit = "edit    the client, the files and the faults:";
-    console.print_line(&format!("{edit} `{program} help guide programs`"))?;
+    let edit = "edit    the environment, your own tests and the faults:";
+    console.print_line(&format!("{edit} `{program} help guide services`"))?;
     Ok(Exit::Fine)
 }
 

@@ -1,0 +1,84 @@
+//! Reads input files, and describes positions and problems in them.
+
+use crate::host::exit::CliError;
+use std::fmt;
+use std::fs;
+use std::path::Path;
+use std::rc::Rc;
+
+/// A line of an input file.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Location {
+    file: Rc<str>,
+    /// From 1.
+    pub(super) line: usize,
+}
+
+impl Location {
+    pub(super) fn start_of(file: &Path) -> Location {
+        Location { file: file.display().to_string().into(), line: 1 }
+    }
+
+    pub(super) fn with_line(&self, line: usize) -> Location {
+        Location { file: Rc::clone(&self.file), line }
+    }
+
+    pub(super) fn error(&self, message: impl fmt::Display) -> CliError {
+        CliError::Usage(format!("{self}: {message}"))
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
+/// The differences between the Compose file and the scenario.
+#[derive(Debug, Default)]
+pub(super) struct Remarks {
+    /// Keys that have no effect on the scenario.
+    pub(super) untranslated: Vec<(Location, String)>,
+    /// Translations that the user should check.
+    pub(super) notes: Vec<(Location, String)>,
+}
+
+impl Remarks {
+    pub(super) fn skip(&mut self, at: &Location, key: impl Into<String>) {
+        self.untranslated.push((at.clone(), key.into()));
+    }
+
+    pub(super) fn note(&mut self, at: &Location, text: impl Into<String>) {
+        self.notes.push((at.clone(), text.into()));
+    }
+
+    /// Sorts by line and removes repetitions.
+    pub(super) fn sort(&mut self) {
+        for list in [&mut self.untranslated, &mut self.notes] {
+            list.sort();
+            list.dedup();
+        }
+    }
+}
+
+/// Reads UTF-8, or UTF-16 with a byte order mark, and converts line endings to LF.
+pub(super) fn read_text(path: &Path) -> Result<String, CliError> {
+    let bytes = fs::read(path)
+        .map_err(|error| CliError::Usage(format!("cannot read {}: {error}", path.display())))?;
+    let start = Location::start_of(path);
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, rest) = bytes.as_chunks();
+        let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>());
+        text.ok().filter(|_| rest.is_empty()).ok_or_else(|| start.error("invalid UTF-16"))
+    };
+    let text = match bytes.as_slice() {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
+        _ => String::from_utf8_lossy(&bytes).into_owned(),
+    };
+    let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
+    match text.lines().position(|line| line.contains(['\0', char::REPLACEMENT_CHARACTER])) {
+        Some(index) => Err(start.with_line(index + 1).error("invalid text; save it as UTF-8")),
+        None => Ok(text),
+    }
+}

@@ -1,0 +1,256 @@
+//! Parses YAML into a tree with line numbers, resolving aliases and merge keys.
+
+use super::source::{Location, Remarks};
+use crate::host::exit::CliError;
+use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
+use std::collections::BTreeMap;
+
+/// Limits on nesting and on the values that aliases expand to.
+const MAX_DEPTH: usize = 64;
+const MAX_VALUES: usize = 200_000;
+
+/// A value. In a mapping, its location is that of its key.
+#[derive(Clone, Debug)]
+pub(super) struct Node {
+    pub(super) at: Location,
+    pub(super) value: Value,
+}
+
+/// Scalars stay text, because Compose gives them their type after interpolation.
+#[derive(Clone, Debug)]
+pub(super) enum Value {
+    Null,
+    Text(String),
+    List(Vec<Node>),
+    Map(Vec<(String, Node)>),
+}
+
+impl Node {
+    /// Returns the error for a value of the wrong type.
+    pub(super) fn expected(&self, what: &str) -> CliError {
+        let found = match &self.value {
+            Value::Null => "nothing".to_string(),
+            Value::Text(text) => format!("`{}`", text.lines().next().unwrap_or_default()),
+            Value::List(_) => "a list".to_string(),
+            Value::Map(_) => "a mapping".to_string(),
+        };
+        self.at.error(format!("expected {what}, found {found}"))
+    }
+
+    pub(super) fn text(&self) -> Result<&str, CliError> {
+        match &self.value {
+            Value::Text(text) => Ok(text),
+            _ => Err(self.expected("a string")),
+        }
+    }
+
+    pub(super) fn boolean(&self) -> Result<bool, CliError> {
+        match self.text().map(str::to_ascii_lowercase).as_deref() {
+            Ok("true" | "yes" | "on") => Ok(true),
+            Ok("false" | "no" | "off") => Ok(false),
+            _ => Err(self.expected("true or false")),
+        }
+    }
+
+    pub(super) fn count(&self) -> Result<u32, CliError> {
+        let count = self.text().ok().and_then(|text| text.parse().ok());
+        count.ok_or_else(|| self.expected("a whole number"))
+    }
+
+    /// Returns the items of a list. A string counts as a list of one.
+    pub(super) fn into_list(self) -> Result<Vec<Node>, CliError> {
+        match self.value {
+            Value::List(items) => Ok(items),
+            Value::Text(_) => Ok(vec![self]),
+            _ => Err(self.expected("a list")),
+        }
+    }
+
+    /// Returns the entries of a mapping, which remarks will call `path`.
+    pub(super) fn into_fields(self, path: &str) -> Result<Fields, CliError> {
+        let entries = match self.value {
+            Value::Map(entries) => entries,
+            Value::Null => Vec::new(),
+            _ => return Err(self.expected(&format!("a mapping for `{path}`"))),
+        };
+        Ok(Fields { path: path.to_string(), entries })
+    }
+
+    fn size(&self) -> usize {
+        1 + match &self.value {
+            Value::Null | Value::Text(_) => 0,
+            Value::List(items) => items.iter().map(Node::size).sum(),
+            Value::Map(entries) => entries.iter().map(|(_, node)| node.size()).sum(),
+        }
+    }
+}
+
+/// The entries of a mapping that have not been translated yet.
+#[derive(Debug)]
+pub(super) struct Fields {
+    path: String,
+    pub(super) entries: Vec<(String, Node)>,
+}
+
+impl Fields {
+    /// Removes a key. One without a value counts as absent.
+    pub(super) fn take(&mut self, key: &str) -> Option<Node> {
+        let index = self.entries.iter().position(|(name, _)| name == key)?;
+        Some(self.entries.remove(index).1).filter(|node| !matches!(node.value, Value::Null))
+    }
+
+    /// Removes a key whose value is a list.
+    pub(super) fn take_list(&mut self, key: &str) -> Result<Vec<Node>, CliError> {
+        self.take(key).map_or(Ok(Vec::new()), Node::into_list)
+    }
+
+    /// Removes a key whose value is a mapping.
+    pub(super) fn take_fields(&mut self, key: &str) -> Result<Fields, CliError> {
+        let path = self.path_of(key);
+        match self.take(key) {
+            Some(node) => node.into_fields(&path),
+            None => Ok(Fields { path, entries: Vec::new() }),
+        }
+    }
+
+    pub(super) fn path_of(&self, key: &str) -> String {
+        if self.path.is_empty() { key.to_string() } else { format!("{}.{key}", self.path) }
+    }
+
+    /// Reports the remaining keys as untranslated, except for extension fields.
+    pub(super) fn finish(self, remarks: &mut Remarks) {
+        for (key, node) in self.entries.iter().filter(|(key, _)| !key.starts_with("x-")) {
+            remarks.skip(&node.at, self.path_of(key));
+        }
+    }
+}
+
+/// Parses a file with one document.
+pub(super) fn parse(text: &str, start: &Location) -> Result<Node, CliError> {
+    let has_false_space = |line: &str| {
+        let is_comment = line.trim_start().starts_with('#');
+        let after_key = line.split_once(':').map_or("", |(_, rest)| rest);
+        let starts = [line.trim_start_matches([' ', '-']), after_key];
+        !is_comment && starts.iter().any(|text| text.starts_with('\u{a0}'))
+    };
+    if let Some(index) = text.lines().position(has_false_space) {
+        return Err(start.with_line(index + 1).error("replace the no-break space with a space"));
+    }
+    let parser = Parser::new_from_str(text);
+    let mut builder = Builder { parser, start, anchors: BTreeMap::new(), values: 0 };
+    let mut root = Node { at: start.clone(), value: Value::Null };
+    loop {
+        match builder.next_event()? {
+            (Event::StreamEnd, _) => return Ok(root),
+            (Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd, _) => {}
+            (event, at) => match (&root.value, builder.build(event, at, 0)?) {
+                (_, Node { value: Value::Null, .. }) => {}
+                (Value::Null, document) => root = document,
+                (_, second) => {
+                    let fix = "merge them with `docker compose config`";
+                    return Err(second.at.error(format!("a second YAML document; {fix}")));
+                }
+            },
+        }
+    }
+}
+
+struct Builder<'a> {
+    parser: Parser<'a, StrInput<'a>>,
+    start: &'a Location,
+    anchors: BTreeMap<usize, Node>,
+    values: usize,
+}
+
+impl<'a> Builder<'a> {
+    fn next_event(&mut self) -> Result<(Event<'a>, Location), CliError> {
+        match self.parser.next_event() {
+            Some(Ok((event, span))) => Ok((event, self.start.with_line(span.start.line()))),
+            Some(Err(error)) => {
+                let at = self.start.with_line(error.marker().line());
+                Err(at.error(format!("invalid YAML: {}", error.info())))
+            }
+            None => Ok((Event::StreamEnd, self.start.clone())),
+        }
+    }
+
+    /// Builds the value that begins with `event`.
+    fn build(&mut self, event: Event<'a>, at: Location, depth: usize) -> Result<Node, CliError> {
+        if depth > MAX_DEPTH {
+            return Err(at.error(format!("values are nested more than {MAX_DEPTH} deep")));
+        }
+        let (value, anchor, tag) = match event {
+            Event::Alias(anchor) => return self.expand_alias(anchor, at),
+            Event::Scalar(text, style, anchor, tag) => {
+                let is_null = matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
+                if is_null && style == ScalarStyle::Plain && tag.is_none() {
+                    (Value::Null, anchor, tag)
+                } else {
+                    (Value::Text(text.into_owned()), anchor, tag)
+                }
+            }
+            Event::SequenceStart(anchor, tag) => (self.build_list(depth + 1)?, anchor, tag),
+            Event::MappingStart(anchor, tag) => (self.build_map(depth + 1)?, anchor, tag),
+            _ => return Err(at.error("invalid YAML: expected a value")),
+        };
+        let is_reset = tag.is_some_and(|tag| tag.suffix == "reset");
+        let node = Node { at, value: if is_reset { Value::Null } else { value } };
+        // The parser numbers anchors from 1.
+        if anchor > 0 {
+            self.anchors.insert(anchor, node.clone());
+        }
+        Ok(node)
+    }
+
+    fn expand_alias(&mut self, anchor: usize, at: Location) -> Result<Node, CliError> {
+        let node = self.anchors.get(&anchor).ok_or_else(|| at.error("an alias contains itself"))?;
+        self.values += node.size();
+        if self.values > MAX_VALUES {
+            return Err(at.error(format!("aliases expand to more than {MAX_VALUES} values")));
+        }
+        Ok(Node { at, value: node.value.clone() })
+    }
+
+    fn build_list(&mut self, depth: usize) -> Result<Value, CliError> {
+        let mut items = Vec::new();
+        loop {
+            match self.next_event()? {
+                (Event::SequenceEnd, _) => return Ok(Value::List(items)),
+                (event, at) => items.push(self.build(event, at, depth)?),
+            }
+        }
+    }
+
+    fn build_map(&mut self, depth: usize) -> Result<Value, CliError> {
+        let (mut entries, mut merged) = (Vec::<(String, Node)>::new(), Vec::new());
+        loop {
+            let key = match self.next_event()? {
+                (Event::MappingEnd, _) => break,
+                (event, at) => self.build(event, at, depth)?,
+            };
+            let (event, at) = self.next_event()?;
+            let value = self.build(event, at, depth)?.value;
+            let (name, node) = (key.text()?.to_string(), Node { at: key.at, value });
+            if name == "<<" {
+                match node.value {
+                    Value::List(maps) => merged.extend(maps),
+                    _ => merged.push(node),
+                }
+            } else if let Some((_, first)) = entries.iter().find(|(other, _)| *other == name) {
+                let line = first.at.line;
+                return Err(node.at.error(format!("`{name}` is already defined on line {line}")));
+            } else {
+                entries.push((name, node));
+            }
+        }
+        // The mapping's own keys take precedence, then those of earlier merged mappings.
+        for map in merged {
+            for (name, node) in map.into_fields("<<")?.entries {
+                if entries.iter().all(|(other, _)| *other != name) {
+                    entries.push((name, node));
+                }
+            }
+        }
+        Ok(Value::Map(entries))
+    }
+}

@@ -1,0 +1,36 @@
+//! Writes a generated scenario.
+
+use crate::host::exit::CliError;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::path::Path;
+
+const EXAMPLES: &str = include_str!("../../../template/commands.toml.txt");
+
+/// Returns commented examples of drivers and final checks that talk to `address`.
+pub(super) fn command_examples(address: &str) -> String {
+    EXAMPLES.replace("@address@", address)
+}
+
+/// Quotes `text` as a TOML basic string.
+pub(super) fn quote(text: &str) -> String {
+    // TOML has JSON's escapes, but also requires one for DEL.
+    serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
+}
+
+/// Formats `words` as a TOML array.
+pub(super) fn quote_all(words: &[String]) -> String {
+    format!("[{}]", words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(", "))
+}
+
+/// Creates the file. It never replaces a file, and leaves none behind if writing fails.
+pub(super) fn create(path: &Path, text: &str) -> Result<(), CliError> {
+    let written = File::create_new(path).and_then(|mut file| {
+        file.write_all(text.as_bytes()).inspect_err(|_| drop(fs::remove_file(path)))
+    });
+    let path = path.display();
+    written.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => CliError::Usage(format!("{path} already exists")),
+        _ => CliError::Usage(format!("cannot create {path}: {error}")),
+    })
+}
