@@ -105,6 +105,12 @@ impl Explainer<'_, '_> {
         if scope != Scope::Whole {
             candidates.retain(|(ingredient, _)| ingredient.event.is_none_or(in_story));
         }
+        if self.subject.starts_programs() {
+            // There may be time for only a few runs: faults first, then the steps of the excerpt.
+            candidates.sort_by_key(|(ingredient, _)| {
+                ingredient.kind != IngredientKind::Fault && !ingredient.event.is_some_and(in_story)
+            });
+        }
         let events = self.report.outcome.events;
         let cost = self.subject.cost(events).max(1);
         if scope != Scope::Whole || cost > events {

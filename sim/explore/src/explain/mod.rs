@@ -174,8 +174,7 @@ fn build_explanation<'b>(
     run: &mut Run<'b>,
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
-    let scope = options.scope;
-    let mut capture = Capture::new();
+    let (scope, mut capture) = (options.scope, Capture::new());
     let finished = run(plan, Some(&mut capture)).map_err(ShrinkError::Plan)?;
     let (symptom, report) = (finished.symptom(), finished.report);
     let (Ending::Violated(violation), Some(symptom)) = (report.outcome.ending.clone(), symptom)
@@ -184,11 +183,7 @@ fn build_explanation<'b>(
         return Err(ShrinkError::Nothing(ending.to_string()));
     };
     let roster = Roster::new(&plan.cluster, &subject.facts().kinds);
-    let mut causal_history = CausalHistoryReader::default();
-    let mut excerpt = StoryBuilder::new(&violation).detailed();
-    capture.replay(roster.clone(), &mut causal_history);
-    capture.replay(roster.clone(), &mut excerpt);
-    drop(capture);
+    let (causal_history, excerpt) = read_capture(capture, &roster, &violation);
     let fingerprint = Fingerprint::from_run(plan, &violation, &causal_history);
     let participants = roster.nodes().chain(roster.clients()).map(|id| roster.name(id)).collect();
     let mut explainer = Explainer {
@@ -203,24 +198,29 @@ fn build_explanation<'b>(
         run,
         progress,
     };
-    let samples = match scope {
-        Scope::Story => Vec::new(),
-        Scope::Curve | Scope::Whole => explainer.sample_failure_rates(planner),
-    };
-    let jumps = explainer.find_jumps(&samples);
+    // Sampling takes most of the runs and tells the least. Runs of real programs take seconds, so
+    // they sample last, and a time limit cuts off only that part.
+    let (has_curve, samples_last) = (scope != Scope::Story, subject.starts_programs());
+    let mut samples = Vec::new();
+    if has_curve && !samples_last {
+        samples = explainer.sample_failure_rates(planner);
+    }
+    let mut jumps = explainer.find_jumps(&samples);
     let mut selection = explainer.select_story(&excerpt, &jumps);
     let story = explainer.causal_history.selected_steps(&selection);
     let (ingredients, passing) = explainer.rerun_without_each_factor(&story, scope);
-    let nearest = match scope {
-        Scope::Story | Scope::Curve => None,
-        Scope::Whole => explainer.find_nearest_passing_run(passing),
-    };
+    let nearest =
+        if scope == Scope::Whole { explainer.find_nearest_passing_run(passing) } else { None };
+    if has_curve && samples_last {
+        samples = explainer.sample_failure_rates(planner);
+        jumps = explainer.find_jumps(&samples);
+        selection = explainer.select_story(&excerpt, &jumps);
+    }
     let (story, cut) = explainer.drop_spare_filler(&mut selection, &ingredients);
-    let Explainer { violation, symptom, .. } = explainer;
     Ok(Explanation {
         version: EXPLANATION_VERSION,
-        signature: symptom.signature,
-        violation,
+        signature: explainer.symptom.signature,
+        violation: explainer.violation,
         fingerprint,
         participants,
         story,
@@ -232,6 +232,18 @@ fn build_explanation<'b>(
         jumps,
         nearest,
     })
+}
+
+fn read_capture(
+    capture: Capture,
+    roster: &Roster,
+    violation: &Violation,
+) -> (CausalHistoryReader, StoryBuilder) {
+    let mut causal_history = CausalHistoryReader::default();
+    let mut excerpt = StoryBuilder::new(violation).detailed();
+    capture.replay(roster.clone(), &mut causal_history);
+    capture.replay(roster.clone(), &mut excerpt);
+    (causal_history, excerpt)
 }
 
 impl Explainer<'_, '_> {

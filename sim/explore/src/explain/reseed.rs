@@ -96,6 +96,10 @@ impl Explainer<'_, '_> {
         storms: &[Vec<Fault>],
     ) -> Option<FailureRateSample> {
         let at = self.causal_history.event_line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
+        if self.subject.starts_programs() && event == self.violation.event.0 && !self.is_stopped() {
+            // The violation has already happened, so the original run is the only sample needed.
+            return Some(FailureRateSample { event: EventId(event), at, failing: 1, runs: 1 });
+        }
         let outcome = &self.report.outcome;
         let events = outcome.events;
         let run_count = if self.subject.cost(events) > events { RESEEDS_SLOW } else { RESEEDS };

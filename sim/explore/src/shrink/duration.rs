@@ -22,8 +22,8 @@ const DIVISORS: [u64; 3] = [8, 4, 2];
 /// measured from the start of the run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Slack {
-    faults: Span,
-    operations: Span,
+    pub(super) faults: Span,
+    pub(super) operations: Span,
 }
 
 impl Slack {
@@ -104,7 +104,11 @@ impl Shrinker<'_, '_> {
 
     /// Returns the best plan truncated at `end`, with no fault-free final phase.
     fn truncated_plan(&self, end: Span) -> Plan {
-        let mut plan = self.best.clone();
+        self.truncate_plan(self.best.clone(), end)
+    }
+
+    /// Truncates a plan that has the same run as the best plan.
+    pub(super) fn truncate_plan(&self, mut plan: Plan, end: Span) -> Plan {
         let calm_begins = storm_end(&plan);
         if calm_begins < end {
             // These faults were ended by the fault-free final phase. That phase is now removed, so
@@ -143,7 +147,11 @@ impl Shrinker<'_, '_> {
     /// Returns the best plan with its fault phase cut short at `end`. The fault-free final phase
     /// follows immediately, and its workload phases and operations move earlier with it.
     fn with_fault_phase_ending_at(&self, end: Span, min: Slack) -> Plan {
-        let mut plan = self.best.clone();
+        self.end_fault_phase_at(self.best.clone(), end, min)
+    }
+
+    /// Cuts short the fault phase of a plan that has the same run as the best plan.
+    pub(super) fn end_fault_phase_at(&self, mut plan: Plan, end: Span, min: Slack) -> Plan {
         let old_end = storm_end(&plan);
         let moved = |at: Span| if at < old_end { at.min(end) } else { at - old_end + end };
         let last_fault = end.saturating_sub(min.faults);
@@ -169,13 +177,13 @@ pub(super) fn storm_end(plan: &Plan) -> Span {
     plan.scenario.duration.saturating_sub(plan.scenario.calm)
 }
 
-fn floor_to_millis(span: Span) -> Span {
+pub(super) fn floor_to_millis(span: Span) -> Span {
     Span::millis(span.as_nanos() / 1_000_000)
 }
 
 /// Maps the start and end of every workload phase through `moved`, and removes phases that become
 /// empty.
-fn remap_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
+pub(super) fn remap_phases(plan: &mut Plan, moved: impl Fn(Span) -> Span) {
     plan.workload.phases.retain_mut(|phase| {
         let end = moved(phase.at + phase.lasts);
         phase.at = moved(phase.at);

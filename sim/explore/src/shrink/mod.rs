@@ -7,6 +7,7 @@
 mod candidate;
 mod changes;
 mod duration;
+mod gaps;
 mod limits;
 mod lists;
 mod measure_bounds;
@@ -15,10 +16,13 @@ mod obstacles;
 mod operations;
 mod participants;
 mod pool;
+mod programs;
 mod settings;
 mod subset_search;
 mod violation_class;
 
+#[cfg(test)]
+mod program_tests;
 #[cfg(test)]
 mod tests;
 mod times;
@@ -34,6 +38,7 @@ pub use obstacles::{Obstacle, ShrinkOutcome};
 
 use crate::Symptom;
 use crate::exec::panics;
+use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::{Fingerprint, compute_fingerprint};
 use candidate::CandidateKey;
 use duration::Slack;
@@ -45,6 +50,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
 use squall_engine::subject::{PlanError, Report, Subject};
+use squall_engine::trace::Reader;
 use squall_engine::units::SpanRange;
 use std::collections::{BTreeMap, BTreeSet};
 use violation_class::ViolationClass;
@@ -251,6 +257,8 @@ struct Shrinker<'a, 'b> {
     /// Whether the original plan loses messages. If so, a candidate may replace a crash with
     /// message losses.
     loses_messages: bool,
+    /// The fingerprint of the best plan, if its run has already provided it.
+    fingerprint: Option<Fingerprint>,
 }
 
 impl<'a, 'b> Shrinker<'a, 'b> {
@@ -263,7 +271,10 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         run: &'a mut Run<'b>,
         progress: &'a mut Progress<'b>,
     ) -> Result<Self, ShrinkError> {
-        let finished = run(plan, None).map_err(ShrinkError::Plan)?;
+        // For real programs, recording the events is cheaper than a second run for the fingerprint.
+        let mut recorded = subject.starts_programs().then(CausalHistoryReader::default);
+        let reader = recorded.as_mut().map(|reader| reader as &mut dyn Reader);
+        let finished = run(plan, reader).map_err(ShrinkError::Plan)?;
         let (symptom, report) = (finished.symptom(), finished.report);
         let (Ending::Violated(violation), Some(symptom)) = (&report.outcome.ending, symptom) else {
             let ending = crate::results::verdict::ending_name(&report.outcome.ending);
@@ -274,6 +285,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             ViolationClass::classify(violation, report.outcome.simulated, plan, &subject.facts());
         Ok(Shrinker {
             class,
+            fingerprint: recorded.map(|recorded| Fingerprint::from_run(plan, violation, &recorded)),
             min_slack: None,
             original_size: Size::from_run(plan, &report),
             fallback: (plan.clone(), report.clone()),
@@ -303,6 +315,10 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         let Ending::Violated(violation) = &self.report.outcome.ending else {
             unreachable!("only failing candidates are accepted")
         };
+        if let Some(known) = self.fingerprint {
+            return Ok((known, violation.sentence.clone()));
+        }
+        self.runs += u64::from(self.subject.starts_programs());
         let found =
             compute_fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
         Ok((found, violation.sentence.clone()))
@@ -310,9 +326,12 @@ impl<'a, 'b> Shrinker<'a, 'b> {
 
     /// Returns true if no candidate was accepted and a rerun of `original` has another symptom.
     fn is_unchanged_and_unrepeatable(&mut self, original: &Plan) -> bool {
-        self.best == *original
-            && (self.run)(original, None)
-                .is_ok_and(|rerun| rerun.symptom().as_ref() != Some(&self.symptom))
+        if self.best != *original {
+            return false;
+        }
+        self.runs += u64::from(self.subject.starts_programs());
+        (self.run)(original, None)
+            .is_ok_and(|rerun| rerun.symptom().as_ref() != Some(&self.symptom))
     }
 
     /// Runs all passes. If the result is larger than the original plan, repeats them from the
@@ -330,6 +349,9 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     /// Runs every shrinking pass. Passes that shorten the run come first, since they speed up the
     /// rest.
     fn run_all_passes(&mut self) {
+        if self.subject.starts_programs() {
+            return self.run_program_passes();
+        }
         if self.class == ViolationClass::Load {
             return self.shrink_faults_only();
         }
@@ -441,6 +463,10 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     /// Replaces each fault's random start time and duration with the values from the best run.
     fn pin_fault_times(&mut self) {
         self.current_pass = "times";
+        self.try_without_reseeding(self.plan_with_pinned_fault_times());
+    }
+
+    fn plan_with_pinned_fault_times(&self) -> Plan {
         let mut candidate = self.best.clone();
         for fault in &mut candidate.faults {
             let injected = self.report.faults.iter().find(|injected| injected.name == fault.name);
@@ -453,7 +479,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             }
             fault.at = at.filter(|_| fault.within.is_none()).or(fault.at);
         }
-        self.try_without_reseeding(candidate);
+        candidate
     }
 
     /// Stores the generated operations in the plan as an explicit list.

@@ -57,7 +57,7 @@ impl Shrinker<'_, '_> {
         }
     }
 
-    fn remove_idle_clients(&mut self) {
+    pub(super) fn remove_idle_clients(&mut self) {
         if self.best.operations.is_none() {
             return;
         }

@@ -17,9 +17,9 @@ use std::time::Duration;
 
 /// Test protocol in which each node broadcasts its boot count. Receiving a count above two is a
 /// violation.
-struct BootCounter;
+pub(super) struct BootCounter;
 
-struct BootCounterNode {
+pub(super) struct BootCounterNode {
     boots: u32,
     max_received: u32,
 }
@@ -67,7 +67,7 @@ impl Protocol for BootCounter {
     }
 }
 
-const BOOTS: ProtocolSubject<BootCounter> = ProtocolSubject::new();
+pub(super) const BOOTS: ProtocolSubject<BootCounter> = ProtocolSubject::new();
 
 fn failing_plan() -> Plan {
     let text = "
@@ -91,7 +91,7 @@ fn test_watchdog() -> Watchdog {
     Watchdog::for_worker(Duration::from_secs(60), |_| ())
 }
 
-fn plan_runner() -> Box<Run<'static>> {
+pub(super) fn plan_runner() -> Box<Run<'static>> {
     let mut executor = Executor::untimed(&BOOTS, test_watchdog());
     Box::new(move |plan, reader| executor.run_without_history(plan.clone(), reader))
 }

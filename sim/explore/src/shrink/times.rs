@@ -137,7 +137,7 @@ impl Shrinker<'_, '_> {
 
 /// Returns the sorted, distinct start times before `until` of all faults and operations with a
 /// fixed start.
-fn start_times(plan: &Plan, until: Span) -> Vec<Span> {
+pub(super) fn start_times(plan: &Plan, until: Span) -> Vec<Span> {
     let faults = plan.faults.iter().filter_map(fixed_start_time);
     let operations = plan.operations.iter().flatten().flatten();
     let operations = operations.filter_map(|operation| operation.at.or(operation.not_before));
@@ -147,7 +147,7 @@ fn start_times(plan: &Plan, until: Span) -> Vec<Span> {
     all
 }
 
-fn fixed_start_time(fault: &Fault) -> Option<Span> {
+pub(super) fn fixed_start_time(fault: &Fault) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 

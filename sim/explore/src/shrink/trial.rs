@@ -56,6 +56,9 @@ impl Shrinker<'_, '_> {
 
     /// Returns the number of reseeded retries for each of the `count` candidates of a pass.
     fn retry_count(&self, count: usize) -> u64 {
+        if self.subject.starts_programs() {
+            return 0;
+        }
         let cost = self.subject.cost(self.report.outcome.events) + SETUP_EVENTS;
         let share = RETRY_EVENTS.min(PASS_EVENTS / count as u64);
         let min_retries = u64::from(share == RETRY_EVENTS);
@@ -92,7 +95,7 @@ impl Shrinker<'_, '_> {
         if !Size::from_run(&previous.0, &previous.1).exceeds(&self.original_size) {
             self.fallback = previous;
         }
-        self.sent_at = None;
+        (self.sent_at, self.fingerprint) = (None, None);
     }
 
     /// Accepts the first candidate that reproduces the symptom, giving up after about `events`
@@ -146,8 +149,13 @@ impl Shrinker<'_, '_> {
     /// Runs the plans with an event limit, so that none runs much longer than the original plan.
     fn run_with_event_limit(&mut self, plans: &mut [Plan]) -> Vec<Result<FinishedRun, PlanError>> {
         let limits: Vec<u64> = plans.iter().map(|plan| plan.limits.events).collect();
+        let mut events_max = self.events_max;
+        if self.subject.starts_programs() {
+            // A passing candidate may wait for timeouts long after the best run has ended.
+            events_max = events_max.min(self.report.outcome.events * 4 + 2_000);
+        }
         for plan in &mut *plans {
-            plan.limits.events = plan.limits.events.min(self.events_max);
+            plan.limits.events = plan.limits.events.min(events_max);
         }
         let runs = match self.limits.many {
             Some(many) if plans.len() > 1 => many(plans),
@@ -168,7 +176,7 @@ impl Shrinker<'_, '_> {
         self.runs += 1;
         let ran = ran.ok()?;
         self.events += self.subject.cost(ran.report.outcome.events);
-        if self.runs.is_multiple_of(16) {
+        if self.runs.is_multiple_of(16) || self.subject.starts_programs() {
             (self.progress)(self.current_pass, self.runs, &self.best);
         }
         if ran.symptom().as_ref() == Some(&self.symptom) && self.is_acceptable(plan, &ran.report) {
