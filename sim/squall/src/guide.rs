@@ -35,6 +35,7 @@ macro_rules! pages {
 
 pages! {
     first_protocol "first-protocol"
+    services "services"
     running "running"
     scenarios "scenarios"
     faults "faults"
@@ -55,6 +56,8 @@ pages! {
     tasks "tasks" + service
     hosting "hosting"
     programs "programs"
+    workloads "workloads"
+    linux "linux"
     maelstrom "maelstrom"
     coming_from "coming-from"
     upgrading "upgrading"

@@ -2,6 +2,7 @@
 """Runs CPython's own tests natively and as a node, and compares the result of each test case."""
 
 import argparse
+import io
 import json
 import shlex
 import signal
@@ -20,7 +21,7 @@ config.programs.node.command = {command}
 """
 
 
-def read_exclusions():
+def read_exclusions() -> list[str]:
     names = []
     for number, line in enumerate(EXCLUSIONS.read_text().splitlines(), 1):
         name, _, reason = (part.strip() for part in line.partition("#"))
@@ -31,7 +32,7 @@ def read_exclusions():
     return names
 
 
-def read_results(directory):
+def read_results(directory: Path) -> dict[str, str]:
     """Maps each test case to `passed`, `skipped` or `failed`. Empty if the tests did not finish."""
     report = directory / "results.xml"
     if not report.exists():
@@ -40,34 +41,45 @@ def read_results(directory):
     for case in ElementTree.parse(report).iter("testcase"):
         tags = {child.tag for child in case}
         if tags & {"failure", "error"}:
-            results[case.get("name")] = "failed"
+            results[case.attrib["name"]] = "failed"
         else:
-            results.setdefault(case.get("name"), "skipped" if "skipped" in tags else "passed")
+            results.setdefault(case.attrib["name"], "skipped" if "skipped" in tags else "passed")
     return results
 
 
-def run_natively(command, directory):
+def run_natively(command: list[str], directory: Path) -> dict[str, str]:
     directory.mkdir()
-    environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "HOME": directory, "LANG": "C.UTF-8"}
+    path = "/usr/sbin:/usr/bin:/sbin:/bin"
+    environment = {"PATH": path, "HOME": str(directory), "LANG": "C.UTF-8"}
     with open(directory / "output", "w") as log:
-        streams = {"stdin": subprocess.DEVNULL, "stdout": log, "stderr": log}
-        subprocess.run(command, cwd=directory, env=environment, start_new_session=True, **streams)
+        subprocess.run(
+            command,
+            cwd=directory,
+            env=environment,
+            start_new_session=True,
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            check=False,
+        )
     return read_results(directory)
 
 
-def run_as_node(squall, command, directory):
+def run_as_node(squall: str, command: list[str], directory: Path) -> tuple[bool, dict[str, str]]:
     """Returns whether the run passed, and the results of the test cases."""
     scenario = directory.with_suffix(".toml")
     script = f"{shlex.join(command)}; exec sleep infinity"
     scenario.write_text(SCENARIO.format(command=json.dumps(["sh", "-c", script])))
-    run = [squall, "run", scenario, "--seed", "1", "--once", "--keep", directory]
-    run = subprocess.run(run + ["--handler-timeout", "10m"], capture_output=True, text=True)
+    options = ["--seed", "1", "--once", "--keep", str(directory), "--handler-timeout", "10m"]
+    run = subprocess.run(
+        [squall, "run", scenario, *options], capture_output=True, text=True, check=False
+    )
     if run.returncode != 0:
         print(run.stdout + run.stderr)
     return run.returncode == 0, read_results(directory / "n1")
 
 
-def compare(squall, module, excluded, out):
+def compare(squall: str, module: str, excluded: list[str], out: Path) -> bool:
     command = ["/usr/bin/python3", "-m", "test", "-v", "--junit-xml=results.xml", f"test_{module}"]
     command += [f"--ignore={name}" for name in excluded]
     native = run_natively(command, out / f"{module}-native")
@@ -88,7 +100,7 @@ def compare(squall, module, excluded, out):
     return passed and not different
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("squall", help="the path of the squall binary")
     parser.add_argument("modules", nargs="*", default=MODULES, help=f"default: {' '.join(MODULES)}")
@@ -97,7 +109,8 @@ def main():
     # A shell starts background jobs with SIGINT ignored, and the native tests would inherit that.
     signal.signal(signal.SIGINT, signal.default_int_handler)
     excluded = read_exclusions()
-    sys.stdout.reconfigure(line_buffering=True)
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        sys.stdout.reconfigure(line_buffering=True)
     out = Path(tempfile.mkdtemp(prefix="cpython-", dir=arguments.out)).resolve()
     print(f"logs: {out}")
     equal = [compare(arguments.squall, module, excluded, out) for module in arguments.modules]

@@ -32,6 +32,7 @@ struct GuidePage {
 /// The guide's pages in reading order. The Markdown files belong to the `squall` crate.
 const PAGES: &[GuidePage] = pages! {
     "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
+    "services": "a tutorial: test your own service, in Go or any other language"
     "running": "run a scenario and read the result"
     "scenarios": "the format of scenario files"
     "faults": "what can go wrong, when, and on which nodes"
@@ -51,7 +52,9 @@ const PAGES: &[GuidePage] = pages! {
     "determinism": "keep runs reproducible"
     "tasks" + service: "nodes as async tasks"
     "hosting": "an existing Rust library as a node"
-    "programs": "etcd, Redis or your own server"
+    "programs": "every scenario key for real programs"
+    "workloads": "client programs and the operations that they get"
+    "linux": "what a program experiences: crashes, disks, TCP and limits"
     "maelstrom": "programs written for Maelstrom"
     "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, \
          stateright and Porcupine"

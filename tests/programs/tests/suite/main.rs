@@ -11,8 +11,10 @@ macro_rules! tests {
     };
 }
 
+mod assertions;
 mod basics;
 mod clients;
+mod commands;
 mod differential;
 mod disk;
 mod exits;
@@ -24,6 +26,8 @@ mod lifecycle;
 mod maelstrom;
 mod network;
 mod probe;
+mod startup;
+mod workloads;
 
 use libtest_mimic::{Arguments, Trial};
 use std::process::ExitCode;
@@ -32,8 +36,10 @@ use std::process::ExitCode;
 type Test = (&'static str, &'static str, fn());
 
 const MODULES: &[&[Test]] = &[
+    assertions::TESTS,
     basics::TESTS,
     clients::TESTS,
+    commands::TESTS,
     differential::TESTS,
     disk::TESTS,
     exits::TESTS,
@@ -43,6 +49,8 @@ const MODULES: &[&[Test]] = &[
     lifecycle::TESTS,
     maelstrom::TESTS,
     network::TESTS,
+    startup::TESTS,
+    workloads::TESTS,
 ];
 
 fn main() -> ExitCode {

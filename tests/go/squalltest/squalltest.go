@@ -1,0 +1,52 @@
+// Package squalltest runs scenarios from go test, with the squall command on the PATH.
+package squalltest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"os/exec"
+	"testing"
+)
+
+// Build compiles the package under test to the path that its scenario names.
+func Build(t *testing.T, path string) {
+	t.Helper()
+	if output, err := exec.Command("go", "build", "-o", path, ".").CombinedOutput(); err != nil {
+		t.Fatalf("go build: %v\n%s", err, output)
+	}
+}
+
+// Holds fails the test unless `squall run` with these arguments passes.
+func Holds(t *testing.T, arguments ...string) {
+	t.Helper()
+	command := exec.Command("squall", append([]string{"run"}, arguments...)...)
+	if output, err := command.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %v\n%s", command, err, output)
+	}
+}
+
+// Violates fails the test unless a run violates the assertion with this id.
+func Violates(t *testing.T, assertion string, arguments ...string) {
+	t.Helper()
+	command := exec.Command("squall", append([]string{"run", "--json"}, arguments...)...)
+	var stderr bytes.Buffer
+	command.Stderr = &stderr
+	output, err := command.Output()
+	var exit *exec.ExitError
+	if !errors.As(err, &exit) || exit.ExitCode() != 1 {
+		t.Fatalf("%v: got %v, want exit status 1\n%s%s", command, err, &stderr, output)
+	}
+	for line := range bytes.Lines(output) {
+		var run struct {
+			Violation struct{ Property, Cause string }
+		}
+		if err := json.Unmarshal(line, &run); err != nil {
+			t.Fatalf("%v: %v\n%s", command, err, line)
+		}
+		if run.Violation.Property == "assertions" && run.Violation.Cause == assertion {
+			return
+		}
+	}
+	t.Fatalf("%v: no run violated %q\n%s", command, assertion, output)
+}
