@@ -76,7 +76,8 @@ pub(super) fn translate(
     enter_working_dir(&mut kind, &service, remarks);
     add_mounts(&mut kind, &service.mounts, remarks);
     if runs_once {
-        kind.init.push(std::mem::take(&mut kind.command));
+        let idle = ["sleep", "infinity"].map(str::to_string).to_vec();
+        kind.init.push(std::mem::replace(&mut kind.command, idle));
         (kind.ready, kind.restart, kind.stop_timeout) = (None, None, None);
         remarks.note(&service.at, format!("`{}` must complete, so it is an `init`", service.name));
     }

@@ -36,13 +36,12 @@ pub(super) fn render(file_name: &str, kinds: &[Kind], remarks: &Remarks) -> Stri
 fn render_kind(kind: &Kind) -> String {
     let mut text = format!("\n[config.programs.{}]\n", key(&kind.name));
     text += &comment(&format!("Needs {}.", kind.needs));
-    let list = |words: &[String]| (!words.is_empty()).then(|| quote_all(words));
     let init: Vec<String> = kind.init.iter().map(|command| quote_all(command)).collect();
     let settings = [
-        ("command", list(&kind.command)),
+        ("command", Some(quote_all(&kind.command))),
         ("init", (!init.is_empty()).then(|| format!("[{}]", init.join(", ")))),
         ("ready", kind.ready.as_ref().map(render_ready)),
-        ("after", list(&kind.after)),
+        ("after", (!kind.after.is_empty()).then(|| quote_all(&kind.after))),
         ("restart", kind.restart.map(quote)),
         ("user", kind.user.as_deref().map(quote)),
         ("stop_timeout", kind.stop_timeout.map(render_duration)),
