@@ -20,6 +20,7 @@ use crate::commands::sweep::{MergeArgs, SweepArgs};
 use crate::commands::worker::WorkerArgs;
 use crate::host::color::Color;
 use crate::host::exit::CliError;
+use crate::output::program_logs::{CLIENT_ERROR_TARGET, OUTPUT_TARGETS};
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -118,8 +119,19 @@ impl Command {
         if flag.is_some() {
             return Ok(flag);
         }
-        log_filter::from_environment(environment)
-            .map_err(|error| CliError::Usage(error.to_string()))
+        let parse = |lookup: &dyn Fn(&str) -> Option<String>| {
+            log_filter::from_environment(lookup).map_err(|error| CliError::Usage(error.to_string()))
+        };
+        if parse(environment)?.is_none() {
+            return Ok(None);
+        }
+        // `RUST_LOG` is meant for Rust code, so it does not hide the output of real programs.
+        let [stdout, stderr] = OUTPUT_TARGETS;
+        let programs = format!("{stdout}=info,{stderr}=info,{CLIENT_ERROR_TARGET}=info");
+        parse(&|name| match environment(name) {
+            Some(filter) if name == "RUST_LOG" => Some(format!("{programs},{filter}")),
+            other => other,
+        })
     }
 
     /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.

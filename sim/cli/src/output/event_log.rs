@@ -1,6 +1,7 @@
-//! The event log of `--events`, which prints each event and its log records as the run proceeds.
+//! The event log of `--events` and `--logs`, which prints events and log records as a run proceeds.
 
 use crate::host::console::{OutputStyle, sanitize};
+use crate::output::program_logs::OUTPUT_TARGETS;
 use serde_json::{Value, json};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
@@ -15,6 +16,8 @@ pub(crate) struct EventLog<'a> {
     pub(crate) paint: OutputStyle,
     /// Whether to print each event as a JSON object.
     pub(crate) json: bool,
+    /// Whether to leave out the events, and print only their log records.
+    pub(crate) only_logs: bool,
     /// Whether to flush every line, so that none is lost if the run hangs.
     pub(crate) flush: bool,
     /// The first write error. Nothing more is written once it is set.
@@ -26,7 +29,8 @@ impl Reader for EventLog<'_> {
         if self.error.is_some() {
             return;
         }
-        self.error = self.write_event(event, state).err();
+        let write = if self.only_logs { Self::write_logs } else { Self::write_event };
+        self.error = write(self, event, state).err();
         if self.flush && self.error.is_none() {
             self.error = self.out.flush().err();
         }
@@ -55,25 +59,42 @@ impl EventLog<'_> {
         let cause = if cause.is_empty() { cause } else { self.paint.dim(&cause) };
         let line = format!("{prefix}{text}{cause}");
         writeln!(self.out, "{}", sanitize(line.trim_end(), self.paint))?;
+        self.write_logs(event, state)
+    }
+
+    fn write_logs(&mut self, event: &Event, state: &dyn RunState) -> io::Result<()> {
         for record in state.logs(event.id) {
-            let name = state.name(record.node);
-            let line = format!("{:>8} {:>12}  {name:<12}  {record}", "", record.time);
-            writeln!(self.out, "{}", sanitize(&line, self.paint))?;
+            let line = if self.json {
+                let mut object = record_to_json(&record, state);
+                object["version"] = json!(1);
+                object["kind"] = json!("log");
+                object["event"] = json!(event.id);
+                object.to_string()
+            } else {
+                let id = if self.only_logs { event.id.to_string() } else { String::new() };
+                let (time, name) = (record.time, state.name(record.node));
+                let is_output = OUTPUT_TARGETS.contains(&record.target.as_str());
+                let text = if is_output { record.message } else { record.to_string() };
+                format!("{id:>8} {time:>12}  {name:<12}  {text}")
+            };
+            writeln!(self.out, "{}", sanitize(&line, OutputStyle::default()))?;
         }
         Ok(())
     }
 }
 
+fn record_to_json(record: &LogRecord, state: &dyn RunState) -> Value {
+    json!({
+        "node": state.name(record.node),
+        "at_ns": record.time.as_nanos(),
+        "level": record.level,
+        "target": record.target,
+        "message": record.message,
+    })
+}
+
 fn event_to_json(event: &Event, state: &dyn RunState) -> Value {
-    let record_to_json = |record: &LogRecord| {
-        json!({
-            "node": state.name(record.node),
-            "at_ns": record.time.as_nanos(),
-            "level": record.level,
-            "target": record.target,
-            "message": record.message,
-        })
-    };
+    let logs = state.logs(event.id);
     json!({
         "version": 1,
         "kind": "event",
@@ -82,6 +103,6 @@ fn event_to_json(event: &Event, state: &dyn RunState) -> Value {
         "place": event.place.map(|participant| state.name(participant)),
         "cause": event.cause,
         "text": event.describe(),
-        "logs": state.logs(event.id).iter().map(record_to_json).collect::<Vec<Value>>(),
+        "logs": logs.iter().map(|record| record_to_json(record, state)).collect::<Vec<Value>>(),
     })
 }

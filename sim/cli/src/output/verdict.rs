@@ -8,6 +8,7 @@ use crate::output::formatting::{
     format_count, format_distribution, format_duration, format_fault_count, format_node_count,
     format_number, format_rate, format_ratio, wrap_list,
 };
+use crate::output::program_logs::ProgramLogs;
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
@@ -22,7 +23,7 @@ use squall_engine::sim::{
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::story::Story;
-use squall_explore::text::wrap_words;
+use squall_explore::text::{truncate_middle, wrap_words};
 use squall_explore::{FinishedRun, RunVerdict};
 use std::collections::BTreeMap;
 
@@ -31,12 +32,16 @@ pub(crate) const EXCERPT_LEGEND: &str = "(> the key event, * other evidence, <- 
 
 /// Width of the label column, in characters.
 const LABEL_WIDTH: usize = 12;
+/// Maximum width of a program's log line, in characters.
+const MAX_LOG_LINE_WIDTH: usize = 400;
 
 /// The inputs for formatting the verdict of a run.
 pub(crate) struct VerdictInput<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) run: &'a FinishedRun,
     pub(crate) story: Option<&'a Story>,
+    /// The logs, if the nodes are real programs.
+    pub(crate) logs: Option<&'a ProgramLogs<'a>>,
     /// The command that repeats the run.
     pub(crate) rerun_command: &'a str,
     /// The command that opens the run in the interactive replay.
@@ -63,15 +68,37 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
         lines.extend(story.lines(paint.max_width(), |line| paint.bold(line)));
         lines.push(String::new());
     }
+    lines.extend(input.logs.iter().flat_map(|logs| format_last_lines(logs, paint)));
     if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
         lines.extend(format_row("roles", roles, paint));
     }
     for (label, items) in detail_rows(input) {
         lines.extend(format_row(label, &items, paint));
+        if label == "operations" {
+            lines.extend(input.logs.iter().flat_map(|logs| format_client_errors(logs, paint)));
+        }
     }
     lines.extend(format_phases(&input.run.report.outcome.stats, paint));
     lines.extend(format_next_commands(input, paint));
     lines
+}
+
+fn format_last_lines(logs: &ProgramLogs<'_>, paint: OutputStyle) -> Vec<String> {
+    let lines = logs.last_lines();
+    if lines.is_empty() {
+        return lines;
+    }
+    let heading = paint.dim("    (the last lines that the programs printed; --logs prints all)");
+    let width = paint.max_width().min(MAX_LOG_LINE_WIDTH);
+    let lines = lines.iter().map(|line| truncate_middle(&format!("    {line}"), width));
+    std::iter::once(heading).chain(lines).chain([String::new()]).collect()
+}
+
+fn format_client_errors(logs: &ProgramLogs<'_>, paint: OutputStyle) -> Vec<String> {
+    let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
+    let lines: Vec<String> =
+        logs.client_errors().iter().map(|line| truncate_middle(line, width)).collect();
+    prefix_with_label("errors", &lines, paint)
 }
 
 /// Formats the suggested follow-up commands. A plain pass has none.

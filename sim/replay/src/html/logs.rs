@@ -1,7 +1,8 @@
 //! Renders the log records of a run in the HTML report.
 
 use crate::recording::Recording;
-use squall_check::markup::{escape_markup, format_count};
+use crate::recording::programs::OUTPUT_TARGETS;
+use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
 use squall_engine::ids::EventId;
 use squall_engine::logs::LogRecord;
 use std::fmt::Write;
@@ -11,8 +12,9 @@ const MAX_TABLE_RECORDS: usize = 2_000;
 /// Maximum number of records that are shown with one event.
 const MAX_EVENT_RECORDS: usize = 20;
 
-/// Renders the latest records of the run, or returns `None` if it has none.
-pub(super) fn render_log_table(recording: &Recording) -> Option<String> {
+/// Renders the latest records of the run, or returns `None` if it has none. Records link to their
+/// event if it is among the sorted events of the `diagram`.
+pub(super) fn render_log_table(recording: &Recording, diagram: &[EventId]) -> Option<String> {
     let mut latest_first =
         recording.events().rev().flat_map(|event| recording.logs(event.id).into_iter().rev());
     let shown: Vec<LogRecord> = latest_first.by_ref().take(MAX_TABLE_RECORDS).collect();
@@ -23,15 +25,18 @@ pub(super) fn render_log_table(recording: &Recording) -> Option<String> {
         0 => String::new(),
         omitted => format!("<p class=\"quiet\">{}</p>\n", describe_omitted(omitted)),
     };
-    table += "<div class=\"wide\" style=\"max-height: 34rem\"><table>\n";
+    table += "<div class=\"wide logs\" style=\"max-height: 34rem\"><table>\n";
     for record in shown.iter().rev() {
+        let event = match diagram.binary_search(&record.event) {
+            Ok(_) => format!("<a href=\"#e{}\">{}</a>", record.event.0, record.event),
+            Err(_) => record.event.to_string(),
+        };
         let _ = writeln!(
             table,
-            "<tr><td>{}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
-            record.event,
+            "<tr><td>{event}</td><td>{}</td><td>{}</td><td>{}</td></tr>",
             record.time,
             escape_markup(recording.name(record.node)),
-            escape_markup(&record.to_string())
+            escape_markup(&format_record(record))
         );
     }
     Some(table + "</table></div>\n")
@@ -42,7 +47,7 @@ pub(super) fn event_log_lines(recording: &Recording, event: EventId) -> Vec<Stri
     let records = recording.logs(event);
     let omitted = records.len().saturating_sub(MAX_EVENT_RECORDS);
     let notice = (omitted > 0).then(|| describe_omitted(omitted));
-    notice.into_iter().chain(records[omitted..].iter().map(ToString::to_string)).collect()
+    notice.into_iter().chain(records[omitted..].iter().map(format_record)).collect()
 }
 
 /// Renders the records of an event as lines to append to its description.
@@ -50,6 +55,15 @@ pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String
     let render =
         |line: &String| format!("<br><span class=\"quiet\">{}</span>", escape_markup(line));
     event_log_lines(recording, event).iter().map(render).collect()
+}
+
+/// A program's line has no level or target of its own.
+fn format_record(record: &LogRecord) -> String {
+    if OUTPUT_TARGETS.contains(&record.target.as_str()) {
+        record.message.replace(is_unsafe_char, " ")
+    } else {
+        record.to_string()
+    }
 }
 
 fn describe_omitted(count: usize) -> String {

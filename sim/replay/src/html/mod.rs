@@ -76,7 +76,7 @@ pub fn render_html(
         }
         push_section(&mut page, "What it needs", &findings::render_removal_trials(findings));
     }
-    if let Some(table) = logs::render_log_table(recording) {
+    if let Some(table) = logs::render_log_table(recording, &events) {
         push_section(&mut page, "Logs", &table);
     }
     push_section(&mut page, "History", &drawing::render_history(recording, view.cursor));
@@ -249,7 +249,7 @@ fn render_state_table(recording: &Recording, at: EventId) -> String {
             escape_markup(name),
             escape_markup(role)
         );
-        for field in recording.field_names(node) {
+        for field in recording.main_field_names(node) {
             let value = escape_markup(recording.field(node, field, at).unwrap_or("-"));
             let _ = writeln!(text, "<tr><td>{}</td><td>{value}</td></tr>", escape_markup(field));
         }
@@ -294,7 +294,7 @@ fn render_fault_table(recording: &Recording) -> String {
 fn build_inspector_data(recording: &Recording, events: &[EventId], cursor: EventId) -> Value {
     let nodes = 0..recording.header.nodes.len();
     let state = |node: usize, at: EventId| {
-        let fields = recording.field_names(node);
+        let fields = recording.main_field_names(node);
         let fields = fields.map(|name| (name, recording.field(node, name, at)));
         let fields = fields.filter_map(|(name, value)| Some((name.to_string(), value?.into())));
         let role = Some(recording.role(node, at)).filter(|role| !role.is_empty());

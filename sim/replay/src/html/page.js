@@ -74,12 +74,27 @@ drawing.addEventListener("click", (click) => {
   const row = click.target.closest(".event");
   if (row) show(places.get(Number(row.id.slice(1))));
 });
-document.querySelectorAll(".story a").forEach((link) =>
+document.querySelectorAll(".story a, .logs a").forEach((link) =>
   link.addEventListener("click", (click) => {
     click.preventDefault();
     show(places.get(Number(link.hash.slice(2))));
     document.querySelector("svg .here").scrollIntoView({ block: "center" });
   }));
+const logs = document.querySelector(".logs");
+if (logs) {
+  const search = document.createElement("input");
+  search.type = "search";
+  search.placeholder = "filter by node or text";
+  search.addEventListener("keydown", (key) => key.stopPropagation());
+  search.addEventListener("input", () => {
+    const words = search.value.toLowerCase().split(" ");
+    for (const row of logs.querySelectorAll("tr")) {
+      const text = row.textContent.toLowerCase();
+      row.hidden = !words.every((word) => text.includes(word));
+    }
+  });
+  logs.before(search);
+}
 document.addEventListener("keydown", (key) => {
   if (key.ctrlKey || key.metaKey || key.altKey) return;
   const keys = {

@@ -1,6 +1,7 @@
 //! The in-memory form of a recorded run, indexed for looking up the state at any event.
 
 pub(crate) mod event_store;
+pub(crate) mod programs;
 pub(crate) mod read;
 pub(crate) mod status;
 pub(crate) mod string_pool;

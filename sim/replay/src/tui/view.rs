@@ -296,6 +296,7 @@ impl View {
         let (first, last) = (EventId(1), recording.last_event_id());
         let cones =
             self.keep.map(|(keep, at)| (keep, CausalCones::new(recording, at, first, last)));
+        let has_programs = recording.has_programs();
         let is_visible = |event: &Event| {
             let inside = cones.as_ref().is_none_or(|(keep, cones)| {
                 match (keep, cones.causal_order(event.id)) {
@@ -311,7 +312,9 @@ impl View {
             let passes_filter = match filter {
                 Some(filter) => filter.matches(recording, event),
                 None => {
-                    event.kind != EventKind::Idle || story_events.binary_search(&event.id).is_ok()
+                    let is_internal = event.kind == EventKind::Idle
+                        || (has_programs && recording.is_internal_event(event));
+                    !is_internal || story_events.binary_search(&event.id).is_ok()
                 }
             };
             inside && story && passes_filter

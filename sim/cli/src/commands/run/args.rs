@@ -49,6 +49,9 @@ pub(crate) struct RunArgs {
     /// Print every event as it happens.
     #[arg(long)]
     pub(super) events: bool,
+    /// Print the output of all programs and the log records of all nodes, in simulated time.
+    #[arg(long)]
+    pub(super) logs: bool,
     #[command(flatten)]
     pub(crate) log: LogArgs,
     /// Print JSON: one line per run, plus a summary if there are several runs.
@@ -74,7 +77,8 @@ properties, varied, measures, phases, unfired, unsampled, again and, for a singl
 After several runs, the last line has \"kind\": \"summary\". Seeds and digests are strings.
 
 With --events, the run is preceded by lines with \"kind\": \"event\", which have id, at_ns, place,
-cause, text and logs. Each log record has node, at_ns, level, target and message.
+cause, text and logs. Each log record has node, at_ns, level, target and message. With --logs
+alone, each record is a line with \"kind\": \"log\", which also has the id of its event.
 
 If a repro passes but no longer matches the recorded run, `original` holds the run it was created
 from, or null if that run cannot be regenerated. `exit` is then the exit code of the original run.";

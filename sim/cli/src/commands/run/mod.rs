@@ -21,6 +21,7 @@ use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::json;
+use crate::output::program_logs::ProgramLogs;
 use crate::output::verdict::{VerdictInput, format_heading, format_verdict};
 use serde_json::Value;
 use slow_property::find_slow_property;
@@ -129,6 +130,7 @@ fn reject_single_run_options(options: &RunArgs) -> Result<(), CliError> {
         ("--strace", options.strace.is_some()),
         ("--check-determinism", options.check_determinism && options.seeds.is_none()),
         ("--events", options.events),
+        ("--logs", options.logs),
         ("--once", options.once),
         ("--break", options.break_at.is_some()),
     ];
@@ -352,9 +354,10 @@ fn execute_first_run(
     let subject = executor.subject();
     let (paint, flush) = (console.paint, subject.starts_programs() || options.runs_once());
     let (out, json) = (&mut *console.out, options.json);
-    let mut log = options.events.then_some(EventLog { out, paint, json, flush, error: None });
+    let (prints, only_logs) = (options.events || options.logs, !options.events);
+    let mut log = prints.then_some(EventLog { out, paint, json, only_logs, flush, error: None });
     // An updating line would garble the events, which may reach the same terminal through a pipe.
-    let in_place = console.err_is_terminal && !options.events;
+    let in_place = console.err_is_terminal && !prints;
     let show = show_on_stderr(console.err, in_place);
     let mut progress = RunProgress::for_programs(subject, &plan, console.clock, in_place, show);
     let mut readers = Readers::default()
@@ -396,7 +399,7 @@ struct ReplayableRun<'a> {
     capture: Option<&'a Capture>,
 }
 
-impl ReplayableRun<'_> {
+impl<'a> ReplayableRun<'a> {
     /// Feeds the run's events to `reader`, from the capture or by rerunning the plan.
     fn replay_events(
         self,
@@ -425,6 +428,14 @@ impl ReplayableRun<'_> {
         // Pinning the faults does not change the run, so the captured events are also valid for the
         // pinned plan.
         Repro::record(plan, origin, &mut |_, reader| self.replay_events(executor, reader))
+    }
+
+    /// Returns what the verdict shows of the logs of real programs.
+    fn summarize_logs(self, subject: &dyn Subject) -> Option<ProgramLogs<'a>> {
+        let capture = self.capture.filter(|_| subject.starts_programs())?;
+        let mut logs = ProgramLogs::new(self.run.report.outcome.violation());
+        capture.replay(Roster::new(&self.run.plan.cluster, &subject.facts().kinds), &mut logs);
+        Some(logs)
     }
 
     /// Returns the failure excerpt, or `None` if no property was violated.
@@ -480,16 +491,7 @@ fn print_verdict(
     console: &mut Console<'_>,
     executor: &mut Executor<'_>,
 ) -> Result<Exit, CliError> {
-    let RunCase {
-        name,
-        subject,
-        rerun_command,
-        replay_command,
-        more_seeds_command,
-        shrink_command,
-        explain_command,
-        ..
-    } = case;
+    let RunCase { name, subject, rerun_command, replay_command, .. } = case;
     let this_run = finished.run;
     let original = stale.and_then(StaleRepro::original_run);
     let decisive = original.map_or(finished, |run| ReplayableRun { run, capture: None });
@@ -505,20 +507,18 @@ fn print_verdict(
         console.print_line(&object.to_string())?;
     } else {
         let note = stale.map(|stale| stale.verdict_note(name, this_run));
-        let note = note.as_deref();
-        let (story, more_seeds_command) = (story.as_ref(), more_seeds_command.as_deref());
-        let (shrink_command, explain_command) =
-            (shrink_command.as_deref(), explain_command.as_deref());
+        let logs = decisive.summarize_logs(*subject);
         let page = VerdictInput {
             subject: *subject,
             run,
-            story,
+            story: story.as_ref(),
+            logs: logs.as_ref(),
             rerun_command,
             replay_command,
-            more_seeds_command,
-            shrink_command,
-            explain_command,
-            note,
+            more_seeds_command: case.more_seeds_command.as_deref(),
+            shrink_command: case.shrink_command.as_deref(),
+            explain_command: case.explain_command.as_deref(),
+            note: note.as_deref(),
         };
         for line in format_verdict(&page, console.paint) {
             console.print_line(&line)?;

@@ -3,6 +3,7 @@
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
+use crate::recording::programs::OUTPUT_TARGETS;
 use squall_check::markup::format_count;
 use squall_engine::ids::EventId;
 use squall_explore::text::wrap_words;
@@ -10,7 +11,9 @@ use squall_explore::text::wrap_words;
 /// Returns the text that follows an event's description in the diagram: its most severe record,
 /// and the number of others.
 pub(super) fn summarize_logs(recording: &Recording, event: EventId) -> String {
-    let records = recording.logs(event);
+    let mut records = recording.logs(event);
+    // The description already quotes a program's output.
+    records.retain(|record| !OUTPUT_TARGETS.contains(&record.target.as_str()));
     let Some(record) = records.iter().min_by_key(|record| record.level) else {
         return String::new();
     };

@@ -107,7 +107,7 @@ fn select_fields<'a>(
 ) -> Vec<&'a str> {
     let at = recording.violation().map_or(recording.last_event_id(), |violation| violation.event);
     let mut names: Vec<&str> = Vec::new();
-    for name in nodes.iter().flat_map(|node| recording.field_names(*node)) {
+    for name in nodes.iter().flat_map(|node| recording.main_field_names(*node)) {
         if !names.contains(&name) {
             names.push(name);
         }
@@ -175,7 +175,13 @@ fn render_state_diff(scene: &RenderContext<'_>, width: usize) -> Vec<Row> {
     let here = view.selected_node(recording);
     let mut unchanged = 0;
     for node in 0..recording.header.nodes.len() {
-        let all = diff_fields(recording, node, base, at);
+        let mut all = diff_fields(recording, node, base, at);
+        // A program's internal fields appear when they are selected, or the panel is zoomed.
+        all.retain(|field| {
+            view.alone
+                || view.field.as_ref() == Some(&field.name)
+                || !recording.is_internal_field(node, &field.name)
+        });
         let changed = all.iter().any(|field| field.sign != ' ');
         if Some(node) == here {
             let head = format!("{} at {at}  Δ since {base} (D)", recording.header.nodes[node]);

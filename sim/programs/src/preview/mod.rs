@@ -1,10 +1,40 @@
 //! One-line previews of network payloads and log output, for traces and messages.
 
+mod http2;
+mod postgres;
+mod protobuf;
+mod streams;
+
+pub(crate) use streams::{Labels, Streams};
+
+use serde_json::Value;
+use squall::logs::{self, Level};
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
 /// The length of a preview, in characters.
 const MAX_CHARS: usize = 100;
+/// The log target of failed responses, which the summary of a run tallies.
+const CLIENT_ERROR_TARGET: &str = "client-error";
+
+/// Logs a response that a client received in place of a result.
+pub(crate) fn record_client_error(response: &[u8]) {
+    if logs::enabled(Level::Info, CLIENT_ERROR_TARGET) {
+        logs::record(Level::Info, CLIENT_ERROR_TARGET, &describe_error(response));
+    }
+}
+
+/// Of a client program's JSON response, leaves out the id, which differs each time.
+fn describe_error(response: &[u8]) -> String {
+    let Ok(Value::Object(mut object)) = serde_json::from_slice(response) else {
+        return describe(response);
+    };
+    object.remove("id");
+    match object.get("error") {
+        Some(Value::String(error)) => short(error),
+        _ => short(&Value::Object(object).to_string()),
+    }
+}
 
 /// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
 pub(crate) fn describe(bytes: &[u8]) -> String {

@@ -1,0 +1,141 @@
+//! Summarises the logs of real programs: their last lines, and the errors that clients received.
+
+use crate::output::formatting::format_number;
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::{EventId, NodeId};
+use squall_engine::sim::Violation;
+use squall_engine::trace::{LogRecord, Reader, RunState};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The log targets of a node's main program. The target of another command is its name.
+pub(crate) const OUTPUT_TARGETS: [&str; 2] = ["stdout", "stderr"];
+/// The log target of the responses that clients received in place of a result.
+pub(crate) const CLIENT_ERROR_TARGET: &str = "client-error";
+
+/// How many lines are shown of a node that the violation involves.
+const INVOLVED_LINES: usize = 6;
+/// How many lines are shown of another node.
+const OTHER_LINES: usize = 2;
+/// How many nodes have their lines shown.
+const MAX_NODES: usize = 6;
+/// How many different client errors are listed.
+const MAX_ERRORS: usize = 4;
+
+/// A trace reader that collects what the verdict shows of the logs.
+#[derive(Default)]
+pub(crate) struct ProgramLogs<'a> {
+    violation: Option<&'a Violation>,
+    involved: BTreeSet<NodeId>,
+    tails: BTreeMap<NodeId, Tail>,
+    /// The count and the first example of each error, by its text without digits.
+    errors: BTreeMap<String, (u64, String)>,
+}
+
+struct Tail {
+    name: String,
+    /// The last different lines, oldest first, each with how often it was printed in a row.
+    lines: VecDeque<(LogRecord, u64)>,
+}
+
+impl<'a> ProgramLogs<'a> {
+    pub(crate) fn new(violation: Option<&'a Violation>) -> ProgramLogs<'a> {
+        ProgramLogs { violation, ..ProgramLogs::default() }
+    }
+
+    /// Formats the last lines before the violation, merged in the order of the run.
+    pub(crate) fn last_lines(&self) -> Vec<String> {
+        let mut tails: Vec<(bool, &Tail)> =
+            self.tails.iter().map(|(node, tail)| (self.involved.contains(node), tail)).collect();
+        let last_event = |tail: &Tail| tail.lines.back().map(|(record, _)| record.event);
+        tails.sort_by_key(|(is_involved, tail)| Reverse((*is_involved, last_event(tail))));
+        let mut rows: Vec<(EventId, String, &str, String)> = Vec::new();
+        for (is_involved, tail) in tails.into_iter().take(MAX_NODES) {
+            let count = if is_involved { INVOLVED_LINES } else { OTHER_LINES };
+            for (record, times) in tail.lines.iter().rev().take(count).rev() {
+                let text = with_count(*times, &format_line(record));
+                rows.push((record.event, record.time.to_string(), &tail.name, text));
+            }
+        }
+        rows.sort_by_key(|(event, ..)| *event);
+        let (mut ids, mut times, mut names) = (0, 0, 0);
+        for (event, time, name, _) in &rows {
+            ids = ids.max(event.to_string().len());
+            times = times.max(time.len());
+            names = names.max(name.len());
+        }
+        let format_row = |(event, time, name, text): (EventId, String, &str, String)| {
+            format!("{event:>ids$}  {time:>times$}  {name:<names$}  {text}")
+        };
+        rows.into_iter().map(format_row).collect()
+    }
+
+    /// Formats the most frequent client errors, one on a line.
+    pub(crate) fn client_errors(&self) -> Vec<String> {
+        let mut errors: Vec<&(u64, String)> = self.errors.values().collect();
+        errors.sort_by_key(|(count, _)| Reverse(*count));
+        let others: u64 = errors.iter().skip(MAX_ERRORS).map(|(count, _)| count).sum();
+        let listed = errors.iter().take(MAX_ERRORS);
+        let mut lines: Vec<String> =
+            listed.map(|(count, text)| format!("{} × {text}", format_number(*count))).collect();
+        if others > 0 {
+            lines.push(format!("{} more", format_number(others)));
+        }
+        lines
+    }
+
+    fn count_error(&mut self, text: String) {
+        let key = text.replace(|character: char| character.is_ascii_digit(), "");
+        // Status codes differ only in their digits.
+        let code = text.split(' ').next().unwrap_or_default();
+        self.errors.entry(format!("{code} {key}")).or_insert((0, text)).0 += 1;
+    }
+
+    fn push_line(&mut self, record: LogRecord, state: &dyn RunState) {
+        let new = || Tail { name: state.name(record.node), lines: VecDeque::new() };
+        let lines = &mut self.tails.entry(record.node).or_insert_with(new).lines;
+        if let Some((last, times)) = lines.back_mut()
+            && last.message == record.message
+        {
+            (*last, *times) = (record, *times + 1);
+            return;
+        }
+        if lines.len() == INVOLVED_LINES {
+            lines.pop_front();
+        }
+        lines.push_back((record, 1));
+    }
+}
+
+impl Reader for ProgramLogs<'_> {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
+        let violation = self.violation.filter(|violation| event.id <= violation.event);
+        if violation.is_some_and(|it| it.event == event.id || it.witnesses.contains(&event.id)) {
+            self.involved.extend(event.place);
+            if let EventKind::Deliver { from, .. } = event.kind {
+                self.involved.insert(from);
+            }
+        }
+        for record in state.logs(event.id) {
+            match record.target.as_str() {
+                CLIENT_ERROR_TARGET => self.count_error(record.message),
+                _ if violation.is_some() && !record.message.trim().is_empty() => {
+                    self.push_line(record, state);
+                }
+                _ => {}
+            }
+        }
+    }
+}
+
+fn format_line(record: &LogRecord) -> String {
+    if OUTPUT_TARGETS.contains(&record.target.as_str()) {
+        record.message.clone()
+    } else {
+        format!("{}: {}", record.target, record.message)
+    }
+}
+
+fn with_count(times: u64, text: &str) -> String {
+    if times > 1 { format!("{text} (×{})", format_number(times)) } else { text.to_string() }
+}

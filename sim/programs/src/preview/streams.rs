@@ -1,0 +1,229 @@
+//! Follows the TCP streams that a node sends, to label the segments of HTTP/2 and PostgreSQL.
+//!
+//! These protocols have state, so each byte is decoded once, in order, when it is first sent. That
+//! happens whether or not the run is observed, so a message has the same text in both cases.
+
+use super::http2::Http2;
+use super::postgres::Postgres;
+use squall_tracer::ipc::{Packet, SegmentKind};
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{Hash, Hasher};
+use std::net::SocketAddrV4;
+use std::ops::Range;
+use std::rc::Rc;
+
+/// How many streams a node follows. The one that was idle for longest makes room for a new one.
+const MAX_STREAMS: usize = 1024;
+/// How many labels a stream remembers for retransmissions.
+const MAX_RECENT_LABELS: usize = 64;
+/// How many bytes at the start of a frame are decoded.
+const MAX_FRAME_PREFIX: usize = 32 << 10;
+/// How many frames of a segment are described.
+const MAX_FRAMES: usize = 16;
+/// The length of a label, in characters.
+const MAX_LABEL_CHARS: usize = 240;
+
+/// One direction of a protocol that consists of length-prefixed frames.
+pub(super) trait Decoder {
+    /// Returns the size of the frame that starts with `bytes`, once its header is complete.
+    fn frame_size(&self, bytes: &[u8]) -> Option<usize>;
+
+    /// Describes a frame, which is cut off after [`MAX_FRAME_PREFIX`] bytes.
+    fn decode(&mut self, frame: &[u8]) -> Frame;
+
+    /// Returns true if the stream cannot be decoded from `bytes` on, as when TLS begins.
+    fn is_lost(&self, _bytes: &[u8]) -> bool {
+        false
+    }
+}
+
+/// The description of a frame.
+pub(super) enum Frame {
+    /// What the application said.
+    Content(String),
+    /// The name of a frame that is shown only if its segment has no content.
+    Control(&'static str),
+}
+
+/// The labels of a message's packets. They are no part of its identity, and so not of the digest.
+#[derive(Clone, Default)]
+pub(crate) struct Labels(Vec<(usize, Rc<str>)>);
+
+impl Labels {
+    /// Describes the payload of the message's packet at `index`.
+    pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
+        match self.0.iter().find(|(labelled, _)| *labelled == index) {
+            Some((_, label)) => label.to_string(),
+            None => super::describe(packet.payload()),
+        }
+    }
+}
+
+impl PartialEq for Labels {
+    fn eq(&self, _: &Labels) -> bool {
+        true
+    }
+}
+
+impl Eq for Labels {}
+
+impl Hash for Labels {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
+}
+
+/// The streams in a known protocol that a node sends, by source and destination.
+#[derive(Default)]
+pub(crate) struct Streams {
+    streams: BTreeMap<(SocketAddrV4, SocketAddrV4), Stream>,
+    segments: u64,
+}
+
+impl Streams {
+    /// Labels packets. It must see all that the node sends, in order.
+    pub(crate) fn label(&mut self, packets: &[Packet]) -> Labels {
+        let mut labels = Vec::new();
+        for (index, packet) in packets.iter().enumerate() {
+            let Packet::Tcp(segment) = packet else { continue };
+            let ends = (packet.source(), packet.destination());
+            if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::SynAck) {
+                self.streams.remove(&ends);
+            } else if !packet.payload().is_empty()
+                && let Some(label) = self.label_payload(ends, segment.sequence(), packet.payload())
+            {
+                labels.push((index, label));
+            }
+        }
+        Labels(labels)
+    }
+
+    fn label_payload(
+        &mut self,
+        ends: (SocketAddrV4, SocketAddrV4),
+        sequence: u64,
+        payload: &[u8],
+    ) -> Option<Rc<str>> {
+        if sequence == 0 && !self.streams.contains_key(&ends) {
+            let stream = Stream::detect(payload)?;
+            if self.streams.len() == MAX_STREAMS {
+                let idlest = *self.streams.iter().min_by_key(|(_, stream)| stream.last_used)?.0;
+                self.streams.remove(&idlest);
+            }
+            self.streams.insert(ends, stream);
+        }
+        let stream = self.streams.get_mut(&ends)?;
+        if sequence == stream.next && stream.buffer.is_empty() && stream.decoder.is_lost(payload) {
+            self.streams.remove(&ends);
+            return None;
+        }
+        self.segments += 1;
+        stream.last_used = self.segments;
+        stream.label(sequence, payload)
+    }
+}
+
+struct Stream {
+    decoder: Box<dyn Decoder>,
+    /// The sequence number of the first byte that has not been sent.
+    next: u64,
+    /// The start of the current frame.
+    buffer: Vec<u8>,
+    /// How many bytes of a long frame remain after its prefix.
+    skip: usize,
+    recent: VecDeque<(Range<u64>, Rc<str>)>,
+    last_used: u64,
+}
+
+impl Stream {
+    fn detect(first: &[u8]) -> Option<Stream> {
+        let decoder: Box<dyn Decoder> = match Http2::detect(first) {
+            Some(http2) => Box::new(http2),
+            None => Box::new(Postgres::detect(first)?),
+        };
+        let (buffer, recent) = (Vec::new(), VecDeque::new());
+        Some(Stream { decoder, next: 0, buffer, skip: 0, recent, last_used: 0 })
+    }
+
+    fn label(&mut self, sequence: u64, payload: &[u8]) -> Option<Rc<str>> {
+        let repeated = usize::try_from(self.next.checked_sub(sequence)?).ok()?;
+        let end = sequence + payload.len() as u64;
+        if repeated < payload.len() {
+            let label: Rc<str> = self.decode(&payload[repeated..]).into();
+            if self.recent.len() == MAX_RECENT_LABELS {
+                self.recent.pop_front();
+            }
+            self.recent.push_back((self.next..end, label.clone()));
+            self.next = end;
+            if repeated == 0 {
+                return Some(label);
+            }
+        }
+        let earlier = self.recent.iter().filter(|(old, _)| old.start < end && sequence < old.end);
+        let mut labels: Vec<String> = earlier.map(|(_, label)| label.to_string()).collect();
+        if labels.is_empty() {
+            labels.push(format!("{} bytes", payload.len()));
+        }
+        let label = format!("retransmits {}", labels.join(", "));
+        Some(super::truncate(&label, MAX_LABEL_CHARS).into())
+    }
+
+    /// Describes the frames that `bytes` complete.
+    fn decode(&mut self, bytes: &[u8]) -> String {
+        let skipped = self.skip.min(bytes.len());
+        self.skip -= skipped;
+        self.buffer.extend_from_slice(&bytes[skipped..]);
+        let (mut content, mut control) = (Vec::new(), Vec::new());
+        let mut rest = &self.buffer[..];
+        while let Some(size) = self.decoder.frame_size(rest)
+            && let Some(frame) = rest.get(..size.min(MAX_FRAME_PREFIX))
+        {
+            match self.decoder.decode(frame) {
+                Frame::Content(text) if content.len() < MAX_FRAMES => content.push(text),
+                Frame::Control(name) if !control.contains(&name) => control.push(name),
+                Frame::Content(_) | Frame::Control(_) => {}
+            }
+            self.skip = size.saturating_sub(rest.len());
+            rest = &rest[size.min(rest.len())..];
+        }
+        self.buffer = rest.to_vec();
+        let text = if content.is_empty() { control.join(", ") } else { content.join(", ") };
+        if text.is_empty() {
+            return format!("{} bytes of a longer message", bytes.len());
+        }
+        super::truncate(&text.replace(char::is_control, " "), MAX_LABEL_CHARS)
+    }
+}
+
+/// Returns the labels of consecutive segments of one stream.
+#[cfg(test)]
+pub(super) fn label_segments(segments: &[&[u8]]) -> Vec<String> {
+    let mut stream = Stream::detect(segments[0]).expect("a known protocol");
+    let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().to_string();
+    segments.iter().map(label).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const STARTUP: &[u8] = b"\0\0\0\x09\0\x03\0\0\0";
+
+    #[test]
+    fn retransmission_repeats_label_and_keeps_state() {
+        let mut stream = Stream::detect(STARTUP).unwrap();
+        let mut label = |sequence, payload: &[u8]| stream.label(sequence, payload).unwrap();
+        label(0, STARTUP);
+        assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "a");
+        assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "retransmits a");
+        assert_eq!(&*label(9, b"Q\0\0\0\x06a\0Q\0\0\0\x06b\0"), "retransmits a, b");
+        assert_eq!(&*label(23, b"Q\0\0\0\x06c\0"), "c");
+    }
+
+    #[test]
+    fn rest_of_long_frame_is_skipped() {
+        let long = [b"Q\0\x01\0\x04".as_slice(), &vec![b'x'; 1 << 16], b"Q\0\0\0\x06a\0"].concat();
+        let labels = label_segments(&[STARTUP, &long[..3], &long[3..40_000], &long[40_000..]]);
+        assert_eq!(labels[1], "3 bytes of a longer message");
+        assert!(labels[2].starts_with("xxx"));
+        assert_eq!(labels[3], "a");
+    }
+}
