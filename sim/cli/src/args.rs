@@ -20,7 +20,7 @@ use crate::commands::sweep::{MergeArgs, SweepArgs};
 use crate::commands::worker::WorkerArgs;
 use crate::host::color::Color;
 use crate::host::exit::CliError;
-use crate::output::program_logs::{CLIENT_ERROR_TARGET, OUTPUT_TARGETS};
+use crate::output::program_logs::{CLIENT_ERROR_TARGET, OUTPUT_TARGET};
 use clap::builder::PossibleValuesParser;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
@@ -126,8 +126,7 @@ impl Command {
             return Ok(None);
         }
         // `RUST_LOG` is meant for Rust code, so it does not hide the output of real programs.
-        let [stdout, stderr] = OUTPUT_TARGETS;
-        let programs = format!("{stdout}=info,{stderr}=info,{CLIENT_ERROR_TARGET}=info");
+        let programs = format!("{OUTPUT_TARGET}=info,{CLIENT_ERROR_TARGET}=info");
         parse(&|name| match environment(name) {
             Some(filter) if name == "RUST_LOG" => Some(format!("{programs},{filter}")),
             other => other,

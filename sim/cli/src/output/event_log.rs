@@ -1,7 +1,7 @@
 //! The event log of `--events` and `--logs`, which prints events and log records as a run proceeds.
 
 use crate::host::console::{OutputStyle, sanitize};
-use crate::output::program_logs::OUTPUT_TARGETS;
+use crate::output::program_logs::OUTPUT_TARGET;
 use serde_json::{Value, json};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
@@ -73,7 +73,7 @@ impl EventLog<'_> {
             } else {
                 let id = if self.only_logs { event.id.to_string() } else { String::new() };
                 let (time, name) = (record.time, state.name(record.node));
-                let is_output = OUTPUT_TARGETS.contains(&record.target.as_str());
+                let is_output = record.target == OUTPUT_TARGET;
                 let text = if is_output { record.message } else { record.to_string() };
                 format!("{id:>8} {time:>12}  {name:<12}  {text}")
             };

@@ -8,8 +8,8 @@ use squall_engine::trace::{LogRecord, Reader, RunState};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-/// The log targets of a node's main program. The target of another command is its name.
-pub(crate) const OUTPUT_TARGETS: [&str; 2] = ["stdout", "stderr"];
+/// The log target of the lines that programs print.
+pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// The log target of the responses that clients received in place of a result.
 pub(crate) const CLIENT_ERROR_TARGET: &str = "client-error";
 
@@ -53,7 +53,7 @@ impl<'a> ProgramLogs<'a> {
         for (is_involved, tail) in tails.into_iter().take(MAX_NODES) {
             let count = if is_involved { INVOLVED_LINES } else { OTHER_LINES };
             for (record, times) in tail.lines.iter().rev().take(count).rev() {
-                let text = with_count(*times, &format_line(record));
+                let text = with_count(*times, &record.message);
                 rows.push((record.event, record.time.to_string(), &tail.name, text));
             }
         }
@@ -119,20 +119,12 @@ impl Reader for ProgramLogs<'_> {
         for record in state.logs(event.id) {
             match record.target.as_str() {
                 CLIENT_ERROR_TARGET => self.count_error(record.message),
-                _ if violation.is_some() && !record.message.trim().is_empty() => {
+                OUTPUT_TARGET if violation.is_some() && !record.message.trim().is_empty() => {
                     self.push_line(record, state);
                 }
                 _ => {}
             }
         }
-    }
-}
-
-fn format_line(record: &LogRecord) -> String {
-    if OUTPUT_TARGETS.contains(&record.target.as_str()) {
-        record.message.clone()
-    } else {
-        format!("{}: {}", record.target, record.message)
     }
 }
 

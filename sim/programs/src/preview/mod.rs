@@ -14,6 +14,8 @@ use std::ops::RangeInclusive;
 
 /// The length of a preview, in characters.
 const MAX_CHARS: usize = 100;
+/// The log target of the lines that programs print.
+pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// The log target of failed responses, which the summary of a run tallies.
 const CLIENT_ERROR_TARGET: &str = "client-error";
 

@@ -1,7 +1,7 @@
 //! Renders the log records of a run in the HTML report.
 
 use crate::recording::Recording;
-use crate::recording::programs::OUTPUT_TARGETS;
+use crate::recording::programs::OUTPUT_TARGET;
 use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
 use squall_engine::ids::EventId;
 use squall_engine::logs::LogRecord;
@@ -59,7 +59,7 @@ pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String
 
 /// A program's line has no level or target of its own.
 fn format_record(record: &LogRecord) -> String {
-    if OUTPUT_TARGETS.contains(&record.target.as_str()) {
+    if record.target == OUTPUT_TARGET {
         record.message.replace(is_unsafe_char, " ")
     } else {
         record.to_string()

@@ -3,8 +3,8 @@
 use super::Recording;
 use squall_engine::event::{Event, EventKind};
 
-/// The log targets of a node's main program.
-pub(crate) const OUTPUT_TARGETS: [&str; 2] = ["stdout", "stderr"];
+/// The log target of the lines that programs print.
+pub(crate) const OUTPUT_TARGET: &str = "stdio";
 /// A field that the view of every real program has.
 const OUTPUT_FIELD: &str = "prints";
 /// The fields that change all the time and explain little. Older traces have `said so far`.

@@ -3,7 +3,7 @@
 use super::RenderContext;
 use super::canvas::{Row, TextStyle, plain_span};
 use crate::recording::Recording;
-use crate::recording::programs::OUTPUT_TARGETS;
+use crate::recording::programs::OUTPUT_TARGET;
 use squall_check::markup::format_count;
 use squall_engine::ids::EventId;
 use squall_explore::text::wrap_words;
@@ -13,7 +13,7 @@ use squall_explore::text::wrap_words;
 pub(super) fn summarize_logs(recording: &Recording, event: EventId) -> String {
     let mut records = recording.logs(event);
     // The description already quotes a program's output.
-    records.retain(|record| !OUTPUT_TARGETS.contains(&record.target.as_str()));
+    records.retain(|record| record.target != OUTPUT_TARGET);
     let Some(record) = records.iter().min_by_key(|record| record.level) else {
         return String::new();
     };
