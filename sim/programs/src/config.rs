@@ -1,13 +1,22 @@
 //! The `[config]` table of a scenario with programs: what each kind of node runs, and how clients
 //! talk to it.
 
+mod commands;
+pub(crate) mod environment;
+
+pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
+pub(crate) use commands::{founders_of, kind_of, select_nodes};
+
+use crate::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use squall::engine::scenario::Roster;
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::units::{Bytes, NonZeroSpan};
 use squall::prelude::{ConfigError, Span};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
+use std::path::Path;
 
 /// The time after which Linux gives up on a connection with the default `tcp_retries2` of 15.
 pub(crate) const DEFAULT_TCP_TIMEOUT: Span = Span::secs(924);
@@ -27,6 +36,14 @@ pub struct Config {
     /// The port that clients connect to. Default: the usual port of the client's servers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
+    /// The operations of `lines` clients. Default: registers, a set and a lock, as `workload.mix`
+    /// selects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub workload: Option<Workload>,
+    /// What time 0 is. With `ready`, the workload and the faults wait until all programs are ready
+    /// and `setup` has run.
+    #[serde(skip_serializing_if = "is_default")]
+    pub start: Start,
     /// Which thread runs next if several are runnable.
     #[serde(skip_serializing_if = "is_default")]
     pub threads: Threads,
@@ -46,6 +63,15 @@ pub struct Config {
     pub keep: Option<String>,
     /// What the nodes of each kind run. In a cluster with a single kind, the kind is `node`.
     pub programs: BTreeMap<String, Program>,
+    /// Commands that run once, in order, when all programs are ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub setup: Vec<Setup>,
+    /// Commands that run while faults strike, and must exit with status 0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub drivers: Vec<Driver>,
+    /// Commands that run in order in the calm, and must exit with status 0.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub final_checks: Vec<FinalCheck>,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -97,14 +123,33 @@ pub enum Filesystem {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
-    /// The program and its arguments, as typed in a shell; no shell is involved.
+    /// The program and its arguments, as typed in a shell; no shell is involved. Without it, the
+    /// node only runs `init`, setup commands, drivers and final checks.
     pub command: Vec<String>,
-    /// Environment variables, in addition to `PATH`, `HOME` and `LANG`.
+    /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "environment::deserialize")]
+    #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub environment: BTreeMap<String, String>,
     /// Files for the node's own directory, in which the program starts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
+    /// Files and directories for the node's own directory: each name there, and its source beside
+    /// the scenario.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub copy: BTreeMap<String, String>,
+    /// Commands that run in order before the program, until they have succeeded once on its disk.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub init: Vec<Vec<String>>,
+    /// The kinds whose nodes must be ready before the program starts for the first time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub after: Vec<String>,
+    /// What happens when the program exits by itself.
+    #[serde(skip_serializing_if = "is_default")]
+    pub restart: Restart,
+    /// A line of output with one of these texts violates the property `logs`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub fail_on: Vec<String>,
     /// When the program is ready. Default: at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
@@ -139,7 +184,7 @@ pub struct Limits {
     pub processes: Option<NonZeroU32>,
 }
 
-/// When a program is ready: it listens on a port, or prints a text.
+/// When a program is ready: it listens on a port, prints a text, or passes a probe.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Ready {
@@ -149,8 +194,17 @@ pub struct Ready {
     /// The program prints a line with this text.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prints: Option<String>,
+    /// A `GET` of this path on `port` returns a status from 200 to 399.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http: Option<String>,
+    /// This command exits with status 0 on the node.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<Vec<String>>,
+    /// The program calls `setup_complete` of an Antithesis SDK.
+    #[serde(skip_serializing_if = "is_default")]
+    pub setup_complete: bool,
     /// How long the program may take to become ready. Default: 30s, but at its first start at most
-    /// three quarters of the run.
+    /// three quarters of the run, unless `start` is `ready`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,
 }
@@ -167,7 +221,7 @@ pub struct Role {
     pub until: Option<String>,
 }
 
-/// The role names that programs may use, and by which faults select nodes.
+/// The role names that every scenario knows, in addition to those in its `roles`.
 pub(crate) const ROLES: &[&str] = &[
     "active",
     "backup",
@@ -208,6 +262,35 @@ impl Config {
         self.programs.contains_key(kind).then_some(kind)
     }
 
+    /// Returns the setup commands, drivers and final checks. Each has the key of its list, its
+    /// index there, its `on` and its words.
+    pub(crate) fn cluster_commands(&self) -> Vec<(&'static str, usize, &str, &[String])> {
+        let mut commands = Vec::new();
+        for (index, Setup { on, command, .. }) in self.setup.iter().enumerate() {
+            commands.push(("setup", index, on.as_str(), command.as_slice()));
+        }
+        for (index, Driver { on, command, .. }) in self.drivers.iter().enumerate() {
+            commands.push(("drivers", index, on, command));
+        }
+        for (index, FinalCheck { on, command, .. }) in self.final_checks.iter().enumerate() {
+            commands.push(("final_checks", index, on, command));
+        }
+        commands
+    }
+
+    /// Returns every command that a run can start, with the kind of node that runs it.
+    pub(crate) fn all_commands<'c>(&'c self, roster: &'c Roster) -> Vec<(&'c str, &'c [String])> {
+        let mut commands = Vec::new();
+        for (kind, program) in &self.programs {
+            commands.extend(program.commands().map(|words| (kind.as_str(), words)));
+        }
+        for (_, _, on, words) in self.cluster_commands() {
+            let node = select_nodes(on, roster).first().copied();
+            commands.extend(node.map(|node| (kind_of(node, roster), words)));
+        }
+        commands
+    }
+
     /// Returns the age at which dirty data is written back, or `None` for never.
     pub(crate) fn writeback_age(&self) -> Option<Span> {
         match self.writeback {
@@ -219,20 +302,64 @@ impl Config {
 }
 
 impl Program {
+    /// Returns the words of the program, of `init` and of the readiness probe.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &[String]> {
+        let probe = self.ready.as_ref().and_then(|ready| ready.command.as_ref());
+        let commands = [&self.command].into_iter().chain(&self.init).chain(probe);
+        commands.map(Vec::as_slice).filter(|words| !words.is_empty())
+    }
+
+    /// Returns true if `files` or `copy` puts `path` into the node's directory.
+    pub(crate) fn provides(&self, path: &str) -> bool {
+        fn relative(path: &str) -> &Path {
+            Path::new(path).strip_prefix(".").unwrap_or(Path::new(path))
+        }
+        let is_copied = |(name, source): (&String, &String)| {
+            relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
+                rest.as_os_str().is_empty() || Path::new(source).join(rest).is_file()
+            })
+        };
+        self.files.keys().any(|name| relative(name) == relative(path))
+            || self.copy.iter().any(is_copied)
+    }
+
     fn check(&self, kind: &str) -> Result<(), String> {
-        if self.command.first().is_none_or(String::is_empty) {
+        if self.command.first().is_some_and(String::is_empty) {
             return Err(format!("`{kind}` has no `command`: which program does it run?"));
         }
-        if let Some(role) = self.roles.keys().find(|role| !ROLES.contains(&role.as_str())) {
-            return Err(format!("`{role}` is not a role; the roles are {}", ROLES.join(", ")));
+        if self.roles.contains_key("") {
+            return Err(format!("a role of `{kind}` has an empty name"));
         }
-        let escapes = |path: &str| path.starts_with('/') || path.split('/').any(|it| it == "..");
-        if let Some(path) = self.files.keys().find(|path| escapes(path)) {
+        if self.fail_on.iter().any(String::is_empty) {
+            return Err(format!("`fail_on` of `{kind}` has an empty text, which is in every line"));
+        }
+        let escapes = |path: &str| {
+            path.is_empty() || path.starts_with('/') || path.split('/').any(|it| it == "..")
+        };
+        if let Some(path) = self.files.keys().chain(self.copy.keys()).find(|path| escapes(path)) {
             return Err(format!("`{path}` is outside the node's directory; name a file in it"));
         }
-        if self.ready.as_ref().is_some_and(|ready| ready.port.is_none() && ready.prints.is_none()) {
-            return Err(format!("`ready` of `{kind}` names neither `port` nor `prints`"));
+        if let Some(path) = self.copy.keys().find(|path| self.files.contains_key(*path)) {
+            return Err(format!("`{path}` is in both `files` and `copy` of `{kind}`"));
         }
-        Ok(())
+        let problem = self.ready.as_ref().and_then(Ready::find_problem);
+        problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
+    }
+}
+
+impl Ready {
+    fn find_problem(&self) -> Option<&'static str> {
+        let is_announced = self.prints.is_some() || self.setup_complete;
+        let is_path = |path: &str| path.starts_with('/') && !path.contains(char::is_whitespace);
+        Some(match (&self.http, &self.command, self.port) {
+            (Some(_), _, None) => "has `http` but no `port`",
+            (Some(path), ..) if !is_path(path) => "needs a path in `http`, such as \"/health\"",
+            (Some(_), None, _) | (None, Some(_), None) if !is_announced => return None,
+            (Some(_), ..) | (_, Some(_), _) => "has another condition beside `http` or `command`",
+            (None, None, None) if !is_announced => {
+                "names none of `port`, `prints`, `command` and `setup_complete`"
+            }
+            (None, None, _) => return None,
+        })
     }
 }

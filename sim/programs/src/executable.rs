@@ -49,22 +49,44 @@ pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String
     Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
 }
 
-/// Returns the command with absolute paths for the host's files: the program, if it is given as a
-/// path, and scripts that are not among the node's own `files`.
-pub(crate) fn resolve_command(program: &Program, scenario_dir: &Path) -> io::Result<Vec<String>> {
+/// Returns the file on the user's `PATH` for a program that the system directories lack.
+fn locate_on_user_path(program: &str) -> Option<PathBuf> {
+    if locate(program).is_some() {
+        return None;
+    }
+    let directories = std::env::var_os("PATH")?;
+    let mut candidates = std::env::split_paths(&directories).map(|it| it.join(program));
+    candidates.find(|path| path.is_file() && is_executable(path))
+}
+
+/// Returns a command of `program`'s nodes with absolute paths for the host's files: its program,
+/// unless that is in a system directory, and its scripts. The node's own files keep their names.
+pub(crate) fn resolve_command(
+    words: &[String],
+    program: &Program,
+    scenario_dir: &Path,
+) -> io::Result<Vec<String>> {
     let is_host_script = |word: &str| {
         has_script_extension(word)
             && (Path::new(word).is_file() || scenario_dir.join(word).is_file())
-            && !program.files.contains_key(word)
     };
-    let mut command = program.command.clone();
+    let mut command = words.to_vec();
     for (index, word) in command.iter_mut().enumerate() {
-        let is_host_file = if index == 0 { word.contains('/') } else { is_host_script(word) };
-        if is_host_file {
+        if index == 0 && !word.contains('/') {
+            if let Some(path) = locate_on_user_path(word) {
+                *word = std::path::absolute(path)?.to_string_lossy().into_owned();
+            }
+        } else if (index == 0 || is_host_script(word)) && !program.provides(word) {
             *word = resolve_path(word, scenario_dir)?;
         }
     }
     Ok(command)
+}
+
+/// Returns true if the first word of a resolved command names a file in the node's directory.
+pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
+    word.contains('/') && program.provides(word)
+        || word.starts_with("/srv/") && locate(word).is_none()
 }
 
 pub(crate) fn check_installed(program: &str) -> Result<(), PlanError> {
@@ -89,18 +111,21 @@ fn describe_missing(program: &str) -> String {
         Some((_, package)) => {
             format!("{program} is not installed; on Debian: apt-get install {package}")
         }
-        None => format!("{program} is not installed: it is in none of {}", SEARCH_PATH.join(", ")),
+        None => {
+            let directories = SEARCH_PATH.join(", ");
+            format!("{program} is not installed: it is in none of {directories}, nor on your PATH")
+        }
     }
 }
 
 #[cfg(unix)]
-fn is_executable(file: &Path) -> bool {
+pub(crate) fn is_executable(file: &Path) -> bool {
     use std::os::unix::fs::PermissionsExt;
     file.metadata().is_ok_and(|metadata| metadata.permissions().mode() & 0o111 != 0)
 }
 
 #[cfg(not(unix))]
-fn is_executable(_: &Path) -> bool {
+pub(crate) fn is_executable(_: &Path) -> bool {
     true
 }
 

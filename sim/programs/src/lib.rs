@@ -8,25 +8,33 @@
 //! tracer is a second process of the same executable.
 
 mod address;
+mod assertions;
 mod client;
 mod config;
+mod copy;
 mod doctor;
 mod executable;
 mod host;
+mod log_patterns;
 pub mod maelstrom;
 mod placeholders;
 mod preview;
 mod process;
+mod role_names;
 mod server;
 mod subject;
 mod transcript;
 mod validate;
+mod validate_commands;
+mod workloads;
 
 pub use config::{
-    Client, Config, Filesystem, Limits, Program as ProgramConfig, Ready, Role, Threads,
+    Client, Config, Driver, Filesystem, FinalCheck, Limits, Program as ProgramConfig, Ready,
+    Restart, Role, Setup, Start, Threads,
 };
 pub use process::Timer;
 pub use server::{Answer, Bytes, Message, Operation, Program, Programs, Said, Service, subject};
+pub use workloads::Workload;
 
 /// Runs the tracer and returns its exit code, if squall started this process as a tracer. Returns
 /// `None` immediately in any other process.

@@ -1,6 +1,6 @@
 //! Writes the programs' logs and everything that they send into the `keep` directory.
 
-use crate::address::{connection_owner, participant_at};
+use crate::address::{connection_owner, is_probe, participant_at};
 use crate::process::StdoutUse;
 use serde::Serialize;
 use squall::engine::scenario::Roster;
@@ -67,7 +67,7 @@ impl Transcript {
                 _ => chunks.push(Chunk { at_ns, from: &from, to, said: said.collect() }),
             }
         };
-        for (connection, event) in &sent.clients {
+        for (connection, event) in sent.clients.iter().filter(|(id, _)| !is_probe(*id)) {
             if let ClientEvent::Data(bytes) = event {
                 add(roster.name(connection_owner(*connection)), bytes);
             }

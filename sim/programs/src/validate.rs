@@ -1,7 +1,7 @@
 //! Checks that a scenario can be run with its programs.
 
 use crate::config::{Client, Config, Program};
-use crate::{client, placeholders};
+use crate::{client, placeholders, validate_commands};
 use squall::engine::scenario::fault::Disk;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
@@ -17,9 +17,14 @@ pub(crate) struct InvalidSetting {
     pub(crate) message: String,
 }
 
+impl InvalidSetting {
+    pub(crate) fn new(path: &[&str], message: String) -> InvalidSetting {
+        InvalidSetting { path: path.iter().map(ToString::to_string).collect(), message }
+    }
+}
+
 pub(crate) fn invalid(path: &[&str], message: impl Into<String>) -> Result<(), InvalidSetting> {
-    let path = path.iter().map(ToString::to_string).collect();
-    Err(InvalidSetting { path, message: message.into() })
+    Err(InvalidSetting::new(path, message.into()))
 }
 
 pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
@@ -28,6 +33,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     for (kind, program) in &config.programs {
         validate_program(&["config", "programs", kind], program, &roster)?;
     }
+    validate_commands::validate(scenario, config, &roster)?;
     validate_target_kind(scenario, config)?;
     validate_client_kind(scenario, config)?;
     validate_operations(scenario, config)?;

@@ -2,7 +2,7 @@
 
 use super::Run;
 use squall::prelude::*;
-use squall_tracer::ipc::{Clock, Input, Packet, Request, Response, Survival};
+use squall_tracer::ipc::{Clock, Connection, Input, Packet, Request, Response, Survival};
 
 /// What `CLOCK_MONOTONIC` reads when the run begins, in nanoseconds. Programs do not expect a
 /// machine that has only just booted.
@@ -30,8 +30,19 @@ pub(crate) struct Machine {
     wall_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
-    /// Whether the program has exited since the last boot.
-    has_exited: bool,
+    /// The length of the prelude, in nanoseconds. The wall clock is ahead by as much.
+    prelude: u64,
+    /// What the monotonic clock reads when the node's clock reads 0, modulo 2^64. After a prelude,
+    /// the first reading sets it, so that the clock does not jump.
+    uptime: Option<u64>,
+    /// Whether the node has halted itself since the last boot.
+    pub(crate) has_halted: bool,
+    /// Whether its program has ever been started.
+    has_started: bool,
+    /// The monotonic time at which `init` succeeded on this disk.
+    initialized_at: Option<u64>,
+    /// The packets and syncs that were under way at the end of the prelude.
+    deferred: Vec<Input>,
     /// What happened while the program was paused, other than packets being sent.
     backlog: Option<Response>,
     pub(crate) is_disk_full: bool,
@@ -55,7 +66,12 @@ impl Machine {
             clock: Clock::default(),
             wall_offset: 0,
             run_start: 0,
-            has_exited: false,
+            prelude: 0,
+            uptime: Some(INITIAL_UPTIME),
+            has_halted: false,
+            has_started: false,
+            initialized_at: None,
+            deferred: Vec::new(),
             backlog: None,
             is_disk_full: false,
         }
@@ -74,12 +90,62 @@ impl Machine {
             self.run_start = (INITIAL_UPTIME + now.as_nanos()).saturating_sub(elapsed);
         }
         self.state = State::Booted;
-        self.has_exited = false;
+        self.has_halted = false;
     }
 
-    pub(crate) fn set_clock(&mut self, now: LocalTime, wall: WallTime) {
-        self.clock.monotonic = INITIAL_UPTIME + now.as_nanos();
-        self.clock.wall = wall.as_nanos() + self.wall_offset;
+    pub(crate) fn is_booted(&self) -> bool {
+        self.state == State::Booted
+    }
+
+    /// Sets the clocks, and returns the monotonic time.
+    pub(crate) fn set_clock(&mut self, now: LocalTime, wall: WallTime) -> u64 {
+        let uptime = *self.uptime.get_or_insert(self.run_start.wrapping_sub(now.as_nanos()));
+        self.clock.monotonic = uptime.wrapping_add(now.as_nanos());
+        self.clock.wall = wall.as_nanos() + self.wall_offset + self.prelude;
+        self.clock.monotonic
+    }
+
+    /// Like [`Machine::boot`], before time 0.
+    pub(super) fn boot_in_prelude(&mut self, random: &mut Stream) {
+        self.wall_offset = random.below(MAX_WALL_OFFSET);
+        (self.state, self.run_start) = (State::Booted, u64::MAX);
+    }
+
+    /// Like [`Machine::set_clock`], before time 0.
+    pub(super) fn set_prelude_clock(&mut self, elapsed: Span, wall_start: u64) -> u64 {
+        self.clock.monotonic = INITIAL_UPTIME + elapsed.as_nanos();
+        self.clock.wall = wall_start + self.wall_offset + elapsed.as_nanos();
+        self.clock.monotonic
+    }
+
+    pub(super) fn end_prelude(&mut self, length: Span) {
+        self.prelude = length.as_nanos();
+        if self.is_booted() {
+            (self.uptime, self.run_start) = (None, INITIAL_UPTIME + self.prelude);
+        }
+    }
+
+    /// Adds inputs to the next request.
+    pub(super) fn defer_inputs(&mut self, inputs: Vec<Input>) {
+        self.deferred.extend(inputs);
+    }
+
+    /// Reports these connections in the next response, unless they change again.
+    pub(super) fn defer_connections(&mut self, connections: Vec<Connection>) {
+        self.backlog.get_or_insert_default().connections = Some(connections);
+    }
+
+    /// Records a start of the program, and returns true if there was an earlier one.
+    pub(crate) fn record_start(&mut self) -> bool {
+        std::mem::replace(&mut self.has_started, true)
+    }
+
+    pub(crate) fn is_initialized(&self) -> bool {
+        self.initialized_at.is_some()
+    }
+
+    pub(crate) fn set_initialized(&mut self) {
+        self.initialized_at = Some(self.clock.monotonic);
     }
 
     pub(crate) fn time_until(&self, monotonic: u64) -> Span {
@@ -89,7 +155,6 @@ impl Machine {
     /// Applies inputs and runs the program until it blocks.
     pub(crate) fn run_program(&mut self, run: &Run, inputs: Vec<Input>) -> Response {
         let response = self.request(run, inputs, false);
-        self.has_exited |= !response.exits.is_empty();
         self.prepend_backlog(response)
     }
 
@@ -120,6 +185,8 @@ impl Machine {
     }
 
     pub(super) fn wipe(&mut self, run: &Run, backup: Option<Span>) -> KernelActivity {
+        let backup_time = backup.map(|age| self.clock.monotonic.saturating_sub(age.as_nanos()));
+        self.initialized_at.take_if(|at| backup_time.is_none_or(|time| time < *at));
         if self.state != State::NeverBooted {
             self.power_off(run, Input::Wipe { backup: backup.map(Span::as_nanos) });
         }
@@ -132,7 +199,7 @@ impl Machine {
         }
         (self.state, self.backlog) = (State::Killed, None);
         let mut activity = self.run_kernel(run, vec![Input::Kill]);
-        if !self.has_exited {
+        if !self.has_halted {
             activity.note = Some("killed by SIGKILL; no writes are lost".to_string());
         }
         activity
@@ -143,14 +210,14 @@ impl Machine {
         self.request(run, vec![input], true)
     }
 
-    fn request(&self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
+    fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = Request::default();
         request.node = self.id.index() as u32;
         request.clock = self.clock;
         request.run_time = self.clock.monotonic.saturating_sub(self.run_start);
         request.disk_full = self.is_disk_full;
         request.paused = paused;
-        request.inputs = inputs;
+        request.inputs = self.deferred.drain(..).chain(inputs).collect();
         run.request(&request)
     }
 

@@ -1,14 +1,18 @@
 //! The [`Host`] of real programs. It owns all state of a run, including the tracer.
 
 mod machine;
+pub(crate) mod prelude;
+mod progress;
 mod protocol;
 mod run;
 mod settings;
 
 pub(crate) use machine::Machine;
-pub(crate) use protocol::ProgramProtocol;
+pub(crate) use progress::{ClusterProgress, DEFAULT_COMMAND_TIMEOUT, Purpose, Status};
+pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
 
+use crate::assertions;
 use crate::process::Timer;
 use squall::engine::effect::StagedEffects;
 use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv};
@@ -52,6 +56,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         let mut cx = Context::<P::Node>::new(env, out);
         let node = self.nodes[cx.id().index()].as_mut().expect("only running nodes receive input");
         P::process(node).begin_event();
+        self.run.assertions.begin_event(cx.id());
         match input {
             Input::Start => node.on_start(&mut cx),
             Input::Message { from, message } => node.on_message(&mut cx, from, message),
@@ -74,13 +79,15 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     }
 
     fn show(&self, node: NodeId, view: &mut View) {
-        if let Some(node) = self.node(node) {
-            node.view(view);
+        if let Some(state) = self.node(node) {
+            state.view(view);
+            self.run.assertions.view(node, view);
         }
     }
 
     fn properties(&self, _: &P::Config) -> Properties<P> {
-        P::monitors(self.shared.clone())
+        let (records, patterns) = (self.run.assertions.clone(), self.run.log_patterns.clone());
+        P::monitors(assertions::properties(records, patterns), self.shared.clone())
     }
 
     fn network(&self, _: &P::Config) -> Option<Box<dyn NetworkModel<MessageOf<P>>>> {
@@ -123,6 +130,9 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     ) -> MachineOutput<MessageOf<P>> {
         let (run, mut machine) = (&*self.run, self.run.machine(node));
         machine.set_clock(clock.now, clock.wall);
+        if matches!(input, MachineInput::Crash { .. } | MachineInput::Wipe { .. }) {
+            run.cluster().record_crash(node);
+        }
         let activity = match input {
             MachineInput::Crash { unsynced, seed } => machine.crash(run, unsynced, seed),
             MachineInput::Wipe { backup } => machine.wipe(run, backup),

@@ -8,11 +8,12 @@ use squall::engine::host::MessageOf;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::schema::TableDoc;
 use squall::engine::scenario::{Document, Scenario};
+use squall::engine::subject::Subject;
 use squall::prelude::*;
 use squall_tracer::ipc::Packet;
 use std::rc::Rc;
 
-type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
+pub(crate) type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
 /// A protocol whose nodes are real programs.
 pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
@@ -20,6 +21,9 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
     type Shared: 'static;
 
     const STDOUT: StdoutUse;
+
+    /// The subject that takes over the scenarios and plans that set `config.workload`.
+    const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = None;
 
     /// Returns the configuration in the form that the `programs` protocol has.
     fn programs(config: &Self::Config) -> Config;
@@ -47,8 +51,8 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
 
     fn process(node: &mut Self::Node) -> &mut Process;
 
-    /// Replaces [`Protocol::properties`].
-    fn monitors(shared: Rc<Self::Shared>) -> Properties<Self>;
+    /// Replaces [`Protocol::properties`], and adds to the `properties` that all programs have.
+    fn monitors(properties: Properties<Self>, shared: Rc<Self::Shared>) -> Properties<Self>;
 
     /// Replaces [`Protocol::network`].
     fn network_model(shared: &Self::Shared) -> Option<Box<dyn NetworkModel<MessageOf<Self>>>>;

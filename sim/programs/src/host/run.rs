@@ -1,11 +1,13 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
-use super::Machine;
 use super::settings::tracer_settings;
+use super::{ClusterProgress, Machine};
 use crate::address::participant_at;
-use crate::config::Config;
-use crate::executable::check_installed;
-use crate::process::StdoutUse;
+use crate::assertions::Assertions;
+use crate::config::{Config, Start};
+use crate::executable::{check_installed, is_on_node};
+use crate::log_patterns::LogPatterns;
+use crate::process::{StdoutUse, Supervisor};
 use crate::transcript::Transcript;
 use squall::cleanup;
 use squall::engine::plan::Plan;
@@ -13,11 +15,12 @@ use squall::engine::scenario::Roster;
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
-use squall_tracer::ipc::{Packet, Request, Response, Warning};
+use squall_tracer::ipc::{JobId, Packet, Request, Response, Warning};
 use squall_tracer::{Error, Tracer, TracerHandle};
-use std::cell::{OnceCell, RefCell, RefMut};
-use std::collections::BTreeSet;
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -28,6 +31,15 @@ pub(crate) struct Run {
     pub(crate) can_fill_disk: bool,
     /// What distinguishes the latest violation of `runs` from others with its reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
+    /// The first command that has violated each of `drivers` and `final-checks`.
+    pub(crate) failed_commands: RefCell<BTreeMap<&'static str, String>>,
+    pub(crate) assertions: Rc<Assertions>,
+    pub(crate) log_patterns: Rc<LogPatterns>,
+    pub(crate) has_prelude: bool,
+    /// The supervisors from the prelude, until the first events of their nodes.
+    pub(crate) supervisors: RefCell<BTreeMap<NodeId, Supervisor>>,
+    cluster: RefCell<ClusterProgress>,
+    last_job: Cell<u32>,
     /// The name and seed of the plan, for errors.
     label: String,
     machines: Vec<RefCell<Machine>>,
@@ -61,10 +73,14 @@ impl Run {
         syscall_log: Option<PathBuf>,
         stdout: StdoutUse,
     ) -> Result<Run, PlanError> {
-        for program in config.programs.values().filter_map(|program| program.command.first()) {
-            check_installed(program)?;
-        }
         let roster = Roster::new(&plan.cluster, &[]);
+        for (kind, words) in config.all_commands(&roster) {
+            if let Some((word, program)) = words.first().zip(config.programs.get(kind))
+                && !is_on_node(word, program)
+            {
+                check_installed(word)?;
+            }
+        }
         let create_transcript = |directory: &String| {
             Transcript::create(Path::new(directory), &roster, stdout)
                 .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
@@ -84,6 +100,13 @@ impl Run {
             duration: plan.scenario.duration,
             can_fill_disk: settings.disk.can_fill,
             failure_cause: RefCell::default(),
+            failed_commands: RefCell::default(),
+            assertions: Rc::default(),
+            log_patterns: Rc::default(),
+            has_prelude: config.start == Start::Ready,
+            supervisors: RefCell::default(),
+            cluster: RefCell::new(ClusterProgress::new(plan, config, &roster)),
+            last_job: Cell::new(0),
             label: format!("{}, seed {}", plan.name, plan.seed),
             machines: roster.nodes().map(|id| RefCell::new(Machine::new(id))).collect(),
             transcript: transcript.map(RefCell::new),
@@ -101,6 +124,16 @@ impl Run {
         self.machines[node.index()].borrow_mut()
     }
 
+    pub(crate) fn cluster(&self) -> RefMut<'_, ClusterProgress> {
+        self.cluster.borrow_mut()
+    }
+
+    /// Returns an id that no other job of the run has. It is never 0.
+    pub(crate) fn next_job_id(&self) -> JobId {
+        self.last_job.set(self.last_job.get() + 1);
+        JobId(self.last_job.get())
+    }
+
     /// Sends a request to the tracer. After an error, all responses are empty.
     pub(super) fn request(&self, request: &Request) -> Response {
         if self.error.get().is_some() {
@@ -113,6 +146,9 @@ impl Run {
             self.record_tracer_error(node, &error);
             Response::default()
         });
+        if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
+            self.abort(&error);
+        }
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
         }
@@ -181,6 +217,21 @@ impl Run {
             Some(ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 })
         };
         self.warnings.borrow().iter().filter_map(convert).collect()
+    }
+
+    /// Turns a pass into an error if a setup command, a driver or a final check could not run.
+    pub(crate) fn check_commands_finished(&self) {
+        if let Some(problem) = self.cluster().describe_unfinished(&self.roster) {
+            self.abort(&format!("the run has no verdict: {problem}"));
+        }
+    }
+
+    pub(crate) fn driver_warnings(&self) -> Vec<ProtocolWarning> {
+        let convert = |sentence| {
+            let (reason, event) = ("driver-interrupted".to_string(), EventId::BEGINNING);
+            ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 }
+        };
+        self.cluster().describe_interrupted(&self.roster).into_iter().map(convert).collect()
     }
 
     /// Remembers a node's last line for the diagnosis of a hang.

@@ -25,6 +25,8 @@ pub struct Config {
     pub command: Vec<String>,
     /// Environment variables, in addition to `PATH`, `HOME` and `LANG`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "config::environment::deserialize")]
+    #[schemars(with = "BTreeMap<String, config::environment::EnvironmentValue>")]
     pub environment: BTreeMap<String, String>,
     /// Files for the node's own directory, in which the program starts.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

@@ -21,6 +21,7 @@ use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
 use crate::process::{self, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
 use crate::validate::{InvalidSetting, invalid, validate_faults};
+use crate::{assertions, role_names};
 use shared::{RunFacts, Shared};
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
@@ -121,12 +122,16 @@ impl Protocol for Maelstrom {
         }
     }
 
+    fn configured_roles(config: &Config) -> Vec<&'static str> {
+        role_names::configured(&<Self as ProgramProtocol>::programs(config))
+    }
+
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
     }
 
     fn properties(_: &Config) -> Properties<Maelstrom> {
-        properties(Rc::default())
+        properties(assertions::properties(Rc::default(), Rc::default()), Rc::default())
     }
 }
 
@@ -188,8 +193,8 @@ impl ProgramProtocol for Maelstrom {
         &mut node.process
     }
 
-    fn monitors(shared: Rc<Shared>) -> Properties<Maelstrom> {
-        properties(shared.facts.clone())
+    fn monitors(common: Properties<Maelstrom>, shared: Rc<Shared>) -> Properties<Maelstrom> {
+        properties(common, shared.facts.clone())
     }
 
     fn network_model(_: &Shared) -> Option<Box<dyn NetworkModel<Message>>> {
@@ -197,16 +202,16 @@ impl ProgramProtocol for Maelstrom {
     }
 
     fn complete_operation(shared: &Shared, operation: Operation) -> Operation {
-        shared.pool.borrow_mut().expand(operation)
+        operation::expand(operation, &mut shared.pool.borrow_mut())
     }
 }
 
-fn properties(facts: Rc<RunFacts>) -> Properties<Maelstrom> {
+fn properties(common: Properties<Maelstrom>, facts: Rc<RunFacts>) -> Properties<Maelstrom> {
     let runs = "every program starts, answers `init` and keeps running";
     let messages = "every line on standard output is a message, and every answer has its shape";
     let workload = "clients get answers that the workload allows";
     let measured = facts.clone();
-    Properties::<Maelstrom>::none()
+    common
         .always("runs", runs, |world, moment| {
             moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
         })

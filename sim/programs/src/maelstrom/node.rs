@@ -107,11 +107,9 @@ impl Node {
 
     fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
         let Some((response, lines)) = self.process.run(cx, inputs) else { return };
-        let printed = |stream: Stream| {
-            lines.iter().filter(move |line| line.stream == stream).map(|line| line.text.as_str())
-        };
-        self.process.log(cx, printed(Stream::Stderr));
-        for line in printed(Stream::Stdout) {
+        let (messages, log): (Vec<_>, Vec<_>) =
+            lines.into_iter().partition(|line| line.stream == Stream::Stdout);
+        for line in messages.iter().map(|line| line.text.as_str()) {
             self.lines_printed += 1;
             if let Err(error) = self.route(cx, line) {
                 let (node, number) = (&self.process.name, self.lines_printed);
@@ -119,7 +117,7 @@ impl Node {
                 self.protocol_error.get_or_insert(ProtocolError { message, ..error });
             }
         }
-        self.process.finish(cx, &response);
+        self.process.finish(cx, &response, &log);
     }
 
     /// Writes the queued lines one at a time, and lets the program handle each before the next.

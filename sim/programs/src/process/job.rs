@@ -1,6 +1,6 @@
 //! One command of a node: assembles its output into lines, and limits its size.
 
-use squall_tracer::ipc::{JobId, Output, Stream};
+use squall_tracer::ipc::{ExitStatus, JobId, Output, Response, Stream};
 
 /// How much a command may print, in bytes.
 pub(super) const MAX_OUTPUT: usize = 64 << 20;
@@ -17,7 +17,7 @@ pub(crate) enum StdoutUse {
 }
 
 /// A line of output, without its line ending.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct OutputLine {
     pub(crate) stream: Stream,
     pub(crate) text: String,
@@ -39,6 +39,10 @@ impl Job {
 
     pub(super) fn exceeds_output_limit(&self) -> bool {
         self.output_size > MAX_OUTPUT
+    }
+
+    pub(super) fn exit_status<'r>(&self, response: &'r Response) -> Option<&'r ExitStatus> {
+        response.exits.iter().find(|(job, _)| *job == self.id).map(|(_, status)| status)
     }
 
     /// Stops counting completed lines towards the output limit.
@@ -83,6 +87,15 @@ impl Job {
             }
         }
         lines
+    }
+}
+
+/// Continues a sentence about a command that has exited.
+pub(super) fn describe_exit(status: &ExitStatus) -> String {
+    match status {
+        ExitStatus::Code(code) => format!("ended with status {code}"),
+        ExitStatus::Signal(signal) => format!("was ended by {signal}"),
+        _ => "ended".to_string(),
     }
 }
 

@@ -1,40 +1,61 @@
-//! Builds the tracer's inputs that boot a node and start its program.
+//! Builds the tracer's inputs that boot a node and start its commands.
 
 use crate::address::address_of;
 use crate::config::Program;
-use crate::placeholders;
+use crate::host::Run;
+use crate::{copy, placeholders};
 use squall::engine::scenario::Roster;
 use squall::engine::units::Bytes;
 use squall::prelude::NodeId;
 use squall_tracer::ipc::{Boot, Command};
 use std::num::NonZeroU32;
+use std::path::Path;
+use std::{fs, io};
 
-pub(super) fn command(program: &Program, node: NodeId, roster: &Roster) -> Command {
+/// Returns a command that has the environment of `program`.
+pub(super) fn command(
+    words: &[String],
+    program: &Program,
+    node: NodeId,
+    roster: &Roster,
+) -> Command {
     let expand = |text: &String| placeholders::expand(text, node, roster);
     let mut command = Command::default();
-    command.words = program.command.iter().map(expand).collect();
+    command.words = words.iter().map(expand).collect();
     command.environment =
         program.environment.iter().map(|(name, value)| (name.clone(), expand(value))).collect();
     command
 }
 
-pub(super) fn boot(
-    program: &Program,
-    command: &Command,
-    node: NodeId,
-    roster: &Roster,
-    seed: u64,
-) -> Boot {
-    let mut boot = Boot::new(roster.name(node), address_of(node), seed);
+pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boot {
+    let expand = |text: &String| placeholders::expand(text, node, &run.roster);
+    let mut boot = Boot::new(run.roster.name(node), address_of(node), seed);
+    for (name, source) in &program.copy {
+        if let Err(error) = add_copy(&mut boot, name, source) {
+            run.abort(&format!("cannot copy `{name}` to {}: {error}", boot.name));
+        }
+    }
     for (path, text) in &program.files {
-        boot.files.push((path.clone(), placeholders::expand(text, node, roster).into_bytes()));
+        boot.files.push((path.clone(), expand(text).into_bytes()));
     }
     boot.user.clone_from(&program.user);
-    let values = command.environment.iter().map(|(_, value)| value);
-    boot.referenced = command.words.iter().chain(values).cloned().collect();
+    let words = program.commands().flatten().chain(program.environment.values());
+    boot.referenced = words.map(expand).collect();
+    boot.referenced.extend(run.cluster().words_on(node).map(expand));
     let limits = &mut boot.limits;
     limits.memory = program.limits.memory.map_or(limits.memory, Bytes::count);
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);
     limits.processes = program.limits.processes.map_or(limits.processes, NonZeroU32::get);
     boot
+}
+
+fn add_copy(boot: &mut Boot, name: &str, source: &str) -> io::Result<()> {
+    for file in copy::list_files(Path::new(source))? {
+        let path = format!("{}{}", name.trim_end_matches('/'), file.suffix);
+        if file.is_executable {
+            boot.executables.push(path.clone());
+        }
+        boot.files.push((path, fs::read(&file.path)?));
+    }
+    Ok(())
 }

@@ -1,8 +1,8 @@
 //! The tail of a program's log, and the role that the log announces.
 
 use super::crash::CrashLog;
-use crate::config::{ROLES, Role};
-use crate::preview;
+use crate::config::Role;
+use crate::{preview, role_names};
 use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
@@ -34,17 +34,22 @@ impl Log {
             self.tail.pop_front();
         }
         self.tail.push_back(preview::short(preview::without_timestamp(line)));
-        if !self.current.is_empty() {
-            self.current += SEPARATOR;
-        }
-        self.current += line;
+        self.push_current(line);
         for (name, role) in roles {
             if line.contains(&role.since) {
-                self.role = ROLES.iter().copied().find(|known| known == name).unwrap_or_default();
+                self.role = role_names::intern(name);
             } else if self.role == name && role.until.as_ref().is_some_and(|it| line.contains(it)) {
                 self.role = "";
             }
         }
+    }
+
+    /// Adds a line to those of the current event only.
+    pub(super) fn push_current(&mut self, line: &str) {
+        if !self.current.is_empty() {
+            self.current += SEPARATOR;
+        }
+        self.current += line;
     }
 
     /// Returns the position at which the current event's next line will be stored.
@@ -60,6 +65,14 @@ impl Log {
 
     pub(super) fn last_line(&self) -> &str {
         self.tail.back().map_or("", String::as_str)
+    }
+
+    /// Quotes the line that explains an exit at `now`, or else the last lines.
+    pub(super) fn describe_output(&self, now: u64) -> String {
+        match self.crash.headline(now) {
+            Some(headline) => format!("it printed: {headline}"),
+            None => self.describe_tail(),
+        }
     }
 
     pub(super) fn describe_tail(&self) -> String {

@@ -1,38 +1,42 @@
-//! The life of a node's program from boot to exit: readiness, timers, syncs, shutdown and failure.
+//! The life of a node's program from boot to exit, as the simulator sees it: timers,
+//! syncs, shutdown and failure.
 //!
 //! A node's handler calls [`Process::run`], passes on the messages in the result, and then calls
 //! [`Process::finish`].
 
 mod crash;
+mod deadline;
 mod job;
 mod launch;
 mod log;
+mod readiness;
+mod report;
+mod supervisor;
+mod task;
 
+pub(crate) use deadline::Now;
 pub(crate) use job::{OutputLine, StdoutUse};
+pub(crate) use supervisor::Supervisor;
 
-use crate::config::Program;
-use crate::host::Run;
-use crate::preview;
-use job::{Job, MAX_OUTPUT};
+use crate::config::{Program, kind_of};
+use crate::host::{Purpose, Run};
+use deadline::Deadline;
 use log::Log;
 use squall::prelude::*;
-use squall_tracer::ipc::{ExitStatus, Input, JobId, Response, SyncId};
+use squall_tracer::ipc::{Input, Response, SyncId};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
-/// Keeps the readiness timer from spinning while a fault lasts.
-const MIN_READY_EXTENSION: Span = Span::millis(100);
 /// A file on the simulated disk. Appending to it fails while the disk is full.
 const SPACE_PROBE: &str = "space-probe";
 
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Timer {
-    /// A timeout of the program or of its network stack expires.
+    /// A timeout of the program, of its network stack or of its supervisor expires.
     Wake,
-    /// The program should be ready by now, or have exited after SIGTERM.
+    /// The program should have answered its first requests by now, or have exited after SIGTERM.
     Patience,
     /// The program has exited or failed, so the node halts.
     Ended,
@@ -63,14 +67,14 @@ pub(crate) struct Process {
     pub(crate) restarts: u32,
     id: NodeId,
     kind: String,
-    config: Program,
     stdout: StdoutUse,
     state: State,
-    job: Job,
+    supervisor: Supervisor,
     log: Log,
-    is_ready: bool,
-    /// The time under faults at the start, or at the last extension of the readiness timeout.
-    fault_time: Span,
+    /// Present until a program whose protocol has its own readiness condition has met it.
+    handshake: Option<Deadline>,
+    /// The drivers and final checks that have failed.
+    failed_commands: Vec<(Purpose, PropertyFailure)>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
     syncs: BTreeMap<Ticket, SyncId>,
@@ -80,28 +84,35 @@ impl Process {
     pub(crate) fn new(run: Rc<Run>, boot: &Boot, config: Program, stdout: StdoutUse) -> Process {
         Process {
             name: run.roster.name(boot.id),
+            kind: kind_of(boot.id, &run.roster).to_string(),
             run,
             restarts: boot.restarts,
             id: boot.id,
-            kind: boot.kind().to_string(),
-            config,
             stdout,
             state: State::Running,
-            job: Job::new(JobId(0)),
+            supervisor: Supervisor::new(boot.id, config),
             log: Log::default(),
-            is_ready: false,
-            fault_time: Span::ZERO,
+            handshake: None,
+            failed_commands: Vec::new(),
             wake: None,
             syncs: BTreeMap::new(),
         }
     }
 
     pub(crate) fn is_ready(&self) -> bool {
-        self.is_ready
+        self.supervisor.is_ready && self.handshake.is_none()
     }
 
+    /// Returns true if the run must not end yet: this node is not ready, or any node has a command
+    /// to finish. That other node may be down at the moment, and unable to say so.
     pub(crate) fn is_starting(&self) -> bool {
-        !self.is_ready && matches!(self.state, State::Running)
+        let is_pending = self.handshake.is_some() || self.supervisor.is_starting(&self.run);
+        is_pending && matches!(self.state, State::Running) || self.run.cluster().has_work()
+    }
+
+    /// Returns true if the program can read its standard input.
+    pub(crate) fn is_running(&self) -> bool {
+        self.supervisor.is_running()
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -120,14 +131,10 @@ impl Process {
         }
     }
 
-    /// Returns how long the program may take to meet its `ready` condition, if it has one.
-    pub(crate) fn ready_timeout(&self) -> Option<Span> {
-        Some(match self.config.ready.as_ref()?.within {
-            Some(timeout) => timeout.get(),
-            // A node that is not ready by then has taken no real part in the run.
-            None if self.restarts == 0 => DEFAULT_READY_TIMEOUT.min(self.run.duration / 4 * 3),
-            None => DEFAULT_READY_TIMEOUT,
-        })
+    /// Checks the property `drivers` or `final-checks`.
+    pub(crate) fn check_commands(&self, purpose: Purpose) -> Result<(), PropertyFailure> {
+        let failed = self.failed_commands.iter().find(|(other, _)| *other == purpose);
+        failed.map_or(Ok(()), |(_, failure)| Err(failure.clone()))
     }
 
     pub(crate) fn begin_event(&mut self) {
@@ -140,30 +147,35 @@ impl Process {
         }
     }
 
-    /// Returns the inputs that start the program. Without a `ready_timeout` it is ready at once.
+    /// Returns the inputs that boot the node, unless it has done so in the prelude. With a
+    /// `handshake_timeout`, the program is not ready before [`Process::set_ready`].
     pub(crate) fn start<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
         has_stdin: bool,
-        ready_timeout: Option<Span>,
+        handshake_timeout: Option<Span>,
     ) -> Vec<Input> {
-        self.fault_time = cx.time_under_faults();
-        match ready_timeout {
-            Some(timeout) => cx.set_timer(Timer::Patience, timeout),
-            None => self.is_ready = true,
+        if let Some(earlier) = self.run.supervisors.borrow_mut().remove(&self.id) {
+            if self.run.machine(self.id).is_booted() {
+                self.supervisor = earlier;
+                return Vec::new();
+            }
+            // A fault has struck before the node's first event.
+            self.supervisor.events = earlier.events;
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());
-        let (roster, seed) = (&self.run.roster, cx.random().next_u64());
-        let mut command = launch::command(&self.config, self.id, roster);
-        command.has_stdin = has_stdin;
-        let boot = launch::boot(&self.config, &command, self.id, roster, seed);
-        vec![Input::Boot(Box::new(boot)), Input::Spawn(self.job.id, Box::new(command))]
+        let now = self.read_clocks(cx);
+        if let Some(timeout) = handshake_timeout {
+            self.handshake = Some(Deadline::new(now, timeout));
+            cx.set_timer(Timer::Patience, timeout);
+        }
+        vec![self.supervisor.boot(&self.run, has_stdin, cx.random().next_u64())]
     }
 
     /// Returns the input that writes a line to the program's standard input.
     pub(crate) fn stdin_line(&self, mut line: String) -> Input {
         line.push('\n');
-        Input::Stdin(self.job.id, line.into_bytes())
+        Input::Stdin(self.supervisor.job.id, line.into_bytes())
     }
 
     /// Returns the input that completes a sync.
@@ -181,81 +193,58 @@ impl Process {
         if self.has_ended() {
             return None;
         }
+        let now = self.read_clocks(cx);
+        inputs.extend(self.supervisor.take_inputs(&self.run, now));
         if matches!(self.state, State::StopRequested) {
-            self.state = State::Stopping;
-            inputs.push(Input::Terminate(self.job.id));
-            cx.note("receives SIGTERM");
-            cx.set_timer(Timer::Patience, self.stop_timeout());
+            self.begin_stop(cx, &mut inputs);
         }
         let mut machine = self.run.machine(self.id);
         machine.is_disk_full =
             self.run.can_fill_disk && cx.disk().try_append(SPACE_PROBE, &[0]).is_err();
-        machine.set_clock(cx.now(), cx.wall_clock());
         let response = machine.run_program(&self.run, inputs);
+        drop(machine);
         if self.stdout == StdoutUse::Messages {
-            self.job.reset_output_size();
+            self.supervisor.job.reset_output_size();
         }
-        let lines = self.job.assemble_lines(&response.output);
+        // What happened in the prelude precedes the lines of this response.
+        self.report_events(cx);
+        let lines = self.supervisor.assemble_lines(&response);
         Some((response, lines))
     }
 
     /// Ends the unterminated lines that `is_complete` accepts, and returns them.
     pub(crate) fn flush_output(&mut self, is_complete: fn(&[u8]) -> bool) -> Vec<OutputLine> {
-        self.job.flush(is_complete)
+        self.supervisor.job.flush(is_complete)
     }
 
-    /// Appends lines to the log, where they can make the program ready or change its role.
-    pub(crate) fn log<'l, N: Node>(
-        &mut self,
-        cx: &mut Context<'_, N>,
-        lines: impl IntoIterator<Item = &'l str>,
-    ) {
-        let position = self.log.position();
-        let ready_text = self.config.ready.as_ref().and_then(|ready| ready.prints.as_ref());
-        for line in lines {
-            let line = preview::without_escapes(line);
-            self.log.push(&line, cx.now().as_nanos(), &self.config.roles);
-            self.is_ready = self.is_ready || ready_text.is_some_and(|text| line.contains(text));
-        }
-        if let Some(excerpt) = self.log.excerpt_since(position) {
-            cx.note(format_args!("prints {excerpt}"));
-            self.run.set_last_line(self.id, self.log.last_line());
-        }
-    }
-
-    /// Handles the rest of a response: readiness, syncs, the next wake-up and the program's exit.
+    /// Handles the rest of a response: the lines of the program's log, readiness, syncs, other
+    /// commands, exits and the next wake-up.
     pub(crate) fn finish<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
         response: &Response,
+        lines: &[OutputLine],
     ) {
-        if !self.is_ready
-            && let Some(ready) = &self.config.ready
-        {
-            let printed = |text: &str| self.job.partial_line_contains(text);
-            self.is_ready = ready.port.is_some_and(|port| response.listening.contains(&port))
-                || !response.output.is_empty() && ready.prints.as_deref().is_some_and(printed);
-        }
+        let now = self.read_clocks(cx);
+        self.log_lines(cx, lines);
+        self.supervisor.observe(&self.run, now, response, lines);
         for id in &response.syncs {
             self.syncs.insert(cx.disk().begin_sync(), *id);
         }
-        if self.wake != response.wake {
-            self.wake = response.wake;
-            match response.wake {
+        let wake = self.supervisor.next_wake(&self.run, now).into_iter().chain(response.wake).min();
+        if self.wake != wake {
+            self.wake = wake;
+            match wake {
                 Some(at) => cx.set_timer(Timer::Wake, self.run.machine(self.id).time_until(at)),
                 None => cx.cancel_timer(Timer::Wake),
             }
         }
-        if self.job.exceeds_output_limit() {
-            self.fail(cx, "ended", &format!("prints more than {} MiB", MAX_OUTPUT >> 20));
-        } else if let Some(status) = self.exit_status(response) {
-            self.on_exit(cx, status);
-        }
+        self.report_events(cx);
     }
 
     /// Marks a program as ready whose protocol has its own readiness condition.
     pub(crate) fn set_ready<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) {
-        self.is_ready = true;
+        self.handshake = None;
         if matches!(self.state, State::Running) {
             cx.cancel_timer(Timer::Patience);
         }
@@ -268,37 +257,31 @@ impl Process {
 
     /// Handles [`Timer::Ended`].
     pub(crate) fn halt<N: Node>(&self, cx: &mut Context<'_, N>) -> ! {
+        self.run.machine(self.id).has_halted = true;
         cx.halt("its program has ended")
     }
 
-    /// Handles [`Timer::Patience`]. Returns true if the program has failed to become ready in time.
-    /// Time during which a fault was active does not count.
-    pub(crate) fn on_timeout<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) -> bool {
+    /// Handles [`Timer::Patience`] for a program without a handshake.
+    pub(crate) fn enforce_stop_timeout<N: Node>(&self, cx: &mut Context<'_, N>) {
         if matches!(self.state, State::Stopping) {
             cx.note(format_args!("did not exit within {} of SIGTERM", self.stop_timeout()));
             cx.halt("its program is killed");
         }
-        if !self.is_starting() {
-            return false;
-        }
-        let total = cx.time_under_faults();
-        let extension = total.saturating_sub(std::mem::replace(&mut self.fault_time, total));
-        if extension > Span::ZERO {
-            cx.set_timer(Timer::Patience, extension.max(MIN_READY_EXTENSION));
-        }
-        extension == Span::ZERO
     }
 
-    /// Records a violation of `runs`. `problem` continues a sentence about the program.
-    pub(crate) fn fail<N: Node<Timer = Timer>>(
-        &mut self,
-        cx: &mut Context<'_, N>,
-        reason: &'static str,
-        problem: &str,
-    ) {
-        self.log_unterminated_lines(cx);
-        let problem = format!("{problem}; {}", self.log.describe_tail());
-        self.record_failure(cx, reason, &problem, self.kind.clone());
+    /// Handles [`Timer::Patience`]. Returns true if the program has missed its handshake timeout.
+    /// Time during which a fault was active does not count.
+    pub(crate) fn on_timeout<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) -> bool {
+        self.enforce_stop_timeout(cx);
+        let now = self.read_clocks(cx);
+        let (State::Running, Some(deadline)) = (&self.state, &mut self.handshake) else {
+            return false;
+        };
+        let has_expired = deadline.poll_expired(now);
+        if !has_expired {
+            cx.set_timer(Timer::Patience, Span::nanos(deadline.at - now.monotonic));
+        }
+        has_expired
     }
 
     /// Ends the run with an error, because a client cannot parse the program's response.
@@ -308,7 +291,7 @@ impl Process {
 
     pub(crate) fn view_status(&self, view: &mut View) {
         view.role(self.log.role);
-        view.field("ready", if self.is_ready { "yes" } else { "no" });
+        view.field("ready", if self.is_ready() { "yes" } else { "no" });
     }
 
     pub(crate) fn view_log(&self, view: &mut View) {
@@ -316,59 +299,29 @@ impl Process {
     }
 
     fn stop_timeout(&self) -> Span {
-        self.config.stop_timeout.unwrap_or(DEFAULT_STOP_TIMEOUT)
+        self.supervisor.config.stop_timeout.unwrap_or(DEFAULT_STOP_TIMEOUT)
     }
 
-    fn exit_status<'r>(&self, response: &'r Response) -> Option<&'r ExitStatus> {
-        response.exits.iter().find(|(job, _)| *job == self.job.id).map(|(_, status)| status)
+    fn read_clocks<N: Node>(&self, cx: &Context<'_, N>) -> Now {
+        self.run.cluster().follow_run();
+        let monotonic = self.run.machine(self.id).set_clock(cx.now(), cx.wall_clock());
+        Now { monotonic, fault_time: cx.time_under_faults() }
     }
 
-    /// These lines are only logged, because an exit can cut a message or a response short.
-    fn log_unterminated_lines<N: Node>(&mut self, cx: &mut Context<'_, N>) {
-        let lines = self.job.flush(|_| true);
-        self.log(cx, lines.iter().map(|line| line.text.as_str()));
-    }
-
-    fn on_exit<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>, status: &ExitStatus) {
-        self.log_unterminated_lines(cx);
-        let exit = match status {
-            ExitStatus::Code(code) => format!("ended with status {code}"),
-            ExitStatus::Signal(signal) => format!("was ended by {signal}"),
-            _ => "ended".to_string(),
-        };
-        if matches!(self.state, State::Stopping) {
-            self.state = State::Stopped;
-            cx.note(exit);
-            return cx.set_timer(Timer::Ended, Span::ZERO);
-        }
-        let now = cx.now().as_nanos();
-        let when = if self.is_ready { "" } else { " before it was ready" };
-        let output = match self.log.crash.headline(now) {
-            Some(headline) => format!("it printed: {headline}"),
-            None => self.log.describe_tail(),
-        };
-        let cause = match self.log.crash.normalized_message(now) {
-            Some(message) => format!("{} {exit}: {message}", self.kind),
-            None => format!("{} {exit}", self.kind),
-        };
-        self.record_failure(cx, "ended", &format!("{exit}{when}; {output}"), cause);
-    }
-
-    fn record_failure<N: Node<Timer = Timer>>(
+    fn begin_stop<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
-        reason: &'static str,
-        problem: &str,
-        cause: String,
+        inputs: &mut Vec<Input>,
     ) {
-        let program = self.config.command.first().map_or("", String::as_str);
-        let mut message = format!("{program} on {} {problem}", self.name);
-        let refused = self.run.refused_syscalls(self.id);
-        if !refused.is_empty() {
-            message += &format!("; squall refused its use of {}", refused.join(", "));
+        self.supervisor.halt(&self.run);
+        if self.supervisor.is_running() {
+            self.state = State::Stopping;
+            inputs.push(Input::Terminate(self.supervisor.job.id));
+            cx.note("receives SIGTERM");
+            cx.set_timer(Timer::Patience, self.stop_timeout());
+        } else {
+            self.state = State::Stopped;
+            cx.set_timer(Timer::Ended, Span::ZERO);
         }
-        self.state = State::Failed { reason, message };
-        self.run.failure_cause.replace(Some(cause));
-        cx.set_timer(Timer::Ended, Span::ZERO);
     }
 }

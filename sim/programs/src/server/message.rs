@@ -1,7 +1,8 @@
 //! The messages of the `programs` protocol, with their kinds, sizes and text.
 
 use super::Service;
-use crate::preview;
+use crate::preview::Labels;
+use crate::workloads::Operations;
 use squall::prelude::*;
 use squall_tracer::ipc::{Packet, SegmentKind};
 use std::fmt::{self, Debug};
@@ -17,7 +18,8 @@ const CLIENT_MESSAGE_SIZE: u64 = 100;
 /// A message between nodes, or between a node and a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// TCP segments that a node sent to another before all of its threads blocked.
+    /// TCP segments that a node sent to another before all of its threads blocked, or a
+    /// request or response of `config.workload`.
     Said(Said),
     /// A UDP datagram or an ICMP error.
     Packet(Bytes),
@@ -27,9 +29,17 @@ pub enum Message {
     Answer(Reply<Service>),
 }
 
-/// TCP segments that travel as one message.
+/// TCP segments that travel as one message, or a request or response of `config.workload`.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Said(Rc<[Packet]>);
+pub struct Said(Content);
+
+/// [`Message`] is public and exhaustive, so further messages are variants of this enum.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Content {
+    Segments(Rc<[Packet]>, Labels),
+    Ask(Request<Operations>),
+    Answer(Reply<Operations>),
+}
 
 /// A UDP datagram or an ICMP error.
 #[derive(Clone, PartialEq, Eq, Hash)]
@@ -37,40 +47,62 @@ pub struct Bytes(Rc<[Packet]>);
 
 impl Debug for Bytes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        describe(&self.0, f)
+        describe(&self.0, &Labels::default(), f)
     }
 }
 
 impl Message {
-    pub(super) fn from_packets(packets: Vec<Packet>) -> Message {
+    pub(super) fn from_packets(packets: Vec<Packet>, labels: Labels) -> Message {
         match packets.first() {
-            Some(Packet::Tcp(_)) => Message::Said(Said(packets.into())),
+            Some(Packet::Tcp(_)) => Message::Said(Said(Content::Segments(packets.into(), labels))),
             _ => Message::Packet(Bytes(packets.into())),
         }
     }
 
+    pub(crate) fn from_workload_request(request: Request<Operations>) -> Message {
+        Message::Said(Said(Content::Ask(request)))
+    }
+
+    pub(crate) fn from_workload_reply(reply: Reply<Operations>) -> Message {
+        Message::Said(Said(Content::Answer(reply)))
+    }
+
+    pub(super) fn workload_request(&self) -> Option<&Request<Operations>> {
+        if let Message::Said(Said(Content::Ask(request))) = self { Some(request) } else { None }
+    }
+
+    pub(crate) fn into_workload_reply(self) -> Option<Reply<Operations>> {
+        if let Message::Said(Said(Content::Answer(reply))) = self { Some(reply) } else { None }
+    }
+
+    /// Whether this is traffic between programs, rather than a client's request or response.
+    pub(super) fn has_packets(&self) -> bool {
+        matches!(self, Message::Said(Said(Content::Segments(..))) | Message::Packet(_))
+    }
+
     pub(super) fn packets(&self) -> &[Packet] {
         match self {
-            Message::Said(Said(packets)) | Message::Packet(Bytes(packets)) => packets,
-            Message::Ask(_) | Message::Answer(_) => &[],
+            Message::Said(Said(Content::Segments(packets, _)))
+            | Message::Packet(Bytes(packets)) => packets,
+            Message::Said(_) | Message::Ask(_) | Message::Answer(_) => &[],
         }
     }
 
     pub(super) fn size(&self) -> u64 {
         let headers = match self {
-            Message::Said(_) => TCP_HEADERS,
+            Message::Said(Said(Content::Segments(..))) => TCP_HEADERS,
             Message::Packet(_) => UDP_HEADERS,
-            Message::Ask(_) | Message::Answer(_) => return CLIENT_MESSAGE_SIZE,
+            Message::Said(_) | Message::Ask(_) | Message::Answer(_) => return CLIENT_MESSAGE_SIZE,
         };
         self.packets().iter().map(|packet| headers + packet.payload().len() as u64).sum()
     }
 
     pub(super) fn kind(&self) -> &'static str {
         let packets = match self {
-            Message::Said(Said(packets)) => packets,
+            Message::Said(Said(Content::Segments(packets, _))) => packets,
             Message::Packet(_) => return "packet",
-            Message::Ask(_) => return "request",
-            Message::Answer(_) => return "answer",
+            Message::Ask(_) | Message::Said(Said(Content::Ask(_))) => return "request",
+            Message::Answer(_) | Message::Said(Said(Content::Answer(_))) => return "answer",
         };
         match packets.iter().filter_map(segment_kind).find(|kind| *kind != SegmentKind::Ack) {
             None => "ack",
@@ -86,7 +118,10 @@ impl Message {
 impl Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Message::Said(_) | Message::Packet(_) => describe(self.packets(), f),
+            Message::Said(Said(Content::Ask(request))) => request.fmt(f),
+            Message::Said(Said(Content::Answer(reply))) => reply.fmt(f),
+            Message::Said(Said(Content::Segments(packets, labels))) => describe(packets, labels, f),
+            Message::Packet(bytes) => bytes.fmt(f),
             Message::Ask(request) => request.fmt(f),
             Message::Answer(reply) => reply.fmt(f),
         }
@@ -101,9 +136,9 @@ fn segment_kind(packet: &Packet) -> Option<SegmentKind> {
 }
 
 /// Formats packets. ACKs are shown only if there is nothing else.
-fn describe(packets: &[Packet], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+fn describe(packets: &[Packet], labels: &Labels, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let mut separator = "";
-    for packet in packets {
+    for (index, packet) in packets.iter().enumerate() {
         let kind = segment_kind(packet);
         if kind == Some(SegmentKind::Ack) {
             continue;
@@ -119,7 +154,7 @@ fn describe(packets: &[Packet], f: &mut fmt::Formatter<'_>) -> fmt::Result {
             (_, Some(SegmentKind::SynAck)) => f.write_str("accepts")?,
             (_, Some(SegmentKind::Fin)) => f.write_str("closes")?,
             (_, Some(SegmentKind::Reset)) => f.write_str("resets")?,
-            _ => f.write_str(&preview::describe(packet.payload()))?,
+            _ => f.write_str(&labels.describe(index, packet))?,
         }
     }
     if separator.is_empty() { f.write_str("acknowledges") } else { Ok(()) }

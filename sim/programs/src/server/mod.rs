@@ -14,10 +14,12 @@ pub use model::{Answer, Operation, Service};
 pub use node::Program;
 
 use crate::config::{self, Client, Config, DEFAULT_TCP_TIMEOUT, ROLES};
-use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
+use crate::host::{NEEDS_SUBJECT, OperationOf, ProgramProtocol, Purpose, Run};
 use crate::process::{Process, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
 use crate::validate::{self, InvalidSetting};
+use crate::workloads::{self, Generator};
+use crate::{assertions, role_names};
 use responses::ClientErrors;
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
@@ -66,6 +68,8 @@ pub(crate) struct Shared {
     errors: ClientErrors,
     /// How many connections built-in clients have opened.
     connections: Cell<u64>,
+    /// Present if the plan has `config.workload`.
+    pub(crate) generator: Option<Generator>,
 }
 
 impl Shared {
@@ -82,7 +86,7 @@ impl Protocol for Programs {
     const ROLES: &'static [&'static str] = ROLES;
     const LINKS: Links = Links::Stream;
     const PROCESSES: Option<Processes<Self>> = Some(
-        Processes::<Self>::new(|node| node.process.is_starting(), || Timer::Wake)
+        Processes::<Self>::new(Program::is_starting, || Timer::Wake)
             .with_probes(Operation::class, Operation::probe),
     );
 
@@ -103,16 +107,7 @@ impl Protocol for Programs {
         request: Request<Service>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, Message) {
-        let kind = config.target_kind();
-        let members = kind.map_or(&[][..], |kind| cluster.members(kind));
-        let to = if members.is_empty() {
-            cluster.last_responder().unwrap_or_else(|| cluster.any())
-        } else if config.client == Client::Lines {
-            members[(request.process.client as usize - 1) % members.len()]
-        } else {
-            cluster.last_responder().unwrap_or_else(|| cluster.any_of(kind.unwrap_or_default()))
-        };
-        (to, Message::Ask(request))
+        (target_node(config, request.process.client, cluster), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Service>> {
@@ -122,18 +117,59 @@ impl Protocol for Programs {
         }
     }
 
+    fn configured_roles(config: &Config) -> Vec<&'static str> {
+        role_names::configured(&<Self as ProgramProtocol>::programs(config))
+    }
+
     fn check_config(config: &Config) -> Result<(), ConfigError> {
         config.check()
     }
 
     fn properties(_: &Config) -> Properties<Programs> {
-        Self::monitors(Rc::default())
+        declared_properties()
     }
 }
 
-impl ProgramProtocol for Programs {
+/// The `programs` protocol with one of its two models: [`Service`], or that of `config.workload`.
+pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
+    /// See [`ProgramProtocol::WORKLOAD_SUBJECT`].
+    const FORWARDS_TO: Option<&'static dyn Subject> = None;
+
+    fn complete_draft(_: &Shared, draft: OperationOf<Self>) -> OperationOf<Self> {
+        draft
+    }
+
+    fn with_history_checks(properties: Properties<Self>) -> Properties<Self> {
+        properties
+    }
+}
+
+impl ServerProtocol for Programs {
+    const FORWARDS_TO: Option<&'static dyn Subject> = Some(workloads::SUBJECT);
+}
+
+/// Returns the properties without the state of a run, for their names.
+pub(crate) fn declared_properties<P: ServerProtocol>() -> Properties<P> {
+    P::monitors(assertions::properties(Rc::default(), Rc::default()), Rc::default())
+}
+
+/// Returns the node that receives the next request of a client, which is numbered from 1.
+pub(crate) fn target_node(config: &Config, client: u32, cluster: &Cluster<'_>) -> NodeId {
+    let kind = config.target_kind();
+    let members = kind.map_or(&[][..], |kind| cluster.members(kind));
+    if members.is_empty() {
+        cluster.last_responder().unwrap_or_else(|| cluster.any())
+    } else if config.client == Client::Lines {
+        members[(client as usize - 1) % members.len()]
+    } else {
+        cluster.last_responder().unwrap_or_else(|| cluster.any_of(kind.unwrap_or_default()))
+    }
+}
+
+impl<P: ServerProtocol> ProgramProtocol for P {
     type Shared = Shared;
 
+    const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = P::FORWARDS_TO;
     const STDOUT: StdoutUse = StdoutUse::Log;
 
     fn programs(config: &Config) -> Config {
@@ -150,14 +186,21 @@ impl ProgramProtocol for Programs {
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
             ("programs.KIND.ready", config_key_docs::<config::Ready>()),
             ("programs.KIND.roles.ROLE", config_key_docs::<config::Role>()),
+            ("setup", config_key_docs::<config::Setup>()),
+            ("drivers", config_key_docs::<config::Driver>()),
+            ("final_checks", config_key_docs::<config::FinalCheck>()),
         ]
     }
 
     fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+        workloads::validate(scenario, config)?;
         validate::validate(scenario, config)
     }
 
     fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Config) {
+        if let Some(workload) = config.workload {
+            workloads::apply_defaults(scenario, workload);
+        }
         enable_end_checks(scenario);
         hop::apply_defaults(scenario, config);
         let timeout = if document.has_key(&["network", "stream", "session_timeout"]) {
@@ -170,7 +213,9 @@ impl ProgramProtocol for Programs {
 
     fn shared_state(plan: &Plan, config: &Config) -> Shared {
         let has_direct_hop = config.client == Client::Lines && plan.cluster.client_kind.is_some();
-        Shared { has_direct_hop, ..Shared::default() }
+        let generator =
+            config.workload.map(|workload| Generator::new(workload, plan.workload.keys));
+        Shared { has_direct_hop, generator, ..Shared::default() }
     }
 
     fn create_node(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
@@ -181,11 +226,23 @@ impl ProgramProtocol for Programs {
         &mut node.process
     }
 
-    fn monitors(shared: Rc<Shared>) -> Properties<Programs> {
+    fn monitors(properties: Properties<Self>, shared: Rc<Shared>) -> Properties<Self> {
         let about = "every program starts, becomes ready and keeps running";
-        let properties = Properties::<Self>::none().always("runs", about, |world, moment| {
+        let properties = properties.always("runs", about, |world, moment| {
             moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
         });
+        let properties = [
+            (Purpose::Driver, "every driver exits with status 0, unless a fault kills it"),
+            (Purpose::FinalCheck, "every final check exits with status 0"),
+        ]
+        .into_iter()
+        .fold(properties, |properties, (purpose, about)| {
+            properties.always(purpose.property(), about, move |world, moment| {
+                let node = moment.node_at_rest(world);
+                node.map_or(Ok(()), |(_, node)| node.process.check_commands(purpose))
+            })
+        });
+        let properties = P::with_history_checks(properties);
         let about = "servers do not refuse everything, and serve reads and writes after the faults";
         milestones::with_milestones(properties).always_at_end("serves", about, move |_, history| {
             match shared.errors.first_refusal() {
@@ -206,12 +263,16 @@ impl ProgramProtocol for Programs {
         shared.has_direct_hop || Program::is_datagram(message)
     }
 
+    fn complete_operation(shared: &Shared, operation: OperationOf<P>) -> OperationOf<P> {
+        P::complete_draft(shared, operation)
+    }
+
     fn take_last_error(shared: &Shared) -> Option<String> {
         shared.errors.take_last()
     }
 
     fn wrap_packets(packets: Vec<Packet>) -> Option<Message> {
-        Some(Message::from_packets(packets))
+        Some(Message::from_packets(packets, crate::preview::Labels::default()))
     }
 
     fn packets(message: &Message) -> &[Packet] {

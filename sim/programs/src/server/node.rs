@@ -6,9 +6,11 @@ use super::responses::respond;
 use super::{Message, Service, Shared};
 use crate::address::participant_at;
 use crate::client::{self, Outcome};
-use crate::config::Config;
+use crate::config::{Config, kind_of};
 use crate::host::Run;
+use crate::preview;
 use crate::process::{Process, StdoutUse, Timer};
+use crate::workloads::Operations;
 use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientEvent, Connection, Input};
@@ -28,6 +30,7 @@ pub struct Program {
     connections: Vec<Connection>,
     /// A hash of all that it has sent. If a second run differs, it differs here first.
     sent: FixedHasher,
+    streams: preview::Streams,
 }
 
 /// How requests reach the program.
@@ -44,7 +47,8 @@ impl Debug for Program {
 
 impl Program {
     pub(super) fn new(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
-        let program = config.programs.get(boot.kind()).cloned().unwrap_or_default();
+        let program = config.programs.get(kind_of(boot.id, &run.roster));
+        let program = program.cloned().unwrap_or_default();
         Program {
             process: Process::new(run, boot, program, StdoutUse::Log),
             shared,
@@ -54,7 +58,12 @@ impl Program {
             },
             connections: Vec::new(),
             sent: FixedHasher::new(),
+            streams: preview::Streams::default(),
         }
+    }
+
+    pub(crate) fn is_starting(&self) -> bool {
+        self.process.is_starting()
     }
 
     fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
@@ -62,14 +71,14 @@ impl Program {
         if let Clients::Lines(requests) = &mut self.clients {
             requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
         }
-        self.process.log(cx, lines.iter().map(|line| line.text.as_str()));
         if let Some(connections) = response.connections.take() {
             self.connections = connections;
         }
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
+            let labels = self.streams.label(&packets);
             if let Some(to) = self.process.run.destination(&packets) {
-                cx.send(to, Message::from_packets(packets));
+                cx.send(to, Message::from_packets(packets, labels));
             }
         }
         if let Clients::BuiltIn(connections) = &mut self.clients {
@@ -80,7 +89,7 @@ impl Program {
                 connections.on_event(cx, event, &self.process, &self.shared);
             }
         }
-        self.process.finish(cx, &response);
+        self.process.finish(cx, &response, &lines);
     }
 
     fn run_if_any(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
@@ -90,14 +99,28 @@ impl Program {
     }
 
     fn on_request(&mut self, cx: &mut Context<'_, Self>, request: Request<Service>) {
-        if self.process.has_ended() {
-            return respond(cx, &request, Outcome::Elsewhere);
+        let needs_stdin = matches!(self.clients, Clients::Lines(_));
+        if self.process.has_ended() || needs_stdin && !self.process.is_running() {
+            return respond::<Service>(cx, &request, Outcome::Elsewhere);
         }
         let inputs = match &mut self.clients {
             Clients::BuiltIn(connections) => connections.send(cx, request, &self.shared),
-            Clients::Lines(requests) => vec![self.process.stdin_line(requests.add(request))],
+            Clients::Lines(requests) => {
+                vec![self.process.stdin_line(requests.service.add(request))]
+            }
         };
         self.run_if_any(cx, inputs);
+    }
+
+    fn on_workload_request(&mut self, cx: &mut Context<'_, Self>, request: &Request<Operations>) {
+        let Clients::Lines(requests) = &mut self.clients else {
+            return respond::<Operations>(cx, request, Outcome::Refused);
+        };
+        if self.process.has_ended() || !self.process.is_running() {
+            return respond::<Operations>(cx, request, Outcome::Elsewhere);
+        }
+        let input = self.process.stdin_line(requests.workload.add(request.clone()));
+        self.run(cx, vec![input]);
     }
 
     /// Returns a summary such as `to redis1:6379, 2 from sentinel1`.
@@ -126,11 +149,14 @@ impl Node for Program {
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
         let has_stdin = matches!(self.clients, Clients::Lines(_));
-        let inputs = self.process.start(cx, has_stdin, self.process.ready_timeout());
+        let inputs = self.process.start(cx, has_stdin, None);
         self.run(cx, inputs);
     }
 
     fn on_message(&mut self, cx: &mut Context<'_, Self>, _: NodeId, message: Message) {
+        if let Some(request) = message.workload_request() {
+            return self.on_workload_request(cx, request);
+        }
         if let Message::Ask(request) = message {
             return self.on_request(cx, request);
         }
@@ -143,13 +169,7 @@ impl Node for Program {
                 self.process.on_wake();
                 self.run(cx, Vec::new());
             }
-            Timer::Patience => {
-                if self.process.on_timeout(cx)
-                    && let Some(timeout) = self.process.ready_timeout()
-                {
-                    self.process.fail(cx, "not-ready", &format!("was not ready within {timeout}"));
-                }
-            }
+            Timer::Patience => self.process.enforce_stop_timeout(cx),
             Timer::Ended => self.process.halt(cx),
             Timer::Service(_) => {}
         }
@@ -179,12 +199,12 @@ impl Node for Program {
         view.field("clients", clients);
         view.field("connections", self.describe_connections());
         self.process.view_log(view);
-        view.field("said so far", format_args!("{:016x}", self.sent.finish()));
+        view.field("hash of sent bytes", format_args!("{:016x}", self.sent.finish()));
     }
 
     /// The tracer implements TCP, so its segments need no reliable session.
     fn is_datagram(message: &Message) -> bool {
-        matches!(message, Message::Said(_) | Message::Packet(_))
+        message.has_packets()
     }
 
     fn size(message: &Message) -> u64 {

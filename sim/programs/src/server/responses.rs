@@ -1,7 +1,7 @@
 //! Sends the outcomes of operations to clients, and remembers errors for later messages.
 
-use super::{Message, Program, Service};
-use crate::client::Outcome;
+use super::Program;
+use crate::client::{LineModel, Outcome};
 use crate::preview;
 use squall::prelude::*;
 use std::cell::{OnceCell, RefCell};
@@ -16,11 +16,12 @@ pub(super) struct ClientErrors {
 }
 
 impl ClientErrors {
-    pub(super) fn record(&self, server: &str, outcome: Outcome, response: &[u8]) {
-        if outcome == Outcome::Refused {
+    pub(super) fn record<A>(&self, server: &str, outcome: &Outcome<A>, response: &[u8]) {
+        if matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }
         if !matches!(outcome, Outcome::Done(_)) {
+            preview::record_client_error(response);
             self.last.replace(Some((server.to_string(), response.to_vec())));
         }
     }
@@ -40,16 +41,20 @@ fn describe(server: &str, response: &[u8]) -> String {
 }
 
 /// Returns the client that sent a request.
-pub(super) fn sender(request: &Request<Service>) -> NodeId {
+pub(super) fn sender<M: Model>(request: &Request<M>) -> NodeId {
     NodeId::client(request.process.client - 1)
 }
 
-pub(super) fn respond(cx: &mut Context<'_, Program>, request: &Request<Service>, outcome: Outcome) {
+pub(super) fn respond<M: LineModel>(
+    cx: &mut Context<'_, Program>,
+    request: &Request<M>,
+    outcome: Outcome<M::Answer>,
+) {
     let reply = match outcome {
         Outcome::Done(answer) => request.reply(answer),
         Outcome::Refused => request.failed(),
         Outcome::Elsewhere => request.redirect(None),
         Outcome::Unknown | Outcome::Malformed(_) => request.unknown(),
     };
-    cx.send(sender(request), Message::Answer(reply));
+    cx.send(sender::<M>(request), M::message(reply));
 }

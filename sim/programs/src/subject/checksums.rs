@@ -1,6 +1,8 @@
 //! Checksums of programs and scripts, by which a repro notices that they have changed.
 
-use crate::executable::{has_script_extension, locate};
+use crate::config::Program;
+use crate::copy;
+use crate::executable::{has_script_extension, is_on_node, locate};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
@@ -10,30 +12,39 @@ use std::sync::{Mutex, PoisonError};
 /// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program.
 pub(super) type Checksums = BTreeMap<String, String>;
 
-/// Adds the checksums of a command's program and scripts.
-pub(super) fn record(command: &[String], checksums: &mut Checksums) {
-    for (index, path) in host_files(command).into_iter().enumerate() {
+/// Adds the checksums of a command's program and scripts, and of what is copied to its node.
+pub(super) fn record(command: &[String], program: &Program, checksums: &mut Checksums) {
+    for path in host_files(command, program) {
         let checksum = cached_checksum(&path);
         // A script that the host lacks is on the node's own disk.
-        if index == 0 || !checksum.is_empty() {
+        if command.first() == Some(&path) || !checksum.is_empty() {
             checksums.insert(path, checksum);
         }
     }
 }
 
 /// Returns the files of a command whose checksum differs from the recorded one.
-pub(super) fn changed_files(command: &[String], recorded: &Checksums) -> Vec<PathBuf> {
+pub(super) fn changed_files(
+    command: &[String],
+    program: &Program,
+    recorded: &Checksums,
+) -> Vec<PathBuf> {
     let has_changed =
         |path: &String| recorded.get(path).is_some_and(|old| *old != cached_checksum(path));
-    host_files(command).into_iter().filter(has_changed).map(PathBuf::from).collect()
+    host_files(command, program).into_iter().filter(has_changed).map(PathBuf::from).collect()
 }
 
-/// Returns the path of the program, followed by the absolute paths of scripts.
-fn host_files(command: &[String]) -> Vec<String> {
-    let Some((program, arguments)) = command.split_first() else { return Vec::new() };
-    let program = locate(program).map_or_else(|| program.clone(), |it| it.display().to_string());
+/// Returns the path of the command's program, the absolute paths of its scripts, and the sources of
+/// `copy`.
+fn host_files(command: &[String], program: &Program) -> Vec<String> {
+    let Some((first, arguments)) = command.split_first() else { return Vec::new() };
+    let mut files = Vec::new();
+    if !is_on_node(first, program) {
+        files.push(locate(first).map_or_else(|| first.clone(), |it| it.display().to_string()));
+    }
     let is_script = |word: &&String| Path::new(word).is_absolute() && has_script_extension(word);
-    [program].into_iter().chain(arguments.iter().filter(is_script).cloned()).collect()
+    files.extend(arguments.iter().filter(is_script).chain(program.copy.values()).cloned());
+    files
 }
 
 /// Reads each file once per process, because a sweep parses its scenario many times.
@@ -46,18 +57,32 @@ fn cached_checksum(path: &str) -> String {
     cache.entry(path.to_string()).or_insert_with(|| checksum(path).unwrap_or_default()).clone()
 }
 
+/// The checksum of a directory also covers the names of its files.
 fn checksum(path: &str) -> io::Result<String> {
+    let (path, mut hasher, mut length) = (Path::new(path), crc32fast::Hasher::new(), 0);
+    if path.is_dir() {
+        for file in copy::list_files(path)? {
+            hasher.update(file.suffix.as_bytes());
+            length += hash_file(&file.path, &mut hasher)?;
+        }
+    } else {
+        length = hash_file(path, &mut hasher)?;
+    }
+    Ok(format!("crc32:{:08x}:{length}", hasher.finalize()))
+}
+
+/// Returns the length of the file.
+fn hash_file(path: &Path, hasher: &mut crc32fast::Hasher) -> io::Result<usize> {
     // Opening a FIFO would block, and a device may have no end.
-    if !Path::new(path).is_file() {
+    if !path.is_file() {
         return Err(io::ErrorKind::NotFound.into());
     }
-    let mut reader = BufReader::with_capacity(1 << 16, File::open(path)?);
-    let (mut hasher, mut length) = (crc32fast::Hasher::new(), 0);
+    let (mut reader, mut length) = (BufReader::with_capacity(1 << 16, File::open(path)?), 0);
     loop {
         let chunk = reader.fill_buf()?;
         let count = chunk.len();
         if count == 0 {
-            return Ok(format!("crc32:{:08x}:{length}", hasher.finalize()));
+            return Ok(length);
         }
         hasher.update(chunk);
         length += count;
@@ -74,18 +99,21 @@ mod tests {
         let program = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
         let command = [program.to_string(), "/srv/on-the-node.py".to_string()];
         let mut checksums = Checksums::new();
-        assert!(changed_files(&command, &checksums).is_empty());
-        record(&command, &mut checksums);
+        assert!(changed_files(&command, &Program::default(), &checksums).is_empty());
+        record(&command, &Program::default(), &mut checksums);
         assert_eq!(checksums.keys().collect::<Vec<_>>(), [program]);
-        assert!(changed_files(&command, &checksums).is_empty());
+        assert!(changed_files(&command, &Program::default(), &checksums).is_empty());
         checksums.insert(program.to_string(), "crc32:00000000:0".to_string());
-        assert_eq!(changed_files(&command, &checksums), [PathBuf::from(program)]);
+        assert_eq!(
+            changed_files(&command, &Program::default(), &checksums),
+            [PathBuf::from(program)]
+        );
     }
 
     #[test]
     fn missing_program_has_an_empty_checksum() {
         let mut checksums = Checksums::new();
-        record(&["no-such-server".to_string()], &mut checksums);
+        record(&["no-such-server".to_string()], &Program::default(), &mut checksums);
         assert_eq!(checksums["no-such-server"], "");
     }
 }

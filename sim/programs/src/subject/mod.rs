@@ -3,8 +3,9 @@
 mod checksums;
 mod plan_config;
 
-use crate::doctor;
-use crate::host::{ProgramHost, ProgramProtocol, Run};
+use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
+use crate::validate::InvalidSetting;
+use crate::{doctor, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, SplitPlan};
 use serde_json::Value;
@@ -25,6 +26,8 @@ use std::rc::Rc;
 const STARTUP_EVENTS: u64 = 400;
 /// An event of a program takes about as long as this many events of a Rust node.
 const EVENT_COST: u64 = 25;
+/// The keys of `[config]` that describe the whole run, so that no restart can change them.
+const RUN_KEYS: [&str; 5] = ["start", "workload", "setup", "drivers", "final_checks"];
 
 /// Runs a protocol on a [`ProgramHost`].
 pub(crate) struct ProgramSubject<P>(pub(crate) ProtocolSubject<P>);
@@ -43,38 +46,49 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn typed(&self, document: &Document) -> Result<(Scenario, Value), ScenarioError> {
+        if let Some(subject) = P::WORKLOAD_SUBJECT
+            && document.has_key(&["config", "workload"])
+        {
+            return subject.typed(document);
+        }
         let (mut scenario, untyped) = self.0.typed(document)?;
         let mut config: P::Config = document.config()?;
-        P::validate(&scenario, &config).map_err(|error| {
+        let locate = |error: InvalidSetting| {
             let path: Vec<&str> = error.path.iter().map(String::as_str).collect();
             document.error_at(&path, error.message)
-        })?;
+        };
+        P::validate(&scenario, &config).map_err(locate)?;
         validate_restarts::<P>(document, &scenario, &untyped)?;
         // Defaults go into the plan, so that a stored plan without them keeps its behaviour.
         P::apply_defaults(document, &mut scenario, &mut config);
         scenario.checks.wait_for_ready.get_or_insert(true);
         scenario.budget.at_least.get_or_insert(1);
         let scenario_dir = Path::new(document.name()).parent().unwrap_or(Path::new(""));
-        let config = resolve_host_files::<P>(&mut scenario, &config, scenario_dir)
-            .map_err(|error| document.error_at(&["config"], error.to_string()))?;
+        let config =
+            resolve_host_files::<P>(&mut scenario, &config, scenario_dir).map_err(locate)?;
         Ok((scenario, config))
     }
 
     fn check(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        if let Some(subject) = workload_subject::<P>(plan) {
+            return subject.check(name, plan);
+        }
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check(name, &plan)?;
-        let programs = P::programs(&config).programs;
-        for kind in Roster::new(&plan.cluster, &[]).kinds() {
-            if programs.get(kind).is_none_or(|program| program.command.is_empty()) {
-                let message =
-                    format!("plan.config: the nodes of the kind `{kind}` have no command");
-                return Err(plan_error(name, message));
-            }
+        let (config, roster) = (P::programs(&config), Roster::new(&plan.cluster, &[]));
+        if let Some(kind) = roster.kinds().find(|kind| !config.programs.contains_key(*kind)) {
+            let message = format!("plan.config: the nodes of the kind `{kind}` have no command");
+            return Err(plan_error(name, message));
         }
-        Ok(())
+        validate_commands::validate(&plan.as_scenario(), &config, &roster).map_err(|error| {
+            plan_error(name, format!("plan.{}: {}", error.path.join("."), error.message))
+        })
     }
 
     fn check_as_scenario(&self, name: &str, plan: &Plan) -> Result<(), ScenarioError> {
+        if let Some(subject) = workload_subject::<P>(plan) {
+            return subject.check_as_scenario(name, plan);
+        }
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check_as_scenario(name, &plan)?;
         P::validate(&plan.as_scenario(), &config).map_err(|error| plan_error(name, error.message))
@@ -85,23 +99,43 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        if let Some(subject) = workload_subject::<P>(plan) {
+            return subject.run_with(plan, options);
+        }
         let SplitPlan { plan, strace, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
-        let run = Rc::new(Run::start(&plan, &P::programs(&config), strace, P::STDOUT)?);
+        let programs = P::programs(&config);
+        let run = Rc::new(Run::start(&plan, &programs, strace, P::STDOUT)?);
         if let Some(tracker) = &options.tracker {
             tracker.set_diagnosis(run.diagnosis());
         }
-        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
-        let mut output = self.0.run_on(&plan, options, host)?;
+        if run.has_prelude {
+            prelude::run(&run, &plan, &programs, options.tracker.as_deref());
+        }
         if let Some(error) = run.error() {
             return Err(error);
         }
+        run.cluster().begin_run();
+        let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+        let mut output = self.0.run_on(&plan, options, host)?;
         let outcome = &mut output.report.outcome;
+        if outcome.ending == Ending::Passed {
+            run.check_commands_finished();
+            outcome.oversights.extend(run.driver_warnings());
+        }
+        if let Some(error) = run.error() {
+            return Err(error);
+        }
+        run.assertions.complete(&plan, outcome);
+        let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
+        run.log_patterns.complete(outcome, has_patterns);
         if let Ending::Violated(violation) = &outcome.ending {
             // All Rust code in this run is squall's, even if the panic is located in a library.
             assert!(violation.property != PANIC.name, "{}", violation.sentence);
             if violation.property == "runs" {
                 outcome.cause = run.failure_cause.take();
+            } else if let Some(title) = run.failed_commands.borrow().get(&*violation.property) {
+                outcome.cause = Some(title.clone());
             }
         }
         outcome.reproducible = run.is_repeatable();
@@ -123,9 +157,11 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let mut commands = Vec::new();
         for config in [plan.config.clone()].into_iter().chain(overridden) {
             let Ok(config) = plan_config::parse::<P>(&config) else { continue };
-            for (kind, program) in P::programs(&config).programs {
-                let changed = checksums::changed_files(&program.command, &checksums);
-                let command = ProgramCommand::new(kind, program.command, changed);
+            let (config, roster) = (P::programs(&config), Roster::new(&plan.cluster, &[]));
+            for (kind, words) in config.all_commands(&roster) {
+                let Some(program) = config.programs.get(kind) else { continue };
+                let changed = checksums::changed_files(words, program, &checksums);
+                let command = ProgramCommand::new(kind.to_string(), words.to_vec(), changed);
                 if !commands.contains(&command) {
                     commands.push(command);
                 }
@@ -160,6 +196,10 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 }
 
+fn workload_subject<P: ProgramProtocol>(plan: &Plan) -> Option<&'static dyn Subject> {
+    if plan.config["workload"].is_null() { None } else { P::WORKLOAD_SUBJECT }
+}
+
 /// Validates the configurations that result from the scenario's restarts.
 fn validate_restarts<P: ProgramProtocol>(
     document: &Document,
@@ -172,6 +212,9 @@ fn validate_restarts<P: ProgramProtocol>(
     let random = random.map(|restart| (&["chaos", "restart", "config"][..], &restart.config));
     for (path, overrides) in listed.chain(random) {
         let locate = |message| document.error_at(path, format!("`restart.config`: {message}"));
+        if let Some(key) = RUN_KEYS.iter().find(|key| overrides.contains_key(**key)) {
+            return Err(locate(format!("`{key}` cannot change during a run")));
+        }
         let merged = plan_config::parse::<P>(&plan_config::merge(config, overrides));
         let merged = merged.map_err(|error| locate(error.0))?;
         P::validate(scenario, &merged).map_err(|error| locate(error.message))?;
@@ -185,21 +228,25 @@ fn resolve_host_files<P: ProgramProtocol>(
     scenario: &mut Scenario,
     config: &P::Config,
     scenario_dir: &Path,
-) -> Result<Value, Box<dyn std::error::Error>> {
-    let mut base = serde_json::to_value(config)?;
-    plan_config::resolve_paths::<P>(&mut base, config, scenario_dir)?;
+) -> Result<Value, InvalidSetting> {
+    let invalid = |message| InvalidSetting::new(&["config"], message);
+    let parse = |config: &Value| plan_config::parse::<P>(config).map_err(|error| invalid(error.0));
+    let roster = Roster::new(&scenario.cluster, &[]);
+    let mut base = serde_json::to_value(config).map_err(|error| invalid(error.to_string()))?;
+    plan_config::resolve_paths::<P>(&mut base, config, &roster, scenario_dir)?;
     let mut configs = vec![base.clone()];
     for overrides in plan_config::restart_overrides(scenario) {
-        let effective = plan_config::parse::<P>(&plan_config::merge(&base, overrides))?;
+        let effective = parse(&plan_config::merge(&base, overrides))?;
         let mut table = Value::from_iter(overrides.clone());
-        plan_config::resolve_paths::<P>(&mut table, &effective, scenario_dir)?;
-        *overrides = serde_json::from_value(table)?;
+        plan_config::resolve_paths::<P>(&mut table, &effective, &roster, scenario_dir)?;
+        *overrides = serde_json::from_value(table).map_err(|error| invalid(error.to_string()))?;
         configs.push(plan_config::merge(&base, overrides));
     }
     let mut checksums = Checksums::new();
     for config in &configs {
-        for program in P::programs(&plan_config::parse::<P>(config)?).programs.values() {
-            checksums::record(&program.command, &mut checksums);
+        let config = P::programs(&parse(config)?);
+        for (kind, words) in config.all_commands(&roster) {
+            checksums::record(words, &config.programs[kind], &mut checksums);
         }
     }
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);

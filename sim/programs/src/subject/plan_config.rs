@@ -1,12 +1,15 @@
 //! Reads and completes `plan.config` and the overrides of restarts, which are untyped JSON.
 
 use super::checksums::Checksums;
+use crate::config::{Config, kind_of, select_nodes};
+use crate::copy;
 use crate::executable::{resolve_command, resolve_path};
 use crate::host::ProgramProtocol;
+use crate::validate::InvalidSetting;
 use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
-use squall::engine::scenario::Scenario;
+use squall::engine::scenario::{Roster, Scenario};
 use squall::engine::subject::PlanError;
 use std::collections::BTreeMap;
 use std::io;
@@ -80,15 +83,58 @@ pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item =
 pub(super) fn resolve_paths<P: ProgramProtocol>(
     table: &mut Value,
     effective: &P::Config,
+    roster: &Roster,
     scenario_dir: &Path,
-) -> io::Result<()> {
-    for (kind, program) in &P::programs(effective).programs {
-        if let Some(command) = table.pointer_mut(&P::command_pointer(kind)) {
-            *command = resolve_command(program, scenario_dir)?.into();
+) -> Result<(), InvalidSetting> {
+    let mut config = P::programs(effective);
+    resolve_copies(table, &mut config, scenario_dir)?;
+    let mut commands: Vec<(String, &str, &[String])> = Vec::new();
+    for (kind, program) in &config.programs {
+        commands.push((P::command_pointer(kind), kind, &program.command));
+        for (index, words) in program.init.iter().enumerate() {
+            commands.push((format!("/programs/{kind}/init/{index}"), kind, words));
+        }
+        if let Some(words) = program.ready.as_ref().and_then(|ready| ready.command.as_ref()) {
+            commands.push((format!("/programs/{kind}/ready/command"), kind, words));
+        }
+    }
+    for (key, index, on, words) in config.cluster_commands() {
+        if let Some(node) = select_nodes(on, roster).first() {
+            commands.push((format!("/{key}/{index}/command"), kind_of(*node, roster), words));
+        }
+    }
+    let locate = |error: io::Error| InvalidSetting::new(&["config"], error.to_string());
+    for (pointer, kind, words) in commands {
+        if let Some((slot, program)) = table.pointer_mut(&pointer).zip(config.programs.get(kind)) {
+            *slot = resolve_command(words, program, scenario_dir).map_err(locate)?.into();
         }
     }
     if let Some(Value::String(keep)) = table.get_mut("keep") {
-        *keep = resolve_path(keep, scenario_dir)?;
+        *keep = resolve_path(keep, scenario_dir).map_err(locate)?;
+    }
+    Ok(())
+}
+
+/// Makes the sources of `copy` absolute in both `table` and `config`, and checks that they exist.
+fn resolve_copies(
+    table: &mut Value,
+    config: &mut Config,
+    scenario_dir: &Path,
+) -> Result<(), InvalidSetting> {
+    for (kind, program) in &mut config.programs {
+        for (name, source) in &mut program.copy {
+            let locate = |error: io::Error| {
+                let path = ["config", "programs", kind, "copy", name];
+                InvalidSetting::new(&path, format!("cannot copy `{name}`: {error}"))
+            };
+            let path = std::path::absolute(scenario_dir.join(&*source)).map_err(locate)?;
+            copy::list_files(&path).map_err(locate)?;
+            *source = path.to_string_lossy().into_owned();
+            let copies = table.pointer_mut(&format!("/programs/{kind}/copy"));
+            if let Some(slot) = copies.and_then(|copies| copies.get_mut(name)) {
+                *slot = source.as_str().into();
+            }
+        }
     }
     Ok(())
 }

@@ -1,0 +1,49 @@
+//! Reads the files and directories of the host that `copy` puts on a node's disk.
+
+use crate::executable::is_executable;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// How much one entry of `copy` may hold, in bytes. Every boot reads all of it.
+const MAX_BYTES: u64 = 256 << 20;
+/// How many files and directories one entry may hold.
+const MAX_ENTRIES: usize = 50_000;
+
+pub(crate) struct HostFile {
+    /// The path below the source, with a leading slash. It is empty if the source is this file.
+    pub(crate) suffix: String,
+    pub(crate) path: PathBuf,
+    pub(crate) is_executable: bool,
+}
+
+/// Returns the regular files at or below `source`, sorted by name. Symlinks are followed.
+pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
+    let (mut files, mut bytes, mut entries) = (Vec::new(), 0, 0);
+    let mut pending = vec![(String::new(), source.to_path_buf())];
+    while let Some((suffix, path)) = pending.pop() {
+        let locate = |error: io::Error| io::Error::other(format!("{}: {error}", path.display()));
+        let metadata = path.metadata().map_err(locate)?;
+        (bytes, entries) = (bytes + metadata.len(), entries + 1);
+        if bytes > MAX_BYTES || entries > MAX_ENTRIES {
+            let (source, limit) = (source.display(), MAX_BYTES >> 20);
+            let message = format!("{source} has more than {limit} MiB or {MAX_ENTRIES} files");
+            return Err(io::Error::other(message));
+        }
+        if metadata.is_dir() {
+            for entry in fs::read_dir(&path).map_err(locate)? {
+                let entry = entry.map_err(locate)?;
+                pending.push((format!("{suffix}/{}", entry.file_name().display()), entry.path()));
+            }
+        } else if metadata.is_file() {
+            files.push(HostFile { suffix, is_executable: is_executable(&path), path });
+        } else {
+            return Err(locate(io::Error::other("not a regular file or a directory")));
+        }
+    }
+    if files.is_empty() {
+        return Err(io::Error::other(format!("{} contains no file", source.display())));
+    }
+    files.sort_by(|left, right| left.suffix.cmp(&right.suffix));
+    Ok(files)
+}

@@ -1,0 +1,129 @@
+//! `start = "ready"`: runs the nodes before time 0, until they are ready and set up.
+//!
+//! The prelude is a small simulation without faults. It creates no events: what a node has printed,
+//! and how it has failed, is reported at its first event.
+
+use super::Run;
+use crate::config::{Client, Config, kind_of};
+use crate::process::{Now, Supervisor};
+use squall::engine::handler_tracker::HandlerTracker;
+use squall::engine::plan::Plan;
+use squall::engine::stream::StreamKind;
+use squall::prelude::*;
+use squall_tracer::ipc::Input;
+use std::collections::BTreeMap;
+
+const PACKET_LATENCY: Span = Span::micros(500);
+const SYNC_LATENCY: Span = Span::millis(1);
+/// What a wall clock without an offset reads at time 0, in nanoseconds: 2025-01-01T00:00:00Z.
+const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
+
+struct Prelude<'r> {
+    run: &'r Run,
+    tracker: Option<&'r dyn HandlerTracker>,
+    elapsed: Span,
+    /// What the wall clocks read at first. With the lowest offset, none jumps back at time 0.
+    wall_start: u64,
+    supervisors: BTreeMap<NodeId, Supervisor>,
+    wakes: BTreeMap<NodeId, Span>,
+    /// Packets in flight and syncs in progress, by their time of arrival and node.
+    pending: BTreeMap<(Span, NodeId), Vec<Input>>,
+}
+
+/// Runs the prelude. It ends early if a program fails or [`Run::error`] is set.
+pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn HandlerTracker>) {
+    let mut prelude = Prelude {
+        run,
+        tracker,
+        elapsed: Span::ZERO,
+        wall_start: WALL_EPOCH.saturating_add_signed(plan.clocks.offset.low),
+        supervisors: BTreeMap::new(),
+        wakes: BTreeMap::new(),
+        pending: BTreeMap::new(),
+    };
+    for node in run.roster.nodes().filter(|node| !run.roster.is_spare(*node)) {
+        let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
+        let name = format!("{} before time 0", run.roster.name(node));
+        let mut random = Stream::named(plan.seed, StreamKind::Node, &name);
+        run.machine(node).boot_in_prelude(&mut random);
+        let mut supervisor = Supervisor::new(node, program);
+        let boot = supervisor.boot(run, config.client == Client::Lines, random.next_u64());
+        prelude.supervisors.insert(node, supervisor);
+        prelude.step(node, vec![boot]);
+    }
+    while !prelude.is_over() {
+        prelude.advance();
+    }
+    prelude.hand_over();
+}
+
+impl Prelude<'_> {
+    fn is_over(&self) -> bool {
+        self.run.cluster().is_set_up()
+            || self.run.error().is_some()
+            || self.supervisors.values().any(Supervisor::has_failed)
+    }
+
+    /// Handles the next arrival or wake-up.
+    fn advance(&mut self) {
+        let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
+        let next = self.pending.keys().next().copied().into_iter().chain(wakes).min();
+        let is_stalled = self.run.cluster().is_stalled();
+        let Some((at, node)) = next.filter(|_| !is_stalled) else {
+            let obstacles = self.run.cluster().describe_obstacles(&self.run.roster);
+            return self.run.abort(&format!("the programs are never ready together{obstacles}"));
+        };
+        self.elapsed = at;
+        self.run.cluster().set_prelude_time(at);
+        let inputs = self.pending.remove(&(at, node)).unwrap_or_default();
+        self.step(node, inputs);
+    }
+
+    fn step(&mut self, node: NodeId, mut inputs: Vec<Input>) {
+        let run = self.run;
+        // Packets for a spare are lost.
+        let Some(supervisor) = self.supervisors.get_mut(&node) else { return };
+        let monotonic = run.machine(node).set_prelude_clock(self.elapsed, self.wall_start);
+        let now = Now { monotonic, fault_time: Span::ZERO };
+        inputs.extend(supervisor.take_inputs(run, now));
+        if let Some(tracker) = self.tracker {
+            tracker.begins(node, EventId::BEGINNING);
+        }
+        let mut response = run.machine(node).run_program(run, inputs);
+        if let Some(tracker) = self.tracker {
+            tracker.ends();
+        }
+        let lines = supervisor.assemble_lines(&response);
+        supervisor.defer_lines(run, &lines);
+        supervisor.observe(run, now, &response, &lines);
+        match supervisor.next_wake(run, now).into_iter().chain(response.wake).min() {
+            Some(at) => self.wakes.insert(node, self.elapsed + run.machine(node).time_until(at)),
+            None => self.wakes.remove(&node),
+        };
+        for packets in response.packets.drain(..) {
+            if let Some(to) = run.destination(&packets) {
+                let arrivals = self.pending.entry((self.elapsed + PACKET_LATENCY, to)).or_default();
+                arrivals.extend(packets.into_iter().map(Input::Packet));
+            }
+        }
+        for id in response.syncs.drain(..) {
+            let arrivals = self.pending.entry((self.elapsed + SYNC_LATENCY, node)).or_default();
+            arrivals.push(Input::SyncDone { id, ok: true });
+        }
+        if let Some(connections) = response.connections {
+            run.machine(node).defer_connections(connections);
+        }
+    }
+
+    fn hand_over(self) {
+        for node in self.run.roster.nodes() {
+            self.run.machine(node).end_prelude(self.elapsed);
+        }
+        for ((_, node), inputs) in self.pending {
+            if self.supervisors.contains_key(&node) {
+                self.run.machine(node).defer_inputs(inputs);
+            }
+        }
+        self.run.supervisors.replace(self.supervisors);
+    }
+}

@@ -1,0 +1,171 @@
+//! Decides when a starting program is ready, by watching it or by probing it.
+
+use super::deadline::{Deadline, Now};
+use super::job::{Job, OutputLine};
+use super::launch;
+use super::task::Task;
+use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::config::{Program, Ready};
+use crate::host::Run;
+use crate::preview;
+use squall::prelude::{NodeId, Span};
+use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
+
+/// The time between the end of a probe and the next one.
+const PROBE_INTERVAL: Span = Span::millis(250);
+const PROBE_TIMEOUT: Span = Span::secs(5);
+/// The length of `HTTP/1.1 200`.
+const STATUS_END: usize = 12;
+
+enum Probe {
+    /// No probe is planned: the condition needs none, or the port is not open yet.
+    None,
+    /// The next probe starts at this monotonic time.
+    Due(u64),
+    Http {
+        id: ClientId,
+        received: Vec<u8>,
+        deadline: Deadline,
+    },
+    Command(Box<Task>),
+}
+
+pub(super) struct Readiness {
+    node: NodeId,
+    condition: Ready,
+    pub(super) deadline: Deadline,
+    probe: Probe,
+    /// Why the last probe failed.
+    last_failure: Option<String>,
+}
+
+impl Readiness {
+    pub(super) fn new(node: NodeId, condition: Ready, now: Now, timeout: Span) -> Readiness {
+        let is_probed = condition.command.is_some();
+        let probe = if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None };
+        let deadline = Deadline::new(now, timeout);
+        Readiness { node, condition, deadline, probe, last_failure: None }
+    }
+
+    /// Starts a probe if one is due.
+    pub(super) fn probe(&mut self, run: &Run, program: &Program, now: Now, out: &mut Vec<Input>) {
+        if !matches!(self.probe, Probe::Due(at) if at <= now.monotonic) {
+            return;
+        }
+        if let Some(words) = &self.condition.command {
+            let command = launch::command(words, program, self.node, &run.roster);
+            let task = Task::new(run.next_job_id(), now, PROBE_TIMEOUT);
+            out.push(Input::Spawn(task.id(), Box::new(command)));
+            self.probe = Probe::Command(Box::new(task));
+        } else if let Some((port, path)) = self.condition.port.zip(self.condition.http.as_ref()) {
+            let (id, host) = (probe_id(run.next_job_id()), run.roster.name(self.node));
+            let request =
+                format!("GET {path} HTTP/1.1\r\nHost: {host}:{port}\r\nConnection: close\r\n\r\n");
+            out.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
+            out.push(Input::Client(id, ClientAction::Send(request.into_bytes())));
+            let deadline = Deadline::new(now, PROBE_TIMEOUT);
+            self.probe = Probe::Http { id, received: Vec::new(), deadline };
+        }
+    }
+
+    /// Returns true if the program has opened its port or printed its text, and that is all that
+    /// the condition asks for.
+    pub(super) fn watch(
+        &mut self,
+        now: Now,
+        response: &Response,
+        job: &Job,
+        lines: &[OutputLine],
+    ) -> bool {
+        let listens = self.condition.port.is_some_and(|port| response.listening.contains(&port));
+        if self.condition.http.is_some() {
+            if listens && matches!(self.probe, Probe::None) {
+                self.probe = Probe::Due(now.monotonic);
+            }
+            return false;
+        }
+        let printed = |text: &str| {
+            lines.iter().any(|line| preview::without_escapes(&line.text).contains(text))
+                || !response.output.is_empty() && job.partial_line_contains(text)
+        };
+        listens || self.condition.prints.as_deref().is_some_and(printed)
+    }
+
+    /// Returns true if a probe has succeeded. Adds the inputs that cancel a failed one to `out`.
+    pub(super) fn observe(&mut self, now: Now, response: &Response, out: &mut Vec<Input>) -> bool {
+        let (result, cancel) = match &mut self.probe {
+            Probe::None | Probe::Due(_) => return false,
+            Probe::Command(task) => {
+                let result = task.observe(now, response, drop);
+                let result = result.map(|result| result.map_err(|failure| failure.problem));
+                (result, Input::Terminate(task.id()))
+            }
+            Probe::Http { id, received, deadline } => {
+                let mut is_over = deadline.poll_expired(now);
+                for (_, event) in response.clients.iter().filter(|(other, _)| other == id) {
+                    match event {
+                        ClientEvent::Data(bytes) => received.extend_from_slice(bytes),
+                        ClientEvent::Closed => is_over = true,
+                        _ => {}
+                    }
+                }
+                (judge_response(received, is_over), Input::Client(*id, ClientAction::Reset))
+            }
+        };
+        let Some(Err(problem)) = result else { return result.is_some() };
+        out.push(cancel);
+        self.last_failure = Some(problem);
+        self.discard_probe(now);
+        false
+    }
+
+    /// Forgets the current probe, and plans the next one.
+    pub(super) fn discard_probe(&mut self, now: Now) {
+        if matches!(self.probe, Probe::Http { .. } | Probe::Command(_)) {
+            self.probe = Probe::Due(now.after(PROBE_INTERVAL));
+        }
+    }
+
+    pub(super) fn next_wake(&self) -> u64 {
+        self.deadline.at.min(match &self.probe {
+            Probe::None => u64::MAX,
+            Probe::Due(at) => *at,
+            Probe::Http { deadline, .. } => deadline.at,
+            Probe::Command(task) => task.deadline.at,
+        })
+    }
+
+    /// Continues a sentence about a program that has missed its deadline.
+    pub(super) fn describe_timeout(&self) -> String {
+        let timeout = self.deadline.timeout;
+        match &self.last_failure {
+            Some(problem) => format!("was not ready within {timeout} (the last probe {problem})"),
+            None => format!("was not ready within {timeout}"),
+        }
+    }
+}
+
+/// Returns the result of an HTTP probe, if it is known. Statuses from 200 to 399 are a success.
+fn judge_response(received: &[u8], is_over: bool) -> Option<Result<(), String>> {
+    let start = received.get(..STATUS_END).filter(|start| start.starts_with(b"HTTP/1."));
+    match start.map(|start| &start[STATUS_END - 3..]) {
+        Some([b'2' | b'3', ..]) => Some(Ok(())),
+        _ if !is_over => None,
+        Some(status) => Some(Err(format!("got status {}", String::from_utf8_lossy(status)))),
+        None => Some(Err("got no HTTP response".to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn http_probe_accepts_only_successes_and_redirects() {
+        assert_eq!(judge_response(b"HTTP/1.1 20", false), None);
+        assert_eq!(judge_response(b"HTTP/1.0 204 No Content", false), Some(Ok(())));
+        assert_eq!(judge_response(b"HTTP/1.1 302 Found", true), Some(Ok(())));
+        assert_eq!(judge_response(b"HTTP/1.1 503 No", true), Some(Err("got status 503".into())));
+        assert!(matches!(judge_response(b"-ERR bad 200 command", true), Some(Err(_))));
+    }
+}

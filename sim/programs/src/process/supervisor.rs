@@ -1,0 +1,369 @@
+//! Decides which commands run on a node during one boot: `init`, the program and its restarts,
+//! setup commands, drivers and final checks.
+//!
+//! It needs no [`Context`], so that it can run in the prelude and continue in the run. Each request
+//! to the tracer is preceded by [`Supervisor::take_inputs`] and followed by
+//! [`Supervisor::observe`].
+
+use super::deadline::Now;
+use super::job::{Job, MAX_OUTPUT, OutputLine, describe_exit};
+use super::launch;
+use super::readiness::Readiness;
+use super::task::{Failure, Task};
+use crate::config::{Program, Restart};
+use crate::host::{DEFAULT_COMMAND_TIMEOUT, Purpose, Run, Status};
+use squall::prelude::*;
+use squall_tracer::ipc::{ExitStatus, Input, JobId, Response};
+
+const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
+const RESTART_DELAY: Span = Span::secs(1);
+/// How often a node that waits for other nodes looks at their progress.
+const FAST_POLL: Span = Span::millis(50);
+/// How often the other nodes do so while any command is unfinished.
+const SLOW_POLL: Span = Span::secs(1);
+
+/// Something that the node must report.
+pub(super) enum Event {
+    /// The program printed a line.
+    Printed(OutputLine),
+    /// The command with this name printed a line, here without escape sequences.
+    CommandPrinted {
+        name: String,
+        text: String,
+    },
+    Note(String),
+    /// The program has exited, and its restart policy allows that.
+    Retired(String),
+    /// The program has exited, and the node must halt.
+    Exited {
+        status: ExitStatus,
+        was_ready: bool,
+    },
+    /// The program has violated `runs` without exiting.
+    Failed(Failure),
+    /// A driver or a final check has failed.
+    CommandFailed {
+        purpose: Purpose,
+        title: String,
+        failure: Failure,
+    },
+}
+
+enum Stage {
+    /// The kinds in `after` are not ready.
+    Waiting,
+    /// The command of `init` with this index is next, or is running as this task.
+    Initializing(usize, Option<Box<Task>>),
+    /// The program starts at this monotonic time.
+    Scheduled(u64),
+    Running,
+    /// The node has no program, or it has completed.
+    Idle,
+}
+
+pub(crate) struct Supervisor {
+    node: NodeId,
+    pub(super) config: Program,
+    has_stdin: bool,
+    stage: Stage,
+    /// The latest start of the program.
+    pub(super) job: Job,
+    /// Present from a start of the program until it is ready.
+    readiness: Option<Readiness>,
+    pub(super) is_ready: bool,
+    /// The node is about to halt, so nothing is started or judged any more.
+    is_halting: bool,
+    /// The running setup commands, drivers and final checks, with the indices of their assignments.
+    tasks: Vec<(usize, Task)>,
+    inputs: Vec<Input>,
+    /// Whether something has ended or become ready since the last call of `take_inputs`.
+    has_changed: bool,
+    pub(super) events: Vec<Event>,
+}
+
+impl Supervisor {
+    pub(crate) fn new(node: NodeId, config: Program) -> Supervisor {
+        Supervisor {
+            node,
+            config,
+            has_stdin: false,
+            stage: Stage::Waiting,
+            job: Job::new(JobId(0)),
+            readiness: None,
+            is_ready: false,
+            is_halting: false,
+            tasks: Vec::new(),
+            inputs: Vec::new(),
+            has_changed: false,
+            events: Vec::new(),
+        }
+    }
+
+    /// Returns the input that boots the node.
+    pub(crate) fn boot(&mut self, run: &Run, has_stdin: bool, seed: u64) -> Input {
+        self.has_stdin = has_stdin;
+        run.cluster().set_status(self.node, Status::Starting);
+        Input::Boot(Box::new(launch::boot(&self.config, self.node, run, seed)))
+    }
+
+    pub(super) fn is_running(&self) -> bool {
+        matches!(self.stage, Stage::Running)
+    }
+
+    /// Returns true if the node is on its way to being ready.
+    pub(super) fn is_starting(&self, run: &Run) -> bool {
+        let is_stuck = matches!(self.stage, Stage::Waiting) && run.cluster().is_stalled();
+        !self.is_ready && !self.is_halting && !is_stuck
+    }
+
+    /// Returns true if the program has exited or failed in the prelude.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.is_halting
+    }
+
+    pub(super) fn halt(&mut self, run: &Run) {
+        self.is_halting = true;
+        run.cluster().set_status(self.node, Status::Starting);
+    }
+
+    /// Returns the inputs that start what is due, and that stop what has failed.
+    pub(crate) fn take_inputs(&mut self, run: &Run, now: Now) -> Vec<Input> {
+        if !self.is_halting {
+            self.advance_stage(run, now);
+            if let Some(readiness) = &mut self.readiness {
+                readiness.probe(run, &self.config, now, &mut self.inputs);
+            }
+            self.start_assignments(run, now);
+        }
+        self.has_changed = false;
+        std::mem::take(&mut self.inputs)
+    }
+
+    /// Returns the lines that the program has completed.
+    pub(crate) fn assemble_lines(&mut self, response: &Response) -> Vec<OutputLine> {
+        self.job.assemble_lines(&response.output)
+    }
+
+    /// Keeps lines of the program until the node's first event.
+    pub(crate) fn defer_lines(&mut self, run: &Run, lines: &[OutputLine]) {
+        if let Some(line) = lines.last() {
+            run.set_last_line(self.node, &crate::preview::short(&line.text));
+        }
+        self.events.extend(lines.iter().cloned().map(Event::Printed));
+    }
+
+    /// Handles a response, in which the program has completed `lines`.
+    pub(crate) fn observe(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
+        if !self.is_halting {
+            self.observe_init(run, now, seen);
+            self.observe_assignments(run, now, seen);
+            self.observe_readiness(run, now, seen, lines);
+        }
+        if self.is_running() && self.job.exceeds_output_limit() {
+            self.fail(run, "ended", format!("prints more than {} MiB", MAX_OUTPUT >> 20));
+        } else if let Some(status) = self.job.exit_status(seen).filter(|_| self.is_running()) {
+            self.on_exit(run, now, status);
+        } else if !self.is_halting
+            && let Some(readiness) = &mut self.readiness
+            && readiness.deadline.poll_expired(now)
+        {
+            let problem = readiness.describe_timeout();
+            self.fail(run, "not-ready", problem);
+        }
+    }
+
+    /// Returns the monotonic time at which the next request is needed.
+    pub(crate) fn next_wake(&self, run: &Run, now: Now) -> Option<u64> {
+        if self.is_halting {
+            return None;
+        }
+        if self.has_changed || !self.inputs.is_empty() {
+            return Some(now.monotonic);
+        }
+        // Polls fall on multiples of their interval, so that other events do not postpone them.
+        let poll = |interval: Span| (now.monotonic + 1).next_multiple_of(interval.as_nanos());
+        let cluster = run.cluster();
+        let stage = match &self.stage {
+            Stage::Waiting if !cluster.is_stalled() => Some(poll(FAST_POLL)),
+            Stage::Initializing(_, Some(task)) => Some(task.deadline.at),
+            Stage::Scheduled(at) => Some(*at),
+            _ => None,
+        };
+        let mut wakes: Vec<u64> = stage.into_iter().collect();
+        wakes.extend(self.readiness.as_ref().map(Readiness::next_wake));
+        wakes.extend(self.tasks.iter().map(|(_, task)| task.deadline.at));
+        if cluster.has_work() {
+            wakes.push(poll(if cluster.is_waiting(self.node) { FAST_POLL } else { SLOW_POLL }));
+            wakes.extend(cluster.time_until_next(self.node).map(|span| now.after(span)));
+        }
+        wakes.into_iter().min()
+    }
+
+    fn spawn(&mut self, run: &Run, words: &[String], has_stdin: bool) -> JobId {
+        let mut command = launch::command(words, &self.config, self.node, &run.roster);
+        command.has_stdin = has_stdin;
+        let id = run.next_job_id();
+        self.inputs.push(Input::Spawn(id, Box::new(command)));
+        id
+    }
+
+    fn advance_stage(&mut self, run: &Run, now: Now) {
+        if matches!(self.stage, Stage::Waiting)
+            && run.cluster().admit(self.node, &self.config.after, &run.roster)
+        {
+            let is_done = self.config.init.is_empty() || run.machine(self.node).is_initialized();
+            self.stage = if is_done { Stage::Scheduled(0) } else { Stage::Initializing(0, None) };
+        }
+        match self.stage {
+            Stage::Initializing(index, None) => {
+                // Without a final sync, a power loss could undo commands that do not run again.
+                let words = self.config.init.get(index).cloned();
+                let id = self.spawn(run, &words.unwrap_or_else(|| vec!["sync".into()]), false);
+                let timeout = self.ready_within().unwrap_or(Span::ZERO);
+                let task = Task::new(id, now, timeout.max(DEFAULT_COMMAND_TIMEOUT));
+                self.stage = Stage::Initializing(index, Some(Box::new(task)));
+                run.cluster().record_progress();
+            }
+            Stage::Scheduled(at) if at <= now.monotonic => self.start_program(run, now),
+            _ => {}
+        }
+    }
+
+    fn ready_within(&self) -> Option<Span> {
+        self.config.ready.as_ref()?.within.map(Span::from)
+    }
+
+    fn start_program(&mut self, run: &Run, now: Now) {
+        let words = self.config.command.clone();
+        if words.is_empty() {
+            self.stage = Stage::Idle;
+        } else {
+            self.job = Job::new(self.spawn(run, &words, self.has_stdin));
+            self.stage = Stage::Running;
+        }
+        let Some(condition) = self.config.ready.clone() else { return self.set_ready(run, true) };
+        // A node that is not ready by then has taken no real part in the run.
+        let is_first = !run.machine(self.node).record_start() && !run.cluster().is_in_prelude();
+        let limit = if is_first { run.duration / 4 * 3 } else { DEFAULT_READY_TIMEOUT };
+        let timeout = self.ready_within().unwrap_or(DEFAULT_READY_TIMEOUT.min(limit));
+        // A program that keeps exiting before it is ready gets no new deadline.
+        self.readiness.get_or_insert_with(|| Readiness::new(self.node, condition, now, timeout));
+    }
+
+    fn set_ready(&mut self, run: &Run, is_ready: bool) {
+        self.is_ready = is_ready;
+        let mut cluster = run.cluster();
+        cluster.set_status(self.node, if is_ready { Status::Ready } else { Status::Starting });
+        self.has_changed |= cluster.has_work();
+        if is_ready {
+            self.readiness = None;
+        }
+    }
+
+    fn start_assignments(&mut self, run: &Run, now: Now) {
+        while self.is_ready {
+            let Some((index, timeout)) = run.cluster().start_next(self.node) else { return };
+            let words = run.cluster().assignment(index).words.clone();
+            let id = self.spawn(run, &words, false);
+            self.tasks.push((index, Task::new(id, now, timeout)));
+            let note = format!("starts {}", run.cluster().assignment(index).title);
+            self.events.push(Event::Note(note));
+        }
+    }
+
+    fn observe_init(&mut self, run: &Run, now: Now, response: &Response) {
+        let Stage::Initializing(index, Some(task)) = &mut self.stage else { return };
+        let print = |text| self.events.push(Event::CommandPrinted { name: "init".into(), text });
+        let (index, Some(result)) = (*index, task.observe(now, response, print)) else { return };
+        let words = self.config.init.get(index);
+        if let Err(failure) = result {
+            let program = words.and_then(|words| words.first()).map_or("sync", String::as_str);
+            let title = format!("init command {} ({program})", index + 1);
+            return self.abort(run, now, &title, &failure);
+        }
+        self.has_changed = true;
+        if words.is_some() {
+            self.stage = Stage::Initializing(index + 1, None);
+        } else {
+            run.machine(self.node).set_initialized();
+            self.stage = Stage::Scheduled(0);
+        }
+    }
+
+    fn observe_assignments(&mut self, run: &Run, now: Now, response: &Response) {
+        for (index, mut task) in std::mem::take(&mut self.tasks) {
+            let name = || run.cluster().assignment(index).name.clone();
+            let print = |text| self.events.push(Event::CommandPrinted { name: name(), text });
+            let Some(result) = task.observe(now, response, print) else {
+                self.tasks.push((index, task));
+                continue;
+            };
+            self.has_changed = true;
+            let mut cluster = run.cluster();
+            cluster.record_exit(index);
+            let assignment = cluster.assignment(index);
+            let (purpose, title) = (assignment.purpose, assignment.title.clone());
+            match result {
+                Ok(()) => self.events.push(Event::Note(format!("{title} succeeded"))),
+                Err(failure) if purpose == Purpose::Setup => {
+                    let title = format!("{title} ({})", assignment.words[0]);
+                    self.abort(run, now, &title, &failure);
+                }
+                Err(failure) => {
+                    self.inputs.push(Input::Terminate(task.id()));
+                    self.events.push(Event::CommandFailed { purpose, title, failure });
+                }
+            }
+        }
+    }
+
+    fn observe_readiness(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
+        let is_running = self.is_running();
+        let Some(readiness) = &mut self.readiness else { return };
+        let is_announced = self.config.ready.as_ref().is_some_and(|ready| ready.setup_complete)
+            && run.assertions.is_setup_complete(self.node);
+        let is_met = readiness.watch(now, seen, &self.job, lines)
+            | readiness.observe(now, seen, &mut self.inputs);
+        if (is_met || is_announced) && is_running {
+            self.set_ready(run, true);
+        } else if is_met {
+            // A probe has succeeded between two starts of the program.
+            readiness.discard_probe(now);
+        }
+    }
+
+    fn on_exit(&mut self, run: &Run, now: Now, status: &ExitStatus) {
+        self.events.extend(self.job.flush(|_| true).into_iter().map(Event::Printed));
+        let exit = describe_exit(status);
+        if self.is_halting || self.config.restart == Restart::Never {
+            self.events.push(Event::Exited { status: status.clone(), was_ready: self.is_ready });
+            self.stage = Stage::Idle;
+            self.halt(run);
+        } else if self.config.restart == Restart::OnFailure && *status == ExitStatus::Code(0) {
+            self.events.push(Event::Retired(exit));
+            self.stage = Stage::Idle;
+            self.set_ready(run, true);
+        } else {
+            self.events.push(Event::Retired(format!("{exit}; starts again in {RESTART_DELAY}")));
+            // The children that it leaves behind could keep its ports open.
+            self.inputs.push(Input::Terminate(self.job.id));
+            self.stage = Stage::Scheduled(now.after(RESTART_DELAY));
+            self.set_ready(run, false);
+        }
+    }
+
+    fn fail(&mut self, run: &Run, reason: &'static str, problem: String) {
+        self.events.push(Event::Failed(Failure { reason, problem }));
+        self.halt(run);
+    }
+
+    /// Ends the run with an error, because a command that prepares it has failed.
+    fn abort(&self, run: &Run, now: Now, title: &str, failure: &Failure) {
+        let hint = if now.fault_time > Span::ZERO && !run.has_prelude {
+            "; faults had struck by then, which `start = \"ready\"` prevents"
+        } else {
+            ""
+        };
+        run.abort(&format!("{title} on {} {}{hint}", run.roster.name(self.node), failure.problem));
+    }
+}

@@ -1,0 +1,66 @@
+//! A running command that is meant to exit, and is judged by its exit status.
+
+use super::deadline::{Deadline, Now};
+use super::job::{Job, MAX_OUTPUT, describe_exit};
+use super::log::Log;
+use crate::preview;
+use squall::prelude::Span;
+use squall_tracer::ipc::{ExitStatus, JobId, Response};
+use std::collections::BTreeMap;
+
+/// Why a command has failed.
+#[derive(Debug)]
+pub(super) struct Failure {
+    pub(super) reason: &'static str,
+    /// Continues a sentence about the command.
+    pub(super) problem: String,
+}
+
+pub(super) struct Task {
+    job: Job,
+    log: Log,
+    pub(super) deadline: Deadline,
+}
+
+impl Task {
+    pub(super) fn new(id: JobId, now: Now, timeout: Span) -> Task {
+        Task { job: Job::new(id), log: Log::default(), deadline: Deadline::new(now, timeout) }
+    }
+
+    pub(super) fn id(&self) -> JobId {
+        self.job.id
+    }
+
+    /// Passes the command's lines to `print`, and returns its result if it is over. After a
+    /// failure, its processes may still be running.
+    pub(super) fn observe(
+        &mut self,
+        now: Now,
+        response: &Response,
+        mut print: impl FnMut(String),
+    ) -> Option<Result<(), Failure>> {
+        let mut lines = self.job.assemble_lines(&response.output);
+        let status = self.job.exit_status(response);
+        let is_late = status.is_none() && self.deadline.poll_expired(now);
+        if status.is_some() || is_late {
+            lines.extend(self.job.flush(|_| true));
+        }
+        for line in lines {
+            let text = preview::without_escapes(&line.text).into_owned();
+            self.log.push(&text, now.monotonic, &BTreeMap::new());
+            print(text);
+        }
+        self.log.begin_event();
+        let (reason, problem) = match status {
+            _ if self.job.exceeds_output_limit() => {
+                ("failed", format!("prints more than {} MiB", MAX_OUTPUT >> 20))
+            }
+            Some(ExitStatus::Code(0)) => return Some(Ok(())),
+            Some(status) => ("failed", describe_exit(status)),
+            None if is_late => ("timeout", format!("did not end within {}", self.deadline.timeout)),
+            None => return None,
+        };
+        let problem = format!("{problem}; {}", self.log.describe_output(now.monotonic));
+        Some(Err(Failure { reason, problem }))
+    }
+}

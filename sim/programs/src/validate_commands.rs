@@ -1,0 +1,112 @@
+//! Checks the order in which programs start, and the commands that are meant to exit.
+
+use crate::config::{Config, Program, Restart, kind_of, select_nodes};
+use crate::placeholders;
+use crate::validate::{InvalidSetting, invalid};
+use squall::engine::scenario::{Roster, Scenario};
+use std::collections::BTreeSet;
+
+pub(crate) fn validate(
+    scenario: &Scenario,
+    config: &Config,
+    roster: &Roster,
+) -> Result<(), InvalidSetting> {
+    let mut used_kinds = BTreeSet::new();
+    for (key, index, on, words) in config.cluster_commands() {
+        let invalid =
+            |problem| invalid(&["config", key], format!("entry {}: {problem}", index + 1));
+        let Some(node) = select_nodes(on, roster).first().copied() else {
+            let nodes = roster.node_names().join(", ");
+            return invalid(format!("`{on}` is neither a kind with nodes nor one of {nodes}"));
+        };
+        used_kinds.insert(kind_of(node, roster));
+        check_words(words, roster).or_else(invalid)?;
+        if scenario.checks.wait_for_ready == Some(false) {
+            return invalid("the run cannot wait for it with `wait_for_ready = false`".to_string());
+        }
+    }
+    validate_names("drivers", config.drivers.iter().map(|driver| &driver.name))?;
+    validate_names("final_checks", config.final_checks.iter().map(|check| &check.name))?;
+    for (kind, program) in &config.programs {
+        let is_asked = scenario.cluster.clients > 0 && config.target_kind() == Some(kind);
+        let is_unused = program.init.is_empty() && !used_kinds.contains(kind.as_str());
+        if program.command.is_empty() && (is_asked || is_unused) {
+            let message = format!("`{kind}` has no `command`: which program does it run?");
+            return invalid(&["config", "programs", kind], message);
+        }
+        validate_startup(kind, program, roster)?;
+        validate_order(&mut vec![kind], config, &mut BTreeSet::new())?;
+    }
+    Ok(())
+}
+
+fn check_words(words: &[String], roster: &Roster) -> Result<(), String> {
+    if words.first().is_none_or(String::is_empty) {
+        return Err("the command names no program".to_string());
+    }
+    match words.iter().find_map(|word| placeholders::find_unknown_name(word, roster)) {
+        Some(name) => Err(format!("`{{ip.{name}}}` is the address of nobody in this cluster")),
+        None => Ok(()),
+    }
+}
+
+fn validate_names<'c>(
+    key: &str,
+    names: impl Iterator<Item = &'c String>,
+) -> Result<(), InvalidSetting> {
+    let mut seen = BTreeSet::new();
+    for name in names {
+        if name.is_empty() {
+            return invalid(&["config", key], "a `name` is empty");
+        }
+        if !seen.insert(name) {
+            return invalid(&["config", key], format!("two entries have the name `{name}`"));
+        }
+    }
+    Ok(())
+}
+
+fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<(), InvalidSetting> {
+    let invalid = |key: &str, message: String| invalid(&["config", "programs", kind, key], message);
+    for words in &program.init {
+        check_words(words, roster).or_else(|message| invalid("init", message))?;
+    }
+    if let Some(words) = program.ready.as_ref().and_then(|ready| ready.command.as_ref()) {
+        check_words(words, roster).or_else(|message| invalid("ready", message))?;
+    }
+    let needs_program = [
+        ("ready", program.ready.is_some()),
+        ("restart", program.restart != Restart::Never),
+        ("roles", !program.roles.is_empty()),
+        ("stop_timeout", program.stop_timeout.is_some()),
+    ];
+    match needs_program.iter().find(|(_, is_set)| *is_set && program.command.is_empty()) {
+        Some((key, _)) => invalid(key, format!("`{key}` needs a `command`, and `{kind}` has none")),
+        None => Ok(()),
+    }
+}
+
+/// Follows `after` from the last kind in `path`, and rejects a way back to its first kind.
+fn validate_order<'c>(
+    path: &mut Vec<&'c str>,
+    config: &'c Config,
+    visited: &mut BTreeSet<&'c str>,
+) -> Result<(), InvalidSetting> {
+    let kind = path[path.len() - 1];
+    let key = ["config", "programs", kind, "after"];
+    for next in &config.programs[kind].after {
+        if !config.programs.contains_key(next) {
+            let kinds = config.programs.keys().cloned().collect::<Vec<_>>().join(", ");
+            return invalid(&key, format!("`{next}` is not a kind; there are {kinds}"));
+        }
+        if next == path[0] {
+            return invalid(&key, format!("`after` has a cycle: {} -> {next}", path.join(" -> ")));
+        }
+        if visited.insert(next) {
+            path.push(next);
+            validate_order(path, config, visited)?;
+            path.pop();
+        }
+    }
+    Ok(())
+}
