@@ -4,12 +4,37 @@
 //! one.
 
 use super::Outcome;
-use crate::server::{Answer, Operation};
+use crate::server::{Answer, Message, Operation, Service};
 use serde_json::{Map, Value, json};
 use squall::models::{LockAnswer, LockOp, SetAnswer, SetOp};
-use squall::prelude::{KvAnswer, KvOp};
+use squall::prelude::{KvAnswer, KvOp, Model, Reply};
 
-pub(crate) fn request(id: u64, operation: &Operation) -> String {
+/// A model whose operations can be sent to client programs.
+pub(crate) trait LineModel: Model + Sized {
+    fn request(id: u64, operation: &Self::Operation) -> String;
+
+    /// Returns the result in the value of `ok`, or what was expected there.
+    fn decode(operation: &Self::Operation, ok: &Value) -> Result<Self::Answer, &'static str>;
+
+    /// Returns the message that carries a reply to its client.
+    fn message(reply: Reply<Self>) -> Message;
+}
+
+impl LineModel for Service {
+    fn request(id: u64, operation: &Operation) -> String {
+        request(id, operation)
+    }
+
+    fn decode(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
+        answer(operation, ok)
+    }
+
+    fn message(reply: Reply<Service>) -> Message {
+        Message::Answer(reply)
+    }
+}
+
+fn request(id: u64, operation: &Operation) -> String {
     let line = match *operation {
         Operation::Key(KvOp::Read { key }) => {
             json!({ "id": id, "op": "read", "key": key.to_string() })
@@ -40,10 +65,10 @@ pub(crate) fn request(id: u64, operation: &Operation) -> String {
 
 /// The classification of a line that a client program printed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Line {
+pub(crate) enum Line<A = Answer> {
     Log,
     /// The response to the pending operation with this id.
-    Response(u64, Outcome),
+    Response(u64, Outcome<A>),
     /// A response that belongs to no pending operation; this is what was expected.
     Stray(&'static str),
     /// Either a malformed response to this pending operation or, if a proper one comes with it,
@@ -55,7 +80,10 @@ const RESULTS: [&str; 3] = ["ok", "fail", "unknown"];
 const ONE_RESULT: &str = "exactly one of `ok`, `fail` and `unknown`";
 
 /// Classifies a printed line; `pending` finds an unanswered operation by its id.
-pub(crate) fn parse(line: &str, pending: impl Fn(u64) -> Option<Operation>) -> Line {
+pub(crate) fn parse<M: LineModel>(
+    line: &str,
+    pending: impl Fn(u64) -> Option<M::Operation>,
+) -> Line<M::Answer> {
     let Ok(Value::Object(fields)) = serde_json::from_str(line) else {
         return match apparent_id(line) {
             Some(id) if pending(id).is_some() => Line::Suspect(id, "one JSON object on a line"),
@@ -66,7 +94,9 @@ pub(crate) fn parse(line: &str, pending: impl Fn(u64) -> Option<Operation>) -> L
     let is_log_record = fields.contains_key("level") || fields.contains_key("op");
     let id = fields.get("id");
     match id.and_then(whole_number).and_then(|id| Some((id, pending(id)?))) {
-        Some((id, operation)) if results > 0 => Line::Response(id, outcome(&operation, &fields)),
+        Some((id, operation)) if results > 0 => {
+            Line::Response(id, outcome::<M>(&operation, &fields))
+        }
         Some((id, _)) if !is_log_record => Line::Suspect(id, ONE_RESULT),
         None if results > 0 && !is_log_record && (id.is_some() || results == fields.len()) => {
             Line::Stray("`id` to be the number of a request that has no response yet")
@@ -95,14 +125,17 @@ fn apparent_id(line: &str) -> Option<u64> {
 }
 
 /// Some languages print every number with decimals.
-fn whole_number(value: &Value) -> Option<u64> {
+pub(crate) fn whole_number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| {
         let number = value.as_f64()?;
         (number.fract() == 0.0 && (0.0..9e15).contains(&number)).then_some(number as u64)
     })
 }
 
-fn outcome(operation: &Operation, fields: &Map<String, Value>) -> Outcome {
+fn outcome<M: LineModel>(
+    operation: &M::Operation,
+    fields: &Map<String, Value>,
+) -> Outcome<M::Answer> {
     // Serializers print the unused fields of a struct as null.
     let is_set = |key: &str| fields.get(key).is_some_and(|value| !value.is_null());
     let has = |key: &str| {
@@ -110,7 +143,7 @@ fn outcome(operation: &Operation, fields: &Map<String, Value>) -> Outcome {
     };
     match RESULTS.map(has) {
         [true, ..] if !is_set("fail") && !is_set("unknown") => {
-            answer(operation, &fields["ok"]).map_or_else(Outcome::Malformed, Outcome::Done)
+            M::decode(operation, &fields["ok"]).map_or_else(Outcome::Malformed, Outcome::Done)
         }
         [false, true, false] if fields["fail"] != false => Outcome::Refused,
         [false, false, true] => Outcome::Unknown,
@@ -118,7 +151,14 @@ fn outcome(operation: &Operation, fields: &Map<String, Value>) -> Outcome {
     }
 }
 
-/// The answer in the value of `ok`, or what was expected there.
+/// Checks `ok` for an operation without a result.
+pub(crate) fn acknowledgement(ok: &Value) -> Result<(), &'static str> {
+    if *ok == false {
+        return Err("`ok` to be null, or `fail` if the operation did not take effect");
+    }
+    Ok(())
+}
+
 fn answer(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
     let boolean = || ok.as_bool().ok_or("`ok` to be true or false");
     Ok(match operation {
@@ -127,10 +167,14 @@ fn answer(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
             let value = whole_number(ok).ok_or("`ok` to be a whole number from 0, or null")?;
             Answer::Key(KvAnswer::Value(Some(value)))
         }
-        Operation::Key(KvOp::Write { .. }) | Operation::Set(SetOp::Add(_)) if *ok == false => {
-            return Err("`ok` to be null, or `fail` if the operation did not take effect");
+        Operation::Key(KvOp::Write { .. }) => {
+            acknowledgement(ok)?;
+            Answer::Key(KvAnswer::Written)
         }
-        Operation::Key(KvOp::Write { .. }) => Answer::Key(KvAnswer::Written),
+        Operation::Set(SetOp::Add(_)) => {
+            acknowledgement(ok)?;
+            Answer::Set(SetAnswer::Done)
+        }
         Operation::Key(KvOp::Cas { .. }) => Answer::Key(KvAnswer::Swapped(boolean()?)),
         Operation::Set(SetOp::Contains(_)) => Answer::Set(SetAnswer::Was(boolean()?)),
         Operation::Set(_) => Answer::Set(SetAnswer::Done),
@@ -152,7 +196,7 @@ mod tests {
     /// Parses a line while a read (id 1), a write (2) and a compare-and-set (3) are pending.
     fn parsed(line: &str) -> Line {
         let key = Key(0);
-        parse(line, |id| match id {
+        parse::<Service>(line, |id| match id {
             1 => Some(Operation::Key(KvOp::Read { key })),
             2 => Some(Operation::Key(KvOp::Write { key, value: 5 })),
             3 => Some(Operation::Key(KvOp::Cas { key, expected: 5, new: 6 })),

@@ -10,13 +10,15 @@ mod redis;
 use crate::config::Client;
 use crate::server::{Answer, Operation};
 
-pub(crate) use lines::{Line, is_incomplete, parse as parse_line, request as line_request};
+pub(crate) use lines::{
+    Line, LineModel, acknowledgement, is_incomplete, parse as parse_line, whole_number,
+};
 
 /// The meaning of a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Outcome {
+pub(crate) enum Outcome<A = Answer> {
     /// The operation succeeded with this result.
-    Done(Answer),
+    Done(A),
     /// The operation failed and will never take effect.
     Refused,
     /// The operation had no effect; another server may accept it.

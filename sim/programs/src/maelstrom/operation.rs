@@ -1,10 +1,10 @@
 //! The operations and results of all Maelstrom workloads.
 
+use crate::workloads::Pool;
 use serde::{Deserialize, Serialize};
 use squall::check_histories::{
     Kafka, KafkaAnswer, KafkaOp, KafkaStep, List, Single, TransactAnswer, TransactOp, TransactStep,
 };
-use squall::engine::stream::StreamKind;
 use squall::prelude::*;
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -153,7 +153,7 @@ impl Generate for Clients {
             "poll-all" => {
                 Operation::Log(KafkaOp(vec![KafkaStep::Assign(Vec::new()), KafkaStep::Poll]))
             }
-            // The keys depend on the run's earlier transactions; see `Pool::expand`.
+            // The keys depend on the run's earlier transactions; see `expand`.
             _ => Operation::Txn(TransactOp(vec![TransactStep::Write {
                 key: Key(source.below(u32::MAX)),
                 value: source.unique_value(),
@@ -162,48 +162,10 @@ impl Generate for Clients {
     }
 }
 
-/// The transaction keys shared by all clients. As in Maelstrom, a fixed number is active, and a key
-/// is retired after `max_writes` writes, which keeps lists short.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pool {
-    max_steps: u32,
-    max_writes: u32,
-    next_key: u32,
-    /// The active keys with their write counts.
-    active: Vec<(Key, u32)>,
-}
-
-impl Pool {
-    pub(super) fn new(keys: u32, max_steps: u32, max_writes: u32) -> Pool {
-        let active = (0..keys).map(|key| (Key(key), 0)).collect();
-        Pool { max_steps, max_writes, next_key: keys, active }
-    }
-
-    /// Turns a generated transaction into one on the active keys. The generated one is a single
-    /// write whose key is a random seed and whose value is unique. Other operations are unchanged.
-    pub(super) fn expand(&mut self, operation: Operation) -> Operation {
-        let Operation::Txn(TransactOp(steps)) = &operation else { return operation };
-        let [TransactStep::Write { key: Key(seed), value }] = steps[..] else { return operation };
-        let mut random = Stream::new(u64::from(seed), StreamKind::Workload, value);
-        let max_steps = u64::from(self.max_steps);
-        let steps = (0..=random.below(max_steps)).map(|step| {
-            let slot = random.below(self.active.len() as u64) as usize;
-            if random.below(2) == 0 {
-                return TransactStep::Read { key: self.active[slot].0 };
-            }
-            TransactStep::Write { key: self.key_for_write(slot), value: value * max_steps + step }
-        });
-        Operation::Txn(TransactOp(steps.collect()))
-    }
-
-    /// Returns the key in this slot, first replacing it if it has reached `max_writes`.
-    fn key_for_write(&mut self, slot: usize) -> Key {
-        let (key, writes) = &mut self.active[slot];
-        if *writes == self.max_writes {
-            (*key, *writes) = (Key(self.next_key), 0);
-            self.next_key += 1;
-        }
-        *writes += 1;
-        *key
-    }
+/// Turns a generated transaction into one on the active keys. The generated one is a single write
+/// whose key is a random seed and whose value is unique. Other operations are unchanged.
+pub(super) fn expand(operation: Operation, pool: &mut Pool) -> Operation {
+    let Operation::Txn(TransactOp(steps)) = &operation else { return operation };
+    let [TransactStep::Write { key: Key(seed), value }] = steps[..] else { return operation };
+    Operation::Txn(pool.transaction(seed, value))
 }

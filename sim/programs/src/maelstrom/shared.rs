@@ -1,9 +1,9 @@
 //! The state that the nodes, clients and checker of a Maelstrom run share.
 
 use super::Config;
-use super::operation::Pool;
 use super::rpc::Offsets;
 use super::service::Services;
+use crate::workloads::Pool;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;

@@ -47,12 +47,12 @@ impl Connections {
     ) -> Vec<Input> {
         let mut inputs = Vec::new();
         let Some(bytes) = self.client.encode(request.operation()) else {
-            respond(cx, &request, Outcome::Refused);
+            respond::<Service>(cx, &request, Outcome::Refused);
             return inputs;
         };
         let id = *self.ids.entry(request.process).or_insert_with(|| {
-            let id = connection_id(sender(&request), shared.next_connection_number());
-            let from = address_of(sender(&request));
+            let id = connection_id(sender::<Service>(&request), shared.next_connection_number());
+            let from = address_of(sender::<Service>(&request));
             inputs.push(Input::Client(id, ClientAction::Connect { from, port: self.port }));
             id
         });
@@ -94,7 +94,7 @@ impl Connections {
                 let outcome =
                     if connection.is_established { Outcome::Unknown } else { Outcome::Elsewhere };
                 for request in &connection.pending {
-                    respond(cx, request, outcome);
+                    respond::<Service>(cx, request, outcome);
                 }
                 self.open.remove(id);
                 self.ids.retain(|_, other| other != id);
@@ -115,14 +115,14 @@ impl Connection {
             && let Some((length, outcome)) = client.decode(&self.received, request.operation())
         {
             let response = &self.received[..length];
-            shared.errors.record(&process.name, outcome, response);
+            shared.errors.record(&process.name, &outcome, response);
             if let Outcome::Malformed(expected) = outcome {
                 let (operation, response) = (request.operation(), preview::describe(response));
                 process.reject_response(&format!(
                     "answered `{operation}` with `{response}`; expected {expected}"
                 ));
             }
-            respond(cx, request, outcome);
+            respond::<Service>(cx, request, outcome);
             self.received.drain(..length);
             self.pending.pop_front();
         }

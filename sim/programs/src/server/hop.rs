@@ -20,12 +20,10 @@ impl NetworkModel<Message> for DirectHop {
         _: [u32; 4],
         decision: DeliveryDecision<Message>,
     ) -> DeliveryDecision<Message> {
-        match envelope.message {
-            Message::Ask(_) | Message::Answer(_) => {
-                DeliveryDecision { arrival: Ok(0), copy: None, replace: None }
-            }
-            Message::Said(_) | Message::Packet(_) => decision,
+        if envelope.message.has_packets() {
+            return decision;
         }
+        DeliveryDecision { arrival: Ok(0), copy: None, replace: None }
     }
 }
 

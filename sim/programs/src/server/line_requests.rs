@@ -2,30 +2,56 @@
 
 use super::responses::respond;
 use super::{Program, Service, Shared};
-use crate::client::{Line, Outcome, is_incomplete, line_request, parse_line};
+use crate::client::{Line, LineModel, Outcome, is_incomplete, parse_line};
 use crate::preview;
 use crate::process::{OutputLine, Process};
+use crate::workloads::Operations;
 use squall::prelude::{Context, Request};
 use std::collections::BTreeMap;
 
+/// A run uses one of the two models, according to `config.workload`.
 #[derive(Default)]
 pub(super) struct LineRequests {
-    /// Requests without a response, by id. A client may have several.
-    pending: BTreeMap<u64, Request<Service>>,
-    last_id: u64,
+    pub(super) service: Requests<Service>,
+    pub(super) workload: Requests<Operations>,
 }
 
 impl LineRequests {
+    /// Sends the responses among `lines` to their clients, and leaves only the lines of the log.
+    pub(super) fn deliver_responses(
+        &mut self,
+        cx: &mut Context<'_, Program>,
+        lines: &mut Vec<OutputLine>,
+        process: &mut Process,
+        shared: &Shared,
+    ) {
+        self.service.deliver_responses(cx, lines, process, shared);
+        self.workload.deliver_responses(cx, lines, process, shared);
+    }
+}
+
+pub(super) struct Requests<M: LineModel> {
+    /// Requests without a response, by id. A client may have several.
+    pending: BTreeMap<u64, Request<M>>,
+    last_id: u64,
+}
+
+impl<M: LineModel> Default for Requests<M> {
+    fn default() -> Self {
+        Requests { pending: BTreeMap::new(), last_id: 0 }
+    }
+}
+
+impl<M: LineModel> Requests<M> {
     /// Registers a request and returns its line.
-    pub(super) fn add(&mut self, request: Request<Service>) -> String {
+    pub(super) fn add(&mut self, request: Request<M>) -> String {
         self.last_id += 1;
-        let line = line_request(self.last_id, request.operation());
+        let line = M::request(self.last_id, request.operation());
         self.pending.insert(self.last_id, request);
         line
     }
 
-    /// Sends the responses among `lines` to their clients, and leaves only the lines of the log.
-    pub(super) fn deliver_responses(
+    fn deliver_responses(
         &mut self,
         cx: &mut Context<'_, Program>,
         lines: &mut Vec<OutputLine>,
@@ -41,8 +67,8 @@ impl LineRequests {
         }
         let mut suspects = Vec::new();
         lines.retain(|OutputLine { text, .. }| {
-            let operation = |id| self.pending.get(&id).map(|request| *request.operation());
-            match parse_line(text, operation) {
+            let operation = |id| self.pending.get(&id).map(|request| request.operation().clone());
+            match parse_line::<M>(text, operation) {
                 Line::Log => return true,
                 Line::Suspect(id, expected) => {
                     suspects.push((id, text.clone(), expected));
@@ -52,9 +78,9 @@ impl LineRequests {
                     self.reject(id, text, expected, process);
                 }
                 Line::Response(id, outcome) => {
-                    shared.errors.record(&process.name, outcome, text.as_bytes());
+                    shared.errors.record(&process.name, &outcome, text.as_bytes());
                     let request = self.pending.remove(&id).expect("the parser found it pending");
-                    respond(cx, &request, outcome);
+                    respond::<M>(cx, &request, outcome);
                 }
                 Line::Stray(expected) => {
                     let text = preview::short(text);
@@ -72,7 +98,7 @@ impl LineRequests {
     /// Reports `line` as a malformed response, if the request with this id is still pending.
     fn reject(&self, id: u64, line: &str, expected: &str, process: &Process) {
         let Some(request) = self.pending.get(&id) else { return };
-        let (request, line) = (line_request(id, request.operation()), preview::short(line));
+        let (request, line) = (M::request(id, request.operation()), preview::short(line));
         process
             .reject_response(&format!("answered `{request}` with `{line}`; expected {expected}"));
     }

@@ -1,6 +1,6 @@
 //! What a scenario can require its programs to reach, with `checks.sometimes`.
 
-use super::Programs;
+use super::Program;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
@@ -9,7 +9,9 @@ const LEADING: [&str; 5] = ["active", "coordinator", "leader", "master", "primar
 /// The roles of nodes that copy another node, which need not have announced a role of its own.
 const COPYING: [&str; 2] = ["backup", "replica"];
 
-pub(super) fn with_milestones(properties: Properties<Programs>) -> Properties<Programs> {
+pub(super) fn with_milestones<P: Protocol<Node = Program>>(
+    properties: Properties<P>,
+) -> Properties<P> {
     let mut roles = Roles::default();
     properties
         .sometimes("restart", "a program was restarted and became ready again", |world, moment| {

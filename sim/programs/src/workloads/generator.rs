@@ -1,0 +1,152 @@
+//! Generates the workloads' operations, final reads and recovery probes.
+
+use super::model::{ACCOUNTS, Answer, Operation, Operations};
+use super::{Pool, Workload};
+use squall::check_histories::{
+    BankOp, ContainerOp, CounterOp, GrowingSetOp, ListAppend, LogOp, NextId, Queue, RegisterTxn,
+    TransactOp, TransactStep,
+};
+use squall::prelude::*;
+use std::cell::RefCell;
+
+/// The steps of a transaction.
+const MAX_STEPS: u32 = 4;
+const MAX_WRITES_PER_KEY: u32 = 16;
+/// The largest transfer, and the largest addition to the counter.
+const MAX_AMOUNT: u32 = 5;
+
+impl Generate for Operations {
+    /// These match the first kinds of `Service`, from which sweeps take the names in their reports.
+    const KINDS: &'static [Kind] =
+        &[Kind { name: "read", weight: 50 }, Kind { name: "write", weight: 50 }];
+    const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
+
+    /// The workload is not known here, so this returns a draft for [`Generator::complete`]: a
+    /// single step whose key is a random seed.
+    fn generate(kind: usize, source: &mut OperationSource<'_>) -> Operation {
+        let key = Key(source.below(u32::MAX));
+        let step = match kind {
+            0 => TransactStep::Read { key },
+            _ => TransactStep::Write { key, value: source.unique_value() },
+        };
+        Operation::Registers(TransactOp(vec![step]))
+    }
+
+    fn final_reads(operation: &Operation) -> Vec<Operation> {
+        match operation {
+            Operation::Lists(steps) => {
+                ListAppend::final_reads(steps).into_iter().map(Operation::Lists).collect()
+            }
+            Operation::Registers(steps) => {
+                RegisterTxn::final_reads(steps).into_iter().map(Operation::Registers).collect()
+            }
+            _ if !operation.writes() => Vec::new(),
+            Operation::Bank(_) => vec![Operation::Bank(BankOp::Balances)],
+            Operation::Queue(_) => vec![Operation::Queue(ContainerOp::Take)],
+            Operation::Log(_) => vec![Operation::Log(LogOp::Read(0))],
+            Operation::Set(_) => vec![Operation::Set(GrowingSetOp::Read)],
+            Operation::Counter(_) => vec![Operation::Counter(CounterOp::Read)],
+            Operation::Ids(_) => Vec::new(),
+        }
+    }
+
+    fn repeats_final_read(answer: &Answer) -> bool {
+        matches!(answer, Answer::Queue(answer) if Queue::repeats_final_read(answer))
+    }
+}
+
+/// Turns drafts into the operations of one workload.
+pub(crate) struct Generator {
+    workload: Workload,
+    pool: RefCell<Pool>,
+}
+
+impl Generator {
+    pub(crate) fn new(workload: Workload, keys: u32) -> Generator {
+        let pool = Pool::new(keys.max(1), MAX_STEPS, MAX_WRITES_PER_KEY);
+        Generator { workload, pool: RefCell::new(pool) }
+    }
+
+    pub(super) fn complete(&self, draft: Operation) -> Operation {
+        let Operation::Registers(TransactOp(steps)) = &draft else { return draft };
+        match steps[..] {
+            [TransactStep::Read { key: Key(seed) }] => self.read(seed),
+            [TransactStep::Write { key: Key(seed), value }] => self.write(seed, value),
+            _ => draft,
+        }
+    }
+
+    fn read(&self, seed: u32) -> Operation {
+        let transaction = || self.pool.borrow().read_only_transaction(seed);
+        match self.workload {
+            Workload::ListAppend => Operation::Lists(transaction()),
+            Workload::RwRegister => Operation::Registers(transaction()),
+            Workload::Bank => Operation::Bank(BankOp::Balances),
+            Workload::Queue => Operation::Queue(ContainerOp::Take),
+            Workload::Log => Operation::Log(LogOp::Read(0)),
+            Workload::Set => Operation::Set(GrowingSetOp::Read),
+            Workload::Counter => Operation::Counter(CounterOp::Read),
+            Workload::UniqueIds => Operation::Ids(NextId),
+        }
+    }
+
+    fn write(&self, seed: u32, value: u64) -> Operation {
+        let transaction = || self.pool.borrow_mut().transaction(seed, value);
+        let (amount, seed) = (seed % MAX_AMOUNT + 1, seed / MAX_AMOUNT);
+        match self.workload {
+            Workload::ListAppend => Operation::Lists(transaction()),
+            Workload::RwRegister => Operation::Registers(transaction()),
+            Workload::Bank => {
+                let from = seed % ACCOUNTS;
+                let to = (from + 1 + seed / ACCOUNTS % (ACCOUNTS - 1)) % ACCOUNTS;
+                Operation::Bank(BankOp::Transfer { from, to, amount: amount.into() })
+            }
+            Workload::Queue => Operation::Queue(ContainerOp::Put(value)),
+            Workload::Log => Operation::Log(LogOp::Append(value)),
+            Workload::Set => Operation::Set(GrowingSetOp::Add(value)),
+            Workload::Counter => Operation::Counter(CounterOp::Add(amount.into())),
+            Workload::UniqueIds => Operation::Ids(NextId),
+        }
+    }
+}
+
+impl Operation {
+    /// Whether the operation is of the kind `write`. A dequeue is the queue's `read`.
+    pub(super) fn writes(&self) -> bool {
+        match self {
+            Operation::Lists(steps) | Operation::Registers(steps) => first_write(steps).is_some(),
+            Operation::Bank(operation) => *operation != BankOp::Balances,
+            Operation::Queue(operation) => *operation != ContainerOp::Take,
+            Operation::Log(operation) => matches!(operation, LogOp::Append(_)),
+            Operation::Set(operation) => *operation != GrowingSetOp::Read,
+            Operation::Counter(operation) => *operation != CounterOp::Read,
+            Operation::Ids(_) => true,
+        }
+    }
+
+    /// The group of operations of which one has to succeed after the faults.
+    pub(super) fn class(&self) -> &'static str {
+        if self.writes() { "write" } else { "read" }
+    }
+
+    /// An operation of the same class; `value` is one that nothing else writes.
+    pub(super) fn probe(&self, _client: u32, value: u64) -> Operation {
+        let rewrite = |steps: &TransactOp| match first_write(steps) {
+            Some(key) => TransactOp(vec![TransactStep::Write { key, value }]),
+            None => steps.clone(),
+        };
+        match self {
+            Operation::Lists(steps) => Operation::Lists(rewrite(steps)),
+            Operation::Registers(steps) => Operation::Registers(rewrite(steps)),
+            Operation::Queue(ContainerOp::Put(_)) => Operation::Queue(ContainerOp::Put(value)),
+            Operation::Log(LogOp::Append(_)) => Operation::Log(LogOp::Append(value)),
+            Operation::Set(GrowingSetOp::Add(_)) => Operation::Set(GrowingSetOp::Add(value)),
+            _ => self.clone(),
+        }
+    }
+}
+
+fn first_write(TransactOp(steps): &TransactOp) -> Option<Key> {
+    steps.iter().find(|step| matches!(step, TransactStep::Write { .. })).map(|step| step.key())
+}

@@ -1,0 +1,217 @@
+//! The sum of the workloads' models, which forwards each call to the operation's own model.
+
+use serde::{Deserialize, Serialize};
+use squall::check_histories::format::Datum;
+use squall::check_histories::txn::TxnOp;
+use squall::check_histories::{
+    Bank, Counter, GrowingSet, Growth, ListAppend, Log, Model, NextId, Queue, RegisterTxn,
+    RemovalOrder, Transfer,
+};
+use std::fmt::{self, Debug, Display};
+
+/// With these numbers, an exported history fits the model `bank-8x10` of `squall check`.
+pub(super) const ACCOUNTS: u32 = 8;
+pub(super) const INITIAL_BALANCE: u64 = 10;
+
+type Accounts = Bank<ACCOUNTS, INITIAL_BALANCE>;
+
+/// Ids of any JSON type. It accepts every result, because `judge.rs` finds duplicates without a
+/// search.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Ids;
+
+impl Model for Ids {
+    type Operation = NextId;
+    type Answer = String;
+    type State = ();
+
+    fn initial() {}
+
+    fn step((): &(), _: &NextId, _: Option<&String>) -> Option<()> {
+        Some(())
+    }
+}
+
+/// A model that is part of the sum.
+trait Member: Model {
+    fn answer(answer: &Answer) -> Option<&Self::Answer>;
+    fn state(state: &State) -> &Self::State;
+    fn into_state(state: Self::State) -> State;
+}
+
+macro_rules! sum_of_models {
+    ($($variant:ident, $field:ident: $model:ty;)*) => {
+        #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub(crate) enum Operation {
+            $($variant(<$model as Model>::Operation),)*
+        }
+
+        #[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub(crate) enum Answer {
+            $($variant(<$model as Model>::Answer),)*
+        }
+
+        /// Each model is a partition, so at most one field differs from its initial value.
+        #[derive(Clone, Debug, PartialEq, Eq, Hash)]
+        pub(crate) struct State {
+            $($field: <$model as Model>::State,)*
+        }
+
+        enum Partition {
+            $($variant,)*
+        }
+
+        impl State {
+            fn initial() -> State {
+                State { $($field: <$model>::initial(),)* }
+            }
+
+            fn weight(&self) -> u64 {
+                [$(<$model>::weight(&self.$field),)*].iter().sum()
+            }
+        }
+
+        impl Operation {
+            fn partition(&self) -> Partition {
+                match self {
+                    $(Operation::$variant(_) => Partition::$variant,)*
+                }
+            }
+        }
+
+        impl Display for Operation {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    $(Operation::$variant(operation) => Display::fmt(operation, f),)*
+                }
+            }
+        }
+
+        impl Display for Answer {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    $(Answer::$variant(answer) => Display::fmt(answer, f),)*
+                }
+            }
+        }
+
+        $(impl Member for $model {
+            fn answer(answer: &Answer) -> Option<&Self::Answer> {
+                if let Answer::$variant(answer) = answer { Some(answer) } else { None }
+            }
+
+            fn state(state: &State) -> &Self::State {
+                &state.$field
+            }
+
+            fn into_state(state: Self::State) -> State {
+                State { $field: state, ..State::initial() }
+            }
+        })*
+
+        /// Evaluates `$body` with `$member` as the operation's model and `$inner` as its content.
+        macro_rules! forward {
+            ($operation:expr, |$member:ident, $inner:ident| $body:expr) => {
+                match $operation {
+                    $(Operation::$variant($inner) => {
+                        type $member = $model;
+                        $body
+                    })*
+                }
+            };
+        }
+    };
+}
+
+sum_of_models! {
+    Lists, lists: ListAppend;
+    Registers, registers: RegisterTxn;
+    Bank, bank: Accounts;
+    Queue, queue: Queue;
+    Log, log: Log;
+    Set, set: GrowingSet;
+    Counter, counter: Counter;
+    Ids, ids: Ids;
+}
+
+// Traces print operations with `Debug`, so it is as compact as `Display`.
+impl Debug for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Display::fmt(self, f)
+    }
+}
+
+impl Debug for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Display::fmt(self, f)
+    }
+}
+
+/// The model of all workloads.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Operations;
+
+fn inner_answer<M: Member>(answer: &Answer) -> &M::Answer {
+    M::answer(answer).expect("a response is decoded for its operation")
+}
+
+impl Model for Operations {
+    type Operation = Operation;
+    type Answer = Answer;
+    type State = State;
+
+    // These are true of some workloads. `settings.rs` rejects the checks that do not apply.
+    const HOLDS_VALUES: bool = true;
+    const SHELF: Option<RemovalOrder> = Queue::SHELF;
+    const TRANSACTIONS: bool = true;
+
+    fn initial() -> State {
+        State::initial()
+    }
+
+    fn step(state: &State, operation: &Operation, answer: Option<&Answer>) -> Option<State> {
+        forward!(operation, |M, inner| {
+            M::step(M::state(state), inner, answer.map(inner_answer::<M>)).map(M::into_state)
+        })
+    }
+
+    fn refusal(state: &State, operation: &Operation, answer: &Answer) -> Option<String> {
+        forward!(operation, |M, inner| M::refusal(M::state(state), inner, M::answer(answer)?))
+    }
+
+    fn weight(state: &State) -> u64 {
+        state.weight() + size_of::<State>() as u64 / 100
+    }
+
+    fn partition(operation: &Operation) -> u64 {
+        operation.partition() as u64
+    }
+
+    fn read_only(operation: &Operation, answer: &Answer) -> bool {
+        forward!(operation, |M, inner| M::read_only(inner, inner_answer::<M>(answer)))
+    }
+
+    fn transfer(operation: &Operation, answer: Option<&Answer>) -> Option<Transfer> {
+        forward!(operation, |M, inner| M::transfer(inner, answer.map(inner_answer::<M>)))
+    }
+
+    fn growth<'o>(operation: &'o Operation, answer: Option<&'o Answer>) -> Option<Growth<'o>> {
+        forward!(operation, |M, inner| M::growth(inner, answer.map(inner_answer::<M>)))
+    }
+
+    fn grows(operation: &Operation) -> bool {
+        forward!(operation, |M, inner| M::grows(inner))
+    }
+
+    fn feasible(state: &State, operation: &Operation, answer: &Answer) -> bool {
+        forward!(operation, |M, inner| {
+            M::feasible(M::state(state), inner, inner_answer::<M>(answer))
+        })
+    }
+
+    fn transaction(operation: &Operation, answer: Option<&Answer>) -> Vec<TxnOp<Datum>> {
+        forward!(operation, |M, inner| M::transaction(inner, answer.map(inner_answer::<M>)))
+    }
+}

@@ -1,0 +1,80 @@
+//! The `programs` protocol with the model of the workloads in place of the default one.
+
+use super::judge;
+use super::model::{Operation, Operations};
+use crate::config::Config;
+use crate::process::Timer;
+use crate::server::{
+    Message, Program, Programs, ServerProtocol, Shared, declared_properties, target_node,
+};
+use crate::subject::ProgramSubject;
+use squall::engine::processes::Processes;
+use squall::engine::subject::{ProtocolSubject, Subject};
+use squall::prelude::*;
+
+#[derive(Debug)]
+struct Workloads;
+
+/// The subject to which that of `programs` forwards scenarios with `config.workload`.
+pub(crate) const SUBJECT: &dyn Subject = &ProgramSubject::<Workloads>(ProtocolSubject::new());
+
+impl Protocol for Workloads {
+    const NAME: &'static str = Programs::NAME;
+    const KINDS_FREE: bool = Programs::KINDS_FREE;
+    const ROLES: &'static [&'static str] = Programs::ROLES;
+    const LINKS: Links = Programs::LINKS;
+    const PROCESSES: Option<Processes<Self>> = Some(
+        Processes::<Self>::new(Program::is_starting, || Timer::Wake)
+            .with_probes(Operation::class, Operation::probe),
+    );
+
+    type Config = Config;
+    type Node = Program;
+    type Model = Operations;
+
+    fn node(config: &Config, boot: Boot) -> Program {
+        Programs::node(config, boot)
+    }
+
+    fn ask(request: Request<Operations>, cluster: &Cluster<'_>) -> (NodeId, Message) {
+        Self::ask_with(&Config::default(), request, cluster)
+    }
+
+    fn ask_with(
+        config: &Config,
+        request: Request<Operations>,
+        cluster: &Cluster<'_>,
+    ) -> (NodeId, Message) {
+        let to = target_node(config, request.process.client, cluster);
+        (to, Message::from_workload_request(request))
+    }
+
+    fn answer(message: Message) -> Option<Reply<Operations>> {
+        message.into_workload_reply()
+    }
+
+    fn check_config(config: &Config) -> Result<(), ConfigError> {
+        Programs::check_config(config)
+    }
+
+    fn configured_roles(config: &Config) -> Vec<&'static str> {
+        Programs::configured_roles(config)
+    }
+
+    fn properties(_: &Config) -> Properties<Workloads> {
+        declared_properties()
+    }
+}
+
+impl ServerProtocol for Workloads {
+    fn complete_draft(shared: &Shared, draft: Operation) -> Operation {
+        shared.generator.as_ref().expect("the plan has a workload").complete(draft)
+    }
+
+    fn with_history_checks(properties: Properties<Workloads>) -> Properties<Workloads> {
+        let about = "something was read, and balances, dequeued values and ids are as they must be";
+        properties.check_history("workload", about, |run, _| {
+            judge::check(run.config.workload.expect("the plan has a workload"), run.history)
+        })
+    }
+}

@@ -1,0 +1,99 @@
+//! Validates and completes the settings of a scenario with `config.workload`.
+
+use super::Workload;
+use crate::config::{Client, Config};
+use crate::validate::{InvalidSetting, invalid};
+use squall::check_histories::txn::Level;
+use squall::engine::scenario::Scenario;
+use squall::engine::scenario::tables::{Consistency, Isolation, Phase, TimeLimit};
+use std::collections::BTreeMap;
+
+/// The name of the phase from which the engine requires reads to have converged.
+const SETTLED: &str = "settled";
+
+impl Workload {
+    /// The consistency models that apply, starting with the default.
+    fn consistencies(self) -> &'static [Consistency] {
+        use Consistency::{Convergent, Linearizable, None, Sequential};
+        match self {
+            Workload::ListAppend | Workload::RwRegister | Workload::Bank => {
+                &[None, Linearizable, Sequential]
+            }
+            Workload::Queue | Workload::Log => &[Linearizable, Sequential, None],
+            Workload::Set | Workload::Counter => &[Linearizable, Sequential, Convergent, None],
+            Workload::UniqueIds => &[None],
+        }
+    }
+
+    fn default_mix(self) -> &'static [(&'static str, u32)] {
+        match self {
+            Workload::Queue | Workload::Counter | Workload::Bank => &[("read", 1), ("write", 1)],
+            Workload::UniqueIds => &[("write", 1)],
+            _ => &[("read", 1), ("write", 4)],
+        }
+    }
+}
+
+pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    let Some(workload) = config.workload else { return Ok(()) };
+    if config.client != Client::Lines {
+        return invalid(&["config", "workload"], "`config.workload` needs `client = \"lines\"`");
+    }
+    if scenario.cluster.clients == 0 {
+        return invalid(&["config", "workload"], "`config.workload` needs `cluster.clients`");
+    }
+    let supported = workload.consistencies();
+    if let Some(consistency) = scenario.checks.consistency
+        && !supported.contains(&consistency)
+    {
+        let names: Vec<&str> = supported.iter().map(|supported| supported.name()).collect();
+        let (name, names) = (consistency.name(), names.join(", "));
+        let message = format!("`{name}` does not apply to `{workload}`; use one of {names}");
+        return invalid(&["checks", "consistency"], message);
+    }
+    if matches!(scenario.checks.isolation, Some(Isolation::At(_))) && !workload.has_transactions() {
+        let message =
+            format!("`isolation` applies to `list-append` and `rw-register`, not to `{workload}`");
+        return invalid(&["checks", "isolation"], message);
+    }
+    let phases = scenario.workload.phases.iter().map(|phase| &phase.mix);
+    let mut mixes = phases.chain([&scenario.workload.mix]);
+    if workload == Workload::UniqueIds && mixes.any(|mix| mix.get("read") > Some(&0)) {
+        return invalid(&["workload", "mix"], "`unique-ids` has no `read`, only `write`");
+    }
+    Ok(())
+}
+
+/// Makes the checks explicit, because reports take missing ones from the default model.
+pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
+    let checks = &mut scenario.checks;
+    let consistency = *checks.consistency.get_or_insert(workload.consistencies()[0]);
+    if workload.has_transactions() && consistency == Consistency::None {
+        checks.isolation.get_or_insert(Isolation::At(Level::Serializable));
+    }
+    if workload != Workload::UniqueIds {
+        checks.final_reads.get_or_insert(TimeLimit::On);
+    }
+    if scenario.workload.mix.is_empty() {
+        let mix = workload.default_mix().iter();
+        scenario.workload.mix = mix.map(|(name, weight)| (name.to_string(), *weight)).collect();
+    }
+    if consistency == Consistency::Convergent {
+        add_read_only_phases(scenario);
+    }
+}
+
+/// Makes the second half of the calm read-only. The planner would do so with the reads of the
+/// default model, which these workloads do not have.
+fn add_read_only_phases(scenario: &mut Scenario) {
+    let phases = &mut scenario.workload.phases;
+    if phases.iter().any(|phase| phase.name == SETTLED) {
+        return;
+    }
+    let lasts = scenario.scenario.calm / 4;
+    let start = scenario.scenario.duration.saturating_sub(lasts + lasts);
+    for (name, at) in [("settling", start), (SETTLED, start + lasts)] {
+        let mix = BTreeMap::from([("read".to_string(), 1)]);
+        phases.push(Phase { name: name.to_string(), at, lasts, arrivals: None, mix });
+    }
+}
