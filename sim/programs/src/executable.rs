@@ -50,6 +50,7 @@ pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String
 }
 
 /// Returns the file on the user's `PATH` for a program that the system directories lack.
+#[expect(clippy::disallowed_methods, reason = "the result goes into the plan, before any run")]
 fn locate_on_user_path(program: &str) -> Option<PathBuf> {
     if locate(program).is_some() {
         return None;
