@@ -88,6 +88,7 @@ fn violation_to_json(run: &FinishedRun) -> Value {
         "reason": violation.reason,
         "signature": violation.signature(),
         "sentence": violation.sentence,
+        "cause": run.report.outcome.cause,
         "event": violation.event,
         "at_ns": violation.at.as_nanos(),
         "witnesses": violation.witnesses,

@@ -156,10 +156,20 @@ impl Reader for CausalHistoryReader {
     }
 }
 
+/// Returns true if a view is that of a real program.
+pub(crate) fn is_program(view: &View) -> bool {
+    view.fields().any(|(name, _)| name == "prints")
+}
+
 pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
     let before: BTreeMap<&str, &str> = old.fields().collect();
     // Skip fields that hold program output, since the event's own text already includes it.
-    let is_output = |name: &str| name.starts_with("print") || name == "said so far";
+    let is_program = is_program(old);
+    let is_output = |name: &str| {
+        name.starts_with("print")
+            || name == "said so far"
+            || is_program && matches!(name, "connections" | "clients" | "hash of sent bytes")
+    };
     let changed =
         new.fields().filter(|(name, value)| before.get(name) != Some(value) && !is_output(name));
     let change = |(field, after): (&str, &str)| ViewChange {

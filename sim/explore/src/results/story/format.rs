@@ -77,6 +77,9 @@ impl Story {
     }
 }
 
+/// The log target of the lines that real programs print.
+const PROGRAM_OUTPUT: &str = "stdio";
+
 fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
     let event = index.get(id);
     let mut consequences: Vec<String> = Vec::new();
@@ -92,6 +95,9 @@ fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
     let mut text: Vec<&str> =
         event.text.split(" · ").chain(event.notes.iter().map(String::as_str)).collect();
     text.dedup();
+    if event.logs.iter().any(|record| record.target == PROGRAM_OUTPUT) {
+        text.retain(|part| !part.starts_with("prints "));
+    }
     StoryLine {
         id,
         at: event.at,
@@ -111,8 +117,10 @@ pub(super) fn format_remarks(index: &EventIndex<'_>, id: EventId) -> Vec<String>
 }
 
 fn latest_logs(event: &BufferedEvent) -> Vec<String> {
-    let mut logs: Vec<String> =
-        event.logs.iter().rev().take(DETAILS_MAX).rev().map(ToString::to_string).collect();
+    let format = |record: &squall_engine::logs::LogRecord| {
+        if record.target == PROGRAM_OUTPUT { record.message.clone() } else { record.to_string() }
+    };
+    let mut logs: Vec<String> = event.logs.iter().rev().take(DETAILS_MAX).rev().map(format).collect();
     if event.logs.len() > logs.len() {
         logs.insert(0, format!("({} earlier log records)", event.logs.len() - logs.len()));
     }

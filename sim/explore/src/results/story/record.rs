@@ -5,7 +5,7 @@ use super::format_event_location;
 use super::index::EventIndex;
 use super::roles::{NodeRole, format_roles};
 use super::select::{Selection, Selector};
-use crate::results::causal_history::{ViewChange, diff_views};
+use crate::results::causal_history::{ViewChange, diff_views, is_program};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::logs::LogRecord;
@@ -54,6 +54,8 @@ pub(super) struct BufferedEvent {
     pub(super) role_change: Option<NodeRole>,
     pub(super) changes: Vec<ViewChange>,
     pub(super) logs: Vec<LogRecord>,
+    /// Whether a real program only woke up or got an acknowledgement.
+    pub(super) is_idle: bool,
 }
 
 impl BufferedEvent {
@@ -201,6 +203,8 @@ impl Reader for StoryBuilder {
             role_change: None,
             changes: Vec::new(),
             logs: state.logs(event.id),
+            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges"))
+                && self.views.values().next().is_some_and(is_program),
         };
         let note = (event.kind == EventKind::Effect && !is_routine_effect(&buffered.text))
             .then(|| buffered.text.clone());

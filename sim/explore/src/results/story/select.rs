@@ -158,6 +158,9 @@ impl<'a, 'b> Selector<'a, 'b> {
             let limit = rank.length_limit(self.is_detailed);
             let limit = if *rank <= Rank::Telling { limit.max(least) } else { limit };
             let event = self.index.get(*id);
+            if event.is_idle {
+                continue;
+            }
             // One line stands for all repetitions of a timer or loss that changes nothing.
             let copies_max = match event.kind {
                 EventKind::Timer | EventKind::Lost { .. } if !event.changes_state() => 1,
