@@ -120,7 +120,8 @@ fn latest_logs(event: &BufferedEvent) -> Vec<String> {
     let format = |record: &squall_engine::logs::LogRecord| {
         if record.target == PROGRAM_OUTPUT { record.message.clone() } else { record.to_string() }
     };
-    let mut logs: Vec<String> = event.logs.iter().rev().take(DETAILS_MAX).rev().map(format).collect();
+    let mut logs: Vec<String> =
+        event.logs.iter().rev().take(DETAILS_MAX).rev().map(format).collect();
     if event.logs.len() > logs.len() {
         logs.insert(0, format!("({} earlier log records)", event.logs.len() - logs.len()));
     }
