@@ -173,10 +173,10 @@ pub struct Program {
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Resident memory. A node that exceeds it ends the run with an error. Default: 8GiB.
+    /// Resident memory. A node that exceeds it ends the run with an error. Default: 8GB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<Bytes>,
-    /// The size of the node's disk. Default: 8GiB.
+    /// The size of the node's disk. Default: 8GB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Bytes>,
     /// The number of processes and threads. Default: 4096.

@@ -64,10 +64,9 @@ fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
 fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
     let queue = History { operations: history.operations.iter().filter_map(queue_entry).collect() };
     let delivery = Delivery::new(&queue);
-    let last_take = queue.operations.iter().rev().find_map(|entry| match entry.answer() {
-        Some(ContainerAnswer::Taken(value)) => Some(*value),
-        _ => None,
-    });
+    // The recovery check can enqueue one value after the drain.
+    let open = delivery.open.iter().map(|index| &queue.operations[index.get()]);
+    let is_drained = open.filter(|entry| entry.answer().is_some()).count() <= 1;
     match delivery.verdict(&queue) {
         Verdict::Violated(evidence) => {
             let entries = evidence.window.iter().map(|index| &queue.operations[index.get()]);
@@ -76,7 +75,7 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
         Verdict::Undecided => {
             HistoryVerdict::Undecided("no value was dequeued, so nothing was checked".to_string())
         }
-        Verdict::Ok(_) if last_take.is_some() && !delivery.open.is_empty() => {
+        Verdict::Ok(_) if !is_drained => {
             let reason = "the queue was not drained, so lost values would go unnoticed";
             HistoryVerdict::Undecided(reason.to_string())
         }

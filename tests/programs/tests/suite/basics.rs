@@ -120,7 +120,8 @@ fn program_failures_are_reported_in_one_line() {
     let missing = scenario("'x'", "[cluster]\nnodes = 1").replace("TRIAL", "no-such-server");
     let output = printed("missing", 1, &missing);
     let dirs = "/usr/local/sbin, /usr/local/bin, /usr/sbin, /usr/bin, /sbin, /bin";
-    let expected = format!("no-such-server is not installed: it is in none of {dirs}\n");
+    let expected =
+        format!("no-such-server is not installed: it is in none of {dirs}, nor on your PATH\n");
     assert_eq!(output, expected);
 }
 

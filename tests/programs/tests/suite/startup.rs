@@ -30,7 +30,7 @@ fn program(kind: &str, script: &str) -> String {
 }
 
 fn violation(name: &str, cluster: &str, rest: &str) -> Value {
-    run_ok(name, 1, &scenario(cluster, rest))["outcome"]["ending"]["violated"].take()
+    run_ok(name, 1, &scenario(cluster, rest))["outcome"]["ending"]["violated"].clone()
 }
 
 /// Asserts that a run is violated with a sentence that ends with `expected`.

@@ -86,6 +86,9 @@ fn run_without_reads_is_undecided() {
     let checks = "checks = { final_reads = false, recovers_within = false }";
     let ending = ending("workload-unread", &scenario("bank", "write-only", checks));
     assert!(ending.to_string().contains("nothing was checked"), "{ending}");
+    let rest = format!("{checks}\nworkload.mix = {{ read = 1, write = 9 }}");
+    let ending = self::ending("workload-undrained", &scenario("queue", "correct", &rest));
+    assert!(ending.to_string().contains("was not drained"), "{ending}");
 }
 
 fn malformed_response_is_quoted_in_error() {
