@@ -24,6 +24,21 @@ const PREEMPTION_ODDS: u64 = 4;
 /// one that is restarted only if no handler runs.
 const ERESTARTSYS: i64 = 512;
 const ERESTARTNOHAND: i64 = 514;
+const EINTR: i64 = libc::EINTR as i64;
+
+/// Some syscalls fail even if their process was only stopped and continued. See signal(7).
+fn interruption_code(call: Call, interruption: Interruption) -> i64 {
+    use libc::{SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait};
+    use libc::{SYS_rt_sigtimedwait, SYS_semop, SYS_semtimedop};
+    let waits = [SYS_epoll_wait, SYS_epoll_pwait, SYS_epoll_pwait2, SYS_rt_sigtimedwait];
+    if waits.contains(&call.number) || [SYS_semop, SYS_semtimedop].contains(&call.number) {
+        EINTR
+    } else if interruption == Interruption::Restartable {
+        ERESTARTSYS
+    } else {
+        ERESTARTNOHAND
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flow {
@@ -166,8 +181,8 @@ impl Node {
                 return self.finish(tid, progress.transferred as i64);
             } else if is_interrupted {
                 thread.restart = (!is_caught).then_some((call, progress.deadline));
-                let restarts = wait.interruption == Interruption::Restartable;
-                let code = if restarts { ERESTARTSYS } else { ERESTARTNOHAND };
+                let code = interruption_code(call, wait.interruption);
+                thread.restart.take_if(|_| code == EINTR);
                 thread.tracee.interrupt(code, wait.mask)?;
                 self.log_outcome(tid, "? (interrupted)");
                 return Ok(Flow::Continue);

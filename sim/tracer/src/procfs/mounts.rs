@@ -4,6 +4,8 @@
 const FLAGS: [&str; 8] =
     ["ro", "rw", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "relatime"];
 
+const PRIVATE: [&str; 5] = ["/tmp/", "/var/", "/run/", "/srv/", "/dev/shm/"];
+
 fn flags(options: &str) -> String {
     options.split(',').filter(|option| FLAGS.contains(option)).collect::<Vec<_>>().join(",")
 }
@@ -12,12 +14,19 @@ fn source<'a>(real: &str, kind: &'a str) -> &'a str {
     if real.starts_with('/') { "/dev/sda1" } else { kind }
 }
 
-fn split_lines(real: &str) -> Vec<Vec<&str>> {
-    real.lines().map(|line| line.split(' ').collect()).collect()
+/// Splits the table, whose mount points and flags are in the given columns. Leaves out the host
+/// files that are bound read-only below a private directory, since they vary with the host.
+fn split_lines(real: &str, point: usize, options: usize) -> Vec<Vec<&str>> {
+    let is_import = |row: &Vec<&str>| {
+        let is_private = |it: &&str| PRIVATE.iter().any(|directory| it.starts_with(directory));
+        row.get(point).is_some_and(is_private)
+            && row.get(options).is_some_and(|it| it.starts_with("ro"))
+    };
+    real.lines().map(|line| line.split(' ').collect()).filter(|row| !is_import(row)).collect()
 }
 
 pub(super) fn rewrite_mountinfo(real: &str) -> Option<String> {
-    let rows = split_lines(real);
+    let rows = split_lines(real, 4, 5);
     // Each id and device becomes the number of the first row that has it.
     let number = |column: usize, value: &str| {
         rows.iter().position(|row| row.get(column) == Some(&value)).map_or(0, |index| index + 1)
@@ -42,7 +51,7 @@ pub(super) fn rewrite_mounts(real: &str) -> Option<String> {
         let [origin, point, kind, options, ..] = row[..] else { return None };
         Some(format!("{} {point} {kind} {} 0 0\n", source(origin, kind), flags(options)))
     };
-    split_lines(real).into_iter().map(rewrite).collect()
+    split_lines(real, 1, 3).into_iter().map(rewrite).collect()
 }
 
 #[cfg(test)]

@@ -35,6 +35,8 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
         "unix" => return Contents::Rewritten(unix_table),
         // These tables have no rows, because such sockets cannot be created.
         "" | "arp" | "packet" | "raw" | "raw6" => return Contents::Real,
+        // All counters are 0, because the kernel sees no packet.
+        "snmp" | "netstat" => return Contents::Real,
         _ => return Contents::Hidden,
     })
 }

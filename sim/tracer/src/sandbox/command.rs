@@ -19,11 +19,13 @@ use std::os::unix::process::CommandExt;
 /// The exit code of a child that has sent an [`Error`] instead of executing its program.
 pub(super) const FAILED: i32 = 127;
 
-const ENVIRONMENT: [(&str, &str); 6] = [
+const ENVIRONMENT: [(&str, &str); 7] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("HOME", "/srv"),
     ("LANG", "C.UTF-8"),
     ("PYTHONUNBUFFERED", "1"),
+    // LeakSanitizer needs ptrace, and fails the program without it.
+    ("LSAN_OPTIONS", "detect_leaks=0"),
     ("ANTITHESIS_OUTPUT_DIR", super::SDK_DIRECTORY),
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", super::SDK_FILE),
 ];

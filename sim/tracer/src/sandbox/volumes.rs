@@ -23,6 +23,9 @@ pub(crate) struct Volumes {
     memory: Tree,
     /// The size of the disk in bytes, while it is not full.
     size: u64,
+    /// The bytes that copies of host files take. They extend the disk, because a node's free space
+    /// must not depend on which other files lie beside its program.
+    imported: u64,
     is_full: Cell<bool>,
     /// An unnamed file of one page. An empty tmpfs cannot be full, as a size of 0 means no limit.
     ballast: File,
@@ -49,6 +52,7 @@ impl Volumes {
             disk,
             memory,
             size,
+            imported: 0,
             is_full: Cell::new(false),
             files: BTreeMap::new(),
             imports: Imports::new(),
@@ -75,6 +79,7 @@ impl Volumes {
         self.with_free_space(|volumes| {
             create_disk_layout(&volumes.disk, host, owner).during("create the disk")?;
             volumes.files.clear();
+            volumes.imported = 0;
             volumes.imports.retain(|path, _| in_memory(path).is_some());
             volumes.install(host, boot).map(drop)
         })
@@ -100,15 +105,16 @@ impl Volumes {
 
     /// Shrinks the disk to what it contains now, or restores its size.
     pub(crate) fn set_full(&self, is_full: bool) -> Result<(), Error> {
-        let mut size = self.size;
-        if is_full {
-            let usage = rustix::fs::statvfs(self.disk()).during("measure the disk")?;
-            size = (usage.f_blocks - usage.f_bfree) * usage.f_frsize;
-        }
+        let size = if is_full { self.used()? } else { self.size + self.imported };
         rustix::mount::mount_remount(self.disk(), mounts::FLAGS, format!("size={size}"))
             .during("resize the disk")?;
         self.is_full.set(is_full);
         Ok(())
+    }
+
+    fn used(&self) -> Result<u64, Error> {
+        let usage = rustix::fs::statvfs(self.disk()).during("measure the disk")?;
+        Ok((usage.f_blocks - usage.f_bfree) * usage.f_frsize)
     }
 
     /// The host paths that each boot binds read-only, at the same path.
@@ -133,6 +139,7 @@ impl Volumes {
     fn install(&mut self, host: &Host, boot: &Boot) -> Result<Vec<PathBuf>, Error> {
         let owner = User::find(host.identity, boot.user.as_deref())?.owner();
         let mut changed = self.install_files(boot, owner)?;
+        let used = self.used()?;
         for (path, import) in imports::select(&boot.referenced, &host.trees) {
             let is_new = match (self.imports.get(&path), &import) {
                 (None, _) | (Some(Import::Bind { .. }), Import::Directory { .. }) => true,
@@ -152,6 +159,8 @@ impl Volumes {
             }
             self.imports.insert(path, import);
         }
+        self.imported += self.used()?.saturating_sub(used);
+        self.set_full(false)?;
         Ok(changed)
     }
 

@@ -145,6 +145,19 @@ static void stop_and_continue(void) {
   SHOW(reap(child));
 }
 
+static void stop_interrupts_epoll(void) {
+  struct epoll_event event;
+  int status;
+  pid_t child = CHILD(SHOW(epoll_wait(epoll_create1(0), &event, 1, -1)));
+  // Repeats, in case the child had not begun to wait.
+  do {
+    nap(20);
+    kill(child, SIGSTOP);
+    waitpid(child, &status, WUNTRACED);
+    kill(child, SIGCONT);
+  } while (WIFSTOPPED(status));
+}
+
 static void sigpipe(void) {
   pipe(ends);
   close(ends[0]);
@@ -172,4 +185,5 @@ static void sigchld(void) {
 }
 
 MAIN(CASE(waits), CASE(temporary_masks), CASE(restarts), CASE(main_thread_preference),
-     CASE(signalfd_in_epoll), CASE(stop_and_continue), CASE(sigpipe), CASE(sigchld))
+     CASE(signalfd_in_epoll), CASE(stop_and_continue), CASE(stop_interrupts_epoll),
+     CASE(sigpipe), CASE(sigchld))

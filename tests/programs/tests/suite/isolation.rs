@@ -21,6 +21,7 @@ tests![
     unix_socket_of_host_is_unreachable,
     nodes_have_separate_temporary_directories,
     program_below_tmp_runs_with_private_tmp,
+    files_beside_a_program_change_neither_free_space_nor_mounts,
     unprivileged_user_can_run_programs_when_root,
 ];
 
@@ -142,6 +143,19 @@ fn program_below_tmp_runs_with_private_tmp() {
     let program = dir.install(&PROGRAM, "machine");
     let run = PROBE.run("isolation-below-tmp", &[&program, "write-tmp"]);
     assert_eq!(run.lines("n1"), ["created a file in /tmp"]);
+}
+
+fn files_beside_a_program_change_neither_free_space_nor_mounts() {
+    let dir = TmpDir::new("neighbours");
+    let program = dir.install(&PROGRAM, "machine");
+    let script = format!("test -x {program} && stat -f -c %f /srv && wc -l </proc/mounts");
+    let before = shell_output("neighbours", &script);
+    assert_eq!(before.len(), 2, "{before:?}");
+    for (name, size) in [("small", 100_000), ("large", 2_000_000)] {
+        let path = Path::new(&program).with_file_name(name);
+        fs::write(path, vec![1; size]).expect("the directory is ours");
+    }
+    assert_eq!(shell_output("neighbours", &script), before);
 }
 
 fn unprivileged_user_can_run_programs_when_root() {

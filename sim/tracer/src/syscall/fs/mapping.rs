@@ -123,6 +123,11 @@ pub(in crate::syscall) fn msync(
         let bytes = offset(range.start)..offset(range.end);
         SyncRequest::File { key: mapped_file(map), bytes, data_only: true }
     };
-    let requests = shared_mappings(cx, &range)?.iter().rev().map(request).collect();
+    let maps = shared_mappings(cx, &range)?;
+    // Stores are not observed, so this is when they count as a modification.
+    for map in maps.iter().filter(|map| map.perms.contains(MMPermissions::WRITE)) {
+        cx.node.storage.touch(mapped_file(map));
+    }
+    let requests = maps.iter().rev().map(request).collect();
     sync::begin(cx, requests, 0)
 }

@@ -26,6 +26,7 @@ pub(super) fn stored(level: i32, name: i32) -> Option<Stored> {
         (SOL_IP, IP_PKTINFO | IP_RECVTOS | IP_RECVTTL | IP_RECVERR | IP_BIND_ADDRESS_NO_PORT) => {
             off
         }
+        (SOL_IP, IP_FREEBIND) | (SOL_IPV6, IPV6_FREEBIND) => off,
         (SOL_IP, IP_MULTICAST_ALL | IP_MULTICAST_LOOP) => on,
         (SOL_IP, IP_TOS | IP_MINTTL | IP_MULTICAST_IF) => number(0),
         (SOL_IP, IP_MTU_DISCOVER | IP_MULTICAST_TTL) => number(1),
@@ -61,7 +62,6 @@ pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
         (SOL_IP, libc::IP_ADD_MEMBERSHIP | libc::IP_ADD_SOURCE_MEMBERSHIP)
         | (SOL_IP | SOL_IPV6, libc::MCAST_JOIN_GROUP | libc::MCAST_JOIN_SOURCE_GROUP)
         | (SOL_IPV6, libc::IPV6_ADD_MEMBERSHIP) => "multicast and broadcast",
-        (SOL_IP, libc::IP_FREEBIND) | (SOL_IPV6, libc::IPV6_FREEBIND) => "IP_FREEBIND",
         (SOL_IP, libc::IP_OPTIONS) => "IP_OPTIONS",
         (SOL_IP, libc::IP_RECVORIGDSTADDR) => "IP_RECVORIGDSTADDR",
         (SOL_IP, libc::IP_TRANSPARENT) | (SOL_IPV6, libc::IPV6_TRANSPARENT) => "IP_TRANSPARENT",
