@@ -13,11 +13,14 @@ pub(crate) fn validate(
 ) -> Result<(), InvalidSetting> {
     let mut used_kinds = BTreeSet::new();
     for (key, index, on, words) in config.cluster_commands() {
-        let invalid =
-            |problem| invalid(&["config", key], format!("entry {}: {problem}", index + 1));
+        let invalid = |problem| {
+            invalid(&["config", key], format!("`[[config.{key}]]` entry {}: {problem}", index + 1))
+        };
         let Some(node) = select_nodes(on, roster).first().copied() else {
             let nodes = roster.node_names().join(", ");
-            return invalid(format!("`{on}` is neither a kind with nodes nor one of {nodes}"));
+            return invalid(format!(
+                "in `on`, `{on}` is neither a kind with nodes nor one of {nodes}"
+            ));
         };
         used_kinds.insert(kind_of(node, roster));
         check_words(words, roster).or_else(invalid)?;

@@ -75,7 +75,9 @@ pub(crate) fn explain(
         console.print_line(&object.to_string())?;
     } else {
         let chart = chart_violated_bound(subject, &plan, &explanation, console, limits)?;
-        for line in format_explanation(&explanation, chart, timed_out, console.paint) {
+        let has_programs = subject.starts_programs();
+        for line in format_explanation(&explanation, chart, timed_out, has_programs, console.paint)
+        {
             console.print_line(&line)?;
         }
     }
@@ -88,6 +90,7 @@ fn format_explanation(
     explanation: &Explanation,
     chart: Vec<String>,
     timed_out: bool,
+    has_programs: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
     let violation = &explanation.violation;
@@ -99,9 +102,9 @@ fn format_explanation(
     lines.push(format!("  fingerprint {}", explanation.fingerprint));
     lines.extend(chart);
     push_section_title(&mut lines, "space-time", paint);
-    lines.extend(render_diagram(explanation, paint));
+    lines.extend(render_diagram(explanation, has_programs, paint));
     push_section_title(&mut lines, "story", paint);
-    lines.extend(format_story(explanation, paint));
+    lines.extend(format_story(explanation, has_programs, paint));
     push_section_title(&mut lines, "needs", paint);
     let (untried, tried): (Vec<&Ingredient>, Vec<&Ingredient>) = explanation
         .ingredients
@@ -131,7 +134,7 @@ fn push_section_title(lines: &mut Vec<String>, title: &str, paint: OutputStyle) 
 
 /// Formats the failure excerpt as numbered, timestamped steps. A `-` marks steps that the violation
 /// does not depend on.
-fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
+fn format_story(explanation: &Explanation, has_programs: bool, paint: OutputStyle) -> Vec<String> {
     let mut lines = Vec::new();
     if explanation.cut > 0 {
         let steps = format_count(explanation.cut, "less important step");
@@ -153,7 +156,8 @@ fn format_story(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
         };
         let mut prefix = format!("{mark}{:>3}. {:>12}  ", index + 1, step.at.to_string());
         let indent = prefix.chars().count();
-        let text = format!("{} ({})", step.describe(), step.event);
+        let text = if has_programs { step.describe_for_program() } else { step.describe() };
+        let text = format!("{text} ({})", step.event);
         for part in wrap_words(&text, paint.max_width().saturating_sub(indent).max(20)) {
             let line = format!("{prefix:<indent$}{part}");
             lines.push(if mark == ">" { paint.bold(&line) } else { line });

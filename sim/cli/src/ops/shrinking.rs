@@ -23,7 +23,10 @@ pub(crate) fn shrink_if_needed(
     limits: SearchLimits,
 ) -> Result<Option<ShrinkOutcome>, CliError> {
     // An explicit list of operations means that the plan has already been shrunk.
-    if plan.operations.is_some() || limits.stop_condition(console)() {
+    if plan.operations.is_some()
+        || is_shrunk_program_run(subject, plan, origin)
+        || limits.stop_condition(console)()
+    {
         return Ok(None);
     }
     let limits = limits.with_half_remaining_time(console);
@@ -32,6 +35,14 @@ pub(crate) fn shrink_if_needed(
         Err(ShrinkError::Nothing(_)) => Ok(None),
         Err(ShrinkError::Plan(error)) => Err(error.into()),
     }
+}
+
+/// Returns true if a run of real programs is shorter than its scenario, as it is after shrinking.
+/// Such a run may have no clients, and so no list of operations to show that it was shrunk.
+pub(crate) fn is_shrunk_program_run(subject: &dyn Subject, plan: &Plan, origin: &Origin) -> bool {
+    subject.starts_programs()
+        && repro_file::regenerate_plan(subject, origin)
+            .is_some_and(|original| plan.scenario.duration < original.scenario.duration)
 }
 
 /// Shrinks a plan while showing a progress line.

@@ -5,6 +5,8 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::sim::Violation;
 use squall_engine::trace::{LogRecord, Reader, RunState};
+use squall_engine::units::Span;
+use squall_explore::story::Story;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -21,6 +23,8 @@ const OTHER_LINES: usize = 2;
 const MAX_NODES: usize = 6;
 /// How many different client errors are listed.
 const MAX_ERRORS: usize = 4;
+/// How long before a violation the start-up output of a restarted program is still shown.
+const RECENT_RESTART: Span = Span::secs(1);
 
 /// A trace reader that collects what the verdict shows of the logs.
 #[derive(Default)]
@@ -28,6 +32,9 @@ pub(crate) struct ProgramLogs<'a> {
     violation: Option<&'a Violation>,
     involved: BTreeSet<NodeId>,
     tails: BTreeMap<NodeId, Tail>,
+    /// The nodes that are not ready yet, each with the event of its boot and whether the output
+    /// since then is stale once the node is ready.
+    starting: BTreeMap<NodeId, (EventId, bool)>,
     /// The count and the first example of each error, by its text without digits.
     errors: BTreeMap<String, (u64, String)>,
 }
@@ -43,8 +50,9 @@ impl<'a> ProgramLogs<'a> {
         ProgramLogs { violation, ..ProgramLogs::default() }
     }
 
-    /// Formats the last lines before the violation, merged in the order of the run.
-    pub(crate) fn last_lines(&self) -> Vec<String> {
+    /// Formats the last lines before the violation, merged in the order of the run. Omits those
+    /// that `story` shows.
+    pub(crate) fn last_lines(&self, story: Option<&Story>) -> Vec<String> {
         let mut tails: Vec<(bool, &Tail)> =
             self.tails.iter().map(|(node, tail)| (self.involved.contains(node), tail)).collect();
         let last_event = |tail: &Tail| tail.lines.back().map(|(record, _)| record.event);
@@ -53,6 +61,9 @@ impl<'a> ProgramLogs<'a> {
         for (is_involved, tail) in tails.into_iter().take(MAX_NODES) {
             let count = if is_involved { INVOLVED_LINES } else { OTHER_LINES };
             for (record, times) in tail.lines.iter().rev().take(count).rev() {
+                if story.is_some_and(|story| story.shows_output(record.event, &record.message)) {
+                    continue;
+                }
                 let text = with_count(*times, &record.message);
                 rows.push((record.event, record.time.to_string(), &tail.name, text));
             }
@@ -91,6 +102,28 @@ impl<'a> ProgramLogs<'a> {
         self.errors.entry(format!("{code} {key}")).or_insert((0, text)).0 += 1;
     }
 
+    /// Discards a program's start-up output when it becomes ready, unless it may explain the
+    /// violation.
+    fn discard_banner(&mut self, event: &Event, violation: &Violation, state: &dyn RunState) {
+        let Some(node) = event.place else { return };
+        if let EventKind::Start { restarts } = event.kind {
+            let is_stale = restarts == 0 || event.at + RECENT_RESTART < violation.at;
+            self.starting.insert(node, (event.id, is_stale));
+        }
+        let Some((boot, is_stale)) = self.starting.get(&node).copied() else { return };
+        let Some(view) = state.view(node) else { return };
+        if view.fields().any(|field| field == ("ready", "no")) {
+            return;
+        }
+        self.starting.remove(&node);
+        if is_stale
+            && event.at < violation.at
+            && let Some(tail) = self.tails.get_mut(&node)
+        {
+            tail.lines.retain(|(record, _)| record.event < boot);
+        }
+    }
+
     fn push_line(&mut self, record: LogRecord, state: &dyn RunState) {
         let new = || Tail { name: state.name(record.node), lines: VecDeque::new() };
         let lines = &mut self.tails.entry(record.node).or_insert_with(new).lines;
@@ -124,6 +157,9 @@ impl Reader for ProgramLogs<'_> {
                 }
                 _ => {}
             }
+        }
+        if let Some(violation) = violation {
+            self.discard_banner(event, violation, state);
         }
     }
 }

@@ -20,7 +20,11 @@ const PREFIX_WIDTH: usize = 24;
 const LABEL_WIDTH: usize = 24;
 
 /// Renders the diagram as a header line followed by one line per step.
-pub(crate) fn render_diagram(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
+pub(crate) fn render_diagram(
+    explanation: &Explanation,
+    has_programs: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
     let in_story: BTreeSet<&str> = explanation
         .story
         .iter()
@@ -61,7 +65,8 @@ pub(crate) fn render_diagram(explanation: &Explanation, paint: OutputStyle) -> V
         let mark = if is_violation { ">" } else { " " };
         let prefix = format!(" {mark}{event:>7} {at:>12}  {row}  ");
         let label_width = paint.max_width().saturating_sub(prefix.chars().count());
-        let line = format!("{prefix}{}", truncate_middle(&step_label(step), label_width));
+        let label = if has_programs { program_step_label(step) } else { step_label(step) };
+        let line = format!("{prefix}{}", truncate_middle(&label, label_width));
         let line = line.trim_end().to_string();
         lines.push(if is_violation { paint.bold(&line) } else { line });
     }
@@ -82,6 +87,18 @@ fn step_label(step: &Step) -> String {
         (_, StepKind::Crash | StepKind::Pause | StepKind::Resume) => step.describe(),
         (_, StepKind::Loss) => format!("{} lost", step.first_word()),
         _ => step.first_word().to_string(),
+    }
+}
+
+/// Like [`step_label`], for real programs, whose messages need not begin with a word.
+fn program_step_label(step: &Step) -> String {
+    let text = truncate_middle(&step.text, 2 * LABEL_WIDTH);
+    match step.kind {
+        _ if step.role.as_ref().is_some_and(|role| !role.is_empty()) => step_label(step),
+        StepKind::Delivery | StepKind::Answer => text,
+        StepKind::Loss => format!("{text} lost"),
+        StepKind::Other if text.is_empty() => step.describe(),
+        _ => step_label(step),
     }
 }
 

@@ -68,7 +68,7 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
         lines.extend(story.lines(paint.max_width(), |line| paint.bold(line)));
         lines.push(String::new());
     }
-    lines.extend(input.logs.iter().flat_map(|logs| format_last_lines(logs, paint)));
+    lines.extend(input.logs.iter().flat_map(|logs| format_last_lines(logs, input.story, paint)));
     if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
         lines.extend(format_row("roles", roles, paint));
     }
@@ -83,8 +83,12 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     lines
 }
 
-fn format_last_lines(logs: &ProgramLogs<'_>, paint: OutputStyle) -> Vec<String> {
-    let lines = logs.last_lines();
+fn format_last_lines(
+    logs: &ProgramLogs<'_>,
+    story: Option<&Story>,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let lines = logs.last_lines(story);
     if lines.is_empty() {
         return lines;
     }

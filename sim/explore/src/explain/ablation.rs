@@ -126,6 +126,12 @@ impl Explainer<'_, '_> {
             results.extend(runs.into_iter().map(|run| self.classify_rerun(run)));
         }
         for ((mut ingredient, plan), without) in ingredients.into_iter().zip(plans).zip(results) {
+            // TCP retransmits a dropped segment, so the same failure does not show that a program's
+            // message is unnecessary.
+            let is_delivery = ingredient.kind == IngredientKind::Delivery;
+            if is_delivery && without == RemovalResult::Same && self.subject.starts_programs() {
+                continue;
+            }
             ingredient.without = without;
             let check_timing =
                 scope == Scope::Whole && ingredient.kind == IngredientKind::Operation;

@@ -164,14 +164,18 @@ pub(crate) fn is_program(view: &View) -> bool {
 pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
     let before: BTreeMap<&str, &str> = old.fields().collect();
     // Skip fields that hold program output, since the event's own text already includes it.
-    let is_program = is_program(old);
+    let is_program = is_program(old) || is_program(new);
     let is_output = |name: &str| {
         name.starts_with("print")
             || name == "said so far"
             || is_program && matches!(name, "connections" | "clients" | "hash of sent bytes")
     };
-    let changed =
-        new.fields().filter(|(name, value)| before.get(name) != Some(value) && !is_output(name));
+    let is_violated = |name: &str, value: &str| {
+        is_program && name == "reached" && new.fields().any(|field| field == ("violated", value))
+    };
+    let changed = new.fields().filter(|(name, value)| {
+        before.get(name) != Some(value) && !is_output(name) && !is_violated(name, value)
+    });
     let change = |(field, after): (&str, &str)| ViewChange {
         field: field.to_string(),
         before: before.get(field).map(|value| (*value).to_string()).unwrap_or_default(),
@@ -482,8 +486,24 @@ impl Step {
     /// Describes the step, for example `n4 becomes leader, term 4 after Vote from n3, n5`.
     #[must_use]
     pub fn describe(&self) -> String {
+        self.describe_with(Step::describe_action)
+    }
+
+    /// Describes a step of a real program, for example `api1 -> redis1: connects to port 6379`.
+    #[must_use]
+    pub fn describe_for_program(&self) -> String {
+        self.describe_with(|step, input| match (step.kind, &step.place, &step.peer) {
+            _ if step.new_role().is_some() => step.describe_action(input),
+            (StepKind::Delivery, Some(to), Some(from)) => format!("{from} -> {to}: {input}"),
+            (StepKind::Loss, Some(from), Some(to)) => format!("{from} -> {to}, lost: {input}"),
+            (StepKind::Timer, Some(node), _) => format!("{node} wakes up"),
+            _ => step.describe_action(input),
+        })
+    }
+
+    fn describe_with(&self, describe_action: fn(&Step, &str) -> String) -> String {
         let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
-        let mut text = self.describe_action(input);
+        let mut text = describe_action(self, input);
         if !notes.is_empty() {
             text = format!("{text} · {notes}");
         }

@@ -1,6 +1,8 @@
 //! Compares the coverage of a set of runs with the intent of their scenario. Runs that pass without
 //! testing anything are vacuous. Runs that test less than intended get a warning.
 
+mod assertion_hints;
+
 use crate::exec::finished_run::FinishedRun;
 use crate::results::coverage::{Coverage, MissingCoverage, record_skip_reason};
 use serde::{Deserialize, Serialize};
@@ -363,7 +365,7 @@ impl Coverage {
     #[must_use]
     pub fn gaps(&self, all_passed: bool) -> Vec<Gap> {
         let missing = self.uncovered_required();
-        let mut gaps: Vec<Gap> = missing.iter().map(Gap::from_missing).collect();
+        let mut gaps: Vec<Gap> = missing.iter().map(|it| self.gap_for(it)).collect();
         let Some(exercised) = &self.exercised else { return gaps };
         let applies_all_rules = self.runs > 1 && all_passed;
         let is_listed =

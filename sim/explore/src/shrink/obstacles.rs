@@ -4,6 +4,7 @@ use super::candidate::Candidate;
 use super::violation_class::ViolationClass;
 use super::{PlanList, ShrinkResult, Shrinker, Size, StopReason};
 use squall_check::markup::{format_count, format_number};
+use squall_engine::scenario::protocol_info::ASSERTIONS;
 use squall_engine::units::Span;
 use std::fmt;
 
@@ -168,9 +169,10 @@ impl Shrinker<'_, '_> {
             StopReason::Stopped => vec![Obstacle::Stopped],
         };
         let property = self.violation().map(|it| it.property.clone()).unwrap_or_default();
+        let is_assertion = self.subject.starts_programs() && property == ASSERTIONS.name;
         match self.class {
             ViolationClass::Load => obstacles.push(Obstacle::WorkloadKept { property }),
-            ViolationClass::Liveness if self.best.scenario.calm > Span::ZERO => {
+            ViolationClass::Liveness if !is_assertion && self.best.scenario.calm > Span::ZERO => {
                 obstacles.push(Obstacle::CalmKept { property });
             }
             ViolationClass::Liveness | ViolationClass::Safety => {}

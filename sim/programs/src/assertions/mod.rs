@@ -51,6 +51,8 @@ struct NodeReports {
     is_setup_complete: bool,
     /// The ids that the latest event reached. The first event includes what came before time 0.
     reached: BTreeSet<String>,
+    /// The ids that the latest event violated.
+    violated: BTreeSet<String>,
     has_had_event: bool,
     has_hits: bool,
     has_catalog: bool,
@@ -115,6 +117,7 @@ impl Assertions {
         if let Some(reason) = assertion.violation() {
             let failure = PropertyFailure::new(reason, assertion.describe_violation(name));
             self.failure.record(&assertion.id, failure);
+            node.violated.insert(assertion.id.clone());
         }
         let mut coverage = self.coverage.borrow_mut();
         if assertion.must_be_reached() || assertion.is_reached() {
@@ -130,6 +133,7 @@ impl Assertions {
         let node = nodes.entry(node).or_default();
         if std::mem::replace(&mut node.has_had_event, true) {
             node.reached.clear();
+            node.violated.clear();
         }
     }
 
@@ -138,9 +142,13 @@ impl Assertions {
         self.nodes.borrow().get(&node).is_some_and(|node| node.is_setup_complete)
     }
 
-    /// Shows the assertions that the node's latest event reached, which `when.assertion` matches.
+    /// Shows the assertions that the node's latest event violated or reached. `when.assertion`
+    /// matches the latter.
     pub(crate) fn view(&self, node: NodeId, view: &mut View) {
         if let Some(node) = self.nodes.borrow().get(&node) {
+            for id in &node.violated {
+                view.field("violated", id);
+            }
             node.reached.iter().for_each(|id| view.reached(id));
         }
     }
@@ -152,8 +160,12 @@ impl Assertions {
         if !nodes.values().any(|node| node.has_hits || node.has_catalog) {
             omit_property(plan, outcome);
         }
+        let is_milestone = |id: &String| outcome.standings.iter().any(|status| status.name == *id);
+        let lists_assertions = !plan.checks.sometimes.iter().all(is_milestone);
         self.add_coverage(plan, outcome);
-        if let Some((id, _)) = nodes.iter().find(|(_, node)| node.has_hits && !node.has_catalog) {
+        if !lists_assertions
+            && let Some((id, _)) = nodes.iter().find(|(_, node)| node.has_hits && !node.has_catalog)
+        {
             let name = Roster::new(&plan.cluster, &[]).name(*id);
             let sentence = format!(
                 "{name} reports assertions but no catalogue, so one that is never reached goes \

@@ -10,6 +10,7 @@ use crate::host::Run;
 use crate::preview;
 use squall::prelude::{NodeId, Span};
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
+use std::collections::BTreeSet;
 
 /// The time between the end of a probe and the next one.
 const PROBE_INTERVAL: Span = Span::millis(250);
@@ -37,6 +38,8 @@ pub(super) struct Readiness {
     probe: Probe,
     /// Why the last probe failed.
     last_failure: Option<String>,
+    /// The TCP ports on which the node has begun to listen.
+    ports: BTreeSet<u16>,
 }
 
 impl Readiness {
@@ -44,7 +47,7 @@ impl Readiness {
         let is_probed = condition.command.is_some();
         let probe = if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None };
         let deadline = Deadline::new(now, timeout);
-        Readiness { node, condition, deadline, probe, last_failure: None }
+        Readiness { node, condition, deadline, probe, last_failure: None, ports: BTreeSet::new() }
     }
 
     /// Starts a probe if one is due.
@@ -77,6 +80,7 @@ impl Readiness {
         job: &Job,
         lines: &[OutputLine],
     ) -> bool {
+        self.ports.extend(&response.listening);
         let listens = self.condition.port.is_some_and(|port| response.listening.contains(&port));
         if self.condition.http.is_some() {
             if listens && matches!(self.probe, Probe::None) {
@@ -138,6 +142,17 @@ impl Readiness {
     /// Continues a sentence about a program that has missed its deadline.
     pub(super) fn describe_timeout(&self) -> String {
         let timeout = self.deadline.timeout;
+        if let Some(port) = self.condition.port.filter(|port| !self.ports.contains(port)) {
+            let ports: Vec<String> = self.ports.iter().map(u16::to_string).collect();
+            let others = if ports.is_empty() {
+                "or any other".to_string()
+            } else {
+                format!("only on {}", ports.join(", "))
+            };
+            return format!(
+                "was not ready within {timeout} (it never listened on port {port}, {others})"
+            );
+        }
         match &self.last_failure {
             Some(problem) => format!("was not ready within {timeout} (the last probe {problem})"),
             None => format!("was not ready within {timeout}"),

@@ -2,6 +2,7 @@
 
 mod checksums;
 mod plan_config;
+mod unused_properties;
 
 use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
 use crate::validate::InvalidSetting;
@@ -21,6 +22,7 @@ use squall::engine::subject::{
 use squall::prelude::*;
 use std::path::Path;
 use std::rc::Rc;
+use unused_properties::omit_unused_properties;
 
 /// Starting a run's programs takes about as long as this many of its events.
 const STARTUP_EVENTS: u64 = 400;
@@ -129,6 +131,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         run.assertions.complete(&plan, outcome);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
         run.log_patterns.complete(outcome, has_patterns);
+        omit_unused_properties(&plan, &programs, outcome);
         if let Ending::Violated(violation) = &outcome.ending {
             // All Rust code in this run is squall's, even if the panic is located in a library.
             assert!(violation.property != PANIC.name, "{}", violation.sentence);

@@ -69,6 +69,8 @@ fn records_survive_truncation_and_full_disk() {
         assert!(progress(&outcome, id).is_some_and(|it| it["reached"].is_number()), "{outcome}");
     }
     assert!(has_warning(&outcome, "no-assertion-catalog"), "{outcome}");
+    let listed = self::outcome("listed", script, "[checks]\nsometimes = ['first']");
+    assert!(!has_warning(&listed, "no-assertion-catalog"), "{listed}");
 }
 
 fn records_are_read_from_path_that_scenario_names() {

@@ -112,7 +112,8 @@ fn program_failures_are_reported_in_one_line() {
     let failed = sentence("fail", "'fail'", "[cluster]\nnodes = 1");
     assert_eq!(failed, "trial on n1 ended with status 3; its last lines: no such table");
     let late = sentence("late", "'idle'", "ready = { port = 1 }\n[cluster]\nnodes = 1");
-    let expected = "trial on n1 was not ready within 30s; it printed nothing";
+    let expected = "trial on n1 was not ready within 30s (it never listened on port 1, or any \
+                    other); it printed nothing";
     assert_eq!(late, expected);
     let nodes = "[cluster]\nnodes = 1";
     let flood = sentence("flood", "'flood'", nodes);

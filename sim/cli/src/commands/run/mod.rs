@@ -17,6 +17,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::determinism::Cause;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
+use crate::ops::shrinking::is_shrunk_program_run;
 use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::{shell_quote, shell_quote_path};
@@ -190,6 +191,14 @@ fn reject_repro_overrides(path: &str, options: &RunArgs) -> Result<(), CliError>
     ];
     match flags.into_iter().find(|(_, is_set)| *is_set) {
         None => Ok(()),
+        Some(("--set", _))
+            if options.sets.iter().any(|set| set.starts_with("config.programs.")) =>
+        {
+            Err(CliError::Usage(format!(
+                "{path} is a repro, which already determines the run: omit --set. To check a fix, \
+                 rebuild the program and rerun the repro, or run the scenario with --set"
+            )))
+        }
         Some((option, _)) => Err(CliError::Usage(format!(
             "{path} is a repro, which already determines the run: omit {option}"
         ))),
@@ -259,7 +268,8 @@ fn run_repro(
         rerun_command: command("run"),
         replay_command: command("replay"),
         more_seeds_command: None,
-        shrink_command: Some(command("shrink")),
+        shrink_command: (!is_shrunk_program_run(subject, &repro.plan, &repro.origin))
+            .then(|| command("shrink")),
         explain_command: Some(command("explain")),
         origin: repro.origin.clone(),
         repro: Some(&repro),

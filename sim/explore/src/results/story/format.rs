@@ -65,6 +65,12 @@ impl Story {
         self.focus
     }
 
+    /// Returns true if the excerpt shows `line` as a program's output at `event`.
+    #[must_use]
+    pub fn shows_output(&self, event: EventId, line: &str) -> bool {
+        self.lines.iter().any(|it| it.id == event && it.logs.iter().any(|log| log == line))
+    }
+
     /// Formats the events in aligned columns, truncated to `width`. The line of the
     /// [focus](Story::focus) is marked with `>` and passed through `highlight`. Other witnesses are
     /// marked with `*`.
@@ -122,8 +128,15 @@ fn latest_logs(event: &BufferedEvent) -> Vec<String> {
     };
     let mut logs: Vec<String> =
         event.logs.iter().rev().take(DETAILS_MAX).rev().map(format).collect();
-    if event.logs.len() > logs.len() {
-        logs.insert(0, format!("({} earlier log records)", event.logs.len() - logs.len()));
+    let omitted = event.logs.len() - logs.len();
+    if omitted > 0 && event.logs[0].target == PROGRAM_OUTPUT {
+        // The first line of a stack trace has its message.
+        if omitted > 1 {
+            logs.insert(0, format!("({})", format_count(omitted as u64 - 1, "more line")));
+        }
+        logs.insert(0, format(&event.logs[0]));
+    } else if omitted > 0 {
+        logs.insert(0, format!("({omitted} earlier log records)"));
     }
     logs
 }
@@ -148,6 +161,8 @@ fn format_repetitions(index: &EventIndex<'_>, id: EventId) -> Option<String> {
     let (label, all) = match noted.min_by_key(|(_, events)| events.len()) {
         Some((note, events)) if !note.contains(' ') => (format!("{note} "), events.as_slice()),
         _ if event.changes_state() => return None,
+        // All wake-ups of a program have the same timer, whatever they do.
+        _ if event.has_programs && event.kind == EventKind::Timer => return None,
         _ if matches!(event.kind, EventKind::Timer | EventKind::Lost { .. }) => {
             (String::new(), index.repetitions(id))
         }

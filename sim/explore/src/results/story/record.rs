@@ -56,6 +56,8 @@ pub(super) struct BufferedEvent {
     pub(super) logs: Vec<LogRecord>,
     /// Whether a real program only woke up or got an acknowledgement.
     pub(super) is_idle: bool,
+    /// Whether the nodes are real programs.
+    pub(super) has_programs: bool,
 }
 
 impl BufferedEvent {
@@ -192,6 +194,7 @@ impl Reader for StoryBuilder {
         if let Some(id) = event.place {
             self.names.entry(id).or_insert_with(|| state.name(id));
         }
+        let has_programs = self.views.values().next().is_some_and(is_program);
         let buffered = BufferedEvent {
             at: event.at,
             kind: event.kind,
@@ -203,8 +206,8 @@ impl Reader for StoryBuilder {
             role_change: None,
             changes: Vec::new(),
             logs: state.logs(event.id),
-            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges"))
-                && self.views.values().next().is_some_and(is_program),
+            is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges")) && has_programs,
+            has_programs,
         };
         let note = (event.kind == EventKind::Effect && !is_routine_effect(&buffered.text))
             .then(|| buffered.text.clone());

@@ -320,6 +320,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         let index = self.index;
         for events in std::mem::take(&mut self.mentions) {
             self.propose(Rank::Telling, events.first().copied());
+            self.propose_exchanges(&events);
             let mut places = BTreeSet::new();
             let mut latest: Vec<EventId> = events.iter().rev().copied().collect();
             latest.sort_by_key(|id| (!index.get(*id).changes_state(), *id > self.focus));
@@ -331,6 +332,31 @@ impl<'a, 'b> Selector<'a, 'b> {
             self.propose_split(Rank::Useful, Rank::Context, 2, &latest);
             self.propose(Rank::Filler, events.into_iter().rev());
         }
+    }
+
+    /// Proposes the latest messages between programs among `events`, each with its response. A
+    /// program's state is opaque, so only these show what happened to a value.
+    fn propose_exchanges(&mut self, events: &[EventId]) {
+        let index = self.index;
+        let mut seen = BTreeSet::new();
+        let mut exchanges = Vec::new();
+        for id in events.iter().copied().filter(|id| *id <= self.focus) {
+            let event = index.get(id);
+            let EventKind::Deliver { from, .. } = event.kind else { continue };
+            if !event.has_programs || !seen.insert((&event.location, &event.text)) {
+                continue;
+            }
+            let is_response = |id: &EventId| {
+                let other = index.get(*id);
+                !other.is_idle
+                    && other.place == Some(from)
+                    && matches!(other.kind, EventKind::Deliver { .. })
+            };
+            exchanges.extend(index.consequences(id).into_iter().find(is_response));
+            exchanges.push(id);
+        }
+        exchanges.reverse();
+        self.propose_split(Rank::Essential, Rank::Telling, 8, &exchanges);
     }
 
     /// Proposes the latest event of each mark and note, and of each other feature that is rare.

@@ -19,6 +19,8 @@ const HOST_VARIABLES: [&str; 5] = ["HOST", "HOSTS", "HOSTNAME", "ADDR", "ADDRESS
 pub(super) struct Kind {
     pub(super) name: String,
     pub(super) nodes: u32,
+    /// Whether the service is built from source, and so is probably the one under test.
+    pub(super) is_built: bool,
     /// The local program, and where to get it.
     pub(super) needs: String,
     pub(super) command: Vec<String>,
@@ -58,6 +60,7 @@ pub(super) fn translate(
         remarks.note(&service.at, note);
     }
     let mut kind = Kind {
+        is_built: service.build.is_some(),
         name: names.kind_of(&service.name).to_string(),
         nodes: service.replicas,
         needs,

@@ -12,10 +12,12 @@ const PARTITION: &str = "partition = { every = \"5s\", for = \"1s..3s\" }\n";
 pub(super) fn render(file_name: &str, kinds: &[Kind], remarks: &Remarks) -> String {
     let nodes: Vec<String> =
         kinds.iter().map(|kind| format!("{} = {}", key(&kind.name), kind.nodes)).collect();
-    let address = kinds.iter().rev().find_map(|kind| match kind.ready.as_ref()?.probe {
-        Probe::Port(port) | Probe::Http { port, .. } => Some(format!("{}:{port}", kind.name)),
-        Probe::Command(_) => None,
-    });
+    let built = kinds.iter().rev().filter(|kind| kind.is_built);
+    let address =
+        built.chain(kinds.iter().rev()).find_map(|kind| match kind.ready.as_ref()?.probe {
+            Probe::Port(port) | Probe::Http { port, .. } => Some(format!("{}:{port}", kind.name)),
+            Probe::Command(_) => None,
+        });
     let about = format!("the services of {file_name} recover from faults");
     let programs: String = kinds.iter().map(render_kind).collect();
     let (head, tail) = TEMPLATE.split_once("@programs@").expect("the template has programs");

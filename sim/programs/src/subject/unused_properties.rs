@@ -1,0 +1,26 @@
+//! Omits from an outcome the built-in properties that do not apply to its scenario.
+
+use crate::config::Config;
+use squall::engine::plan::Plan;
+use squall::engine::run::Outcome;
+use squall::engine::scenario::Roster;
+use squall::engine::sim::Progress;
+
+/// Keeps every property that failed, was reached, or is named by the scenario.
+pub(super) fn omit_unused_properties(plan: &Plan, config: &Config, outcome: &mut Outcome) {
+    let has_clients = Roster::new(&plan.cluster, &[]).clients().next().is_some();
+    let has_roles = config.programs.values().any(|program| !program.roles.is_empty());
+    outcome.standings.retain(|status| {
+        let applies = match status.name.as_str() {
+            "drivers" => !config.drivers.is_empty(),
+            "final-checks" => !config.final_checks.is_empty(),
+            "serves" => has_clients,
+            "leader-change" => has_roles,
+            _ => true,
+        };
+        let mut named = plan.checks.always.iter().flatten().chain(&plan.checks.sometimes);
+        applies
+            || matches!(status.progress, Progress::Failed | Progress::Reached(_))
+            || named.any(|name| *name == status.name)
+    });
+}
