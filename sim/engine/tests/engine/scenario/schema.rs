@@ -188,7 +188,7 @@ const TABLES: Expect = expect![[r#"
     faults.partition: among clients connected groups isolate one_way period shape share
     faults.restart: config down gap
     faults.slow: cpu disk
-    faults.when: changed event field file message nodes nth point prints required role within
+    faults.when: assertion changed event field file message nodes nth point prints required role within
     faults.wipe: backup down
     limits: check effects events in_flight inbox
     measures: after by max min p50 p90 p99 p99.9 report within
