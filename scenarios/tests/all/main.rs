@@ -6,6 +6,5 @@ mod consistency;
 mod guide;
 mod killed_sweep;
 mod process;
-mod program;
 mod requirements;
 mod terminal;

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
-use std::path::Path;
 use std::process::{Command, Stdio};
 
 fn squall_command(arguments: &[&str]) -> Command {
@@ -20,38 +19,6 @@ fn exit_code_reports_success_or_usage_error() {
     assert_eq!(unknown.status.code(), Some(2));
     let want = "squall: no scenario named `raft/clock-drft`; did you mean `raft/clock-drift`?\n";
     assert_eq!(String::from_utf8_lossy(&unknown.stderr), want);
-}
-
-#[test]
-fn maelstrom_test_writes_reproducible_scenario() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("maelstrom");
-    let _ = fs::remove_dir_all(&dir);
-    fs::create_dir_all(&dir).expect("cannot create the scratch directory");
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../sim/programs/tests/maelstrom");
-    let bin = root.join("echo.py").to_string_lossy().into_owned();
-    let test = ["maelstrom", "test", "-w", "echo", "--bin", &bin, "--time-limit", "5"];
-    let run = |arguments: &[&str]| {
-        let output = squall_command(arguments).current_dir(&dir).output().expect("squall starts");
-        let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
-        (output.status.code(), text(output.stdout), text(output.stderr))
-    };
-    let (exit, first, stderr) = run(&[&test[..], &["--seed", "7", "--json"]].concat());
-    if stderr.contains("programs cannot run here") {
-        eprintln!("not tested: {stderr}");
-        return;
-    }
-    assert_eq!(exit, Some(0), "{stderr}");
-    assert!(stderr.contains("scenario written to maelstrom-echo.toml"), "{stderr}");
-    let again = run(&["run", "maelstrom-echo.toml", "--seed", "7", "--json"]).1;
-    let digest = |line: &str| {
-        let run: serde_json::Value = serde_json::from_str(line).expect("invalid JSON");
-        run["digest"].as_str().map(str::to_string)
-    };
-    assert_eq!(digest(&first), digest(&again));
-    fs::write(dir.join("maelstrom-echo.toml"), "mine").expect("cannot write the file");
-    let (exit, _, stderr) = run(&test);
-    assert_eq!(exit, Some(2));
-    assert!(stderr.contains("name another with --scenario"), "{stderr}");
 }
 
 #[test]

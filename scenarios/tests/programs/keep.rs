@@ -56,8 +56,7 @@ impl ScenarioDir {
     }
 }
 
-#[test]
-fn only_requested_run_writes_to_keep_directory() {
+pub(crate) fn only_requested_run_writes_to_keep_directory() {
     let dir = ScenarioDir::new("reruns", "exit 2");
     dir.run("run it.toml --seed 1 --check-determinism", 1);
     assert_eq!(dir.read("kept/n1/data"), "written\n");
@@ -74,8 +73,7 @@ fn only_requested_run_writes_to_keep_directory() {
     assert_eq!(dir.read("kept/n1/data"), "written\n");
 }
 
-#[test]
-fn hung_run_keeps_files_and_prints_events() {
+pub(crate) fn hung_run_keeps_files_and_prints_events() {
     let dir = ScenarioDir::new("hang", "while :; do :; done");
     // The handler timeout must expire before the tracer interrupts the busy loop, which it does
     // after 2 s of CPU time. The timeout is therefore set to less than half of that.
@@ -84,8 +82,7 @@ fn hung_run_keeps_files_and_prints_events() {
     assert_eq!(dir.read("kept/n1/data"), "written\n");
 }
 
-#[test]
-fn interrupted_run_keeps_files() {
+pub(crate) fn interrupted_run_keeps_files() {
     let dir = ScenarioDir::new("interrupt", "while :; do :; done");
     let mut command = dir.squall_command("run it.toml --seed 1");
     let mut run = command.process_group(0).stdout(Stdio::null()).spawn().expect("squall starts");

@@ -1,9 +1,5 @@
 //! Tests the workflow for a user's own program, from `squall new --program` to the first verdict.
 
-mod compose;
-mod diagnostics;
-mod keep;
-
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -12,8 +8,7 @@ const SERVER: &str = "import http.server as web
 web.ThreadingHTTPServer(('', 8080), web.SimpleHTTPRequestHandler).serve_forever()
 ";
 
-#[test]
-fn new_command_generates_runnable_scenario_for_program() {
+pub(crate) fn new_command_generates_runnable_scenario_for_program() {
     let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("own-program");
     let _ = fs::remove_dir_all(&dir);
     fs::create_dir_all(&dir).expect("cannot create the scratch directory");
@@ -36,9 +31,6 @@ fn new_command_generates_runnable_scenario_for_program() {
 
     let run = squall("run app.toml --seed 1");
     let output = String::from_utf8_lossy(&run.stdout) + String::from_utf8_lossy(&run.stderr);
-    if output.contains("programs cannot run here") {
-        return eprintln!("not tested: {output}");
-    }
     assert_eq!(run.status.code(), Some(0), "{output}");
     assert!(output.contains("\npassed: 30 s simulated"), "{output}");
     assert!(output.contains("\n  faults  "), "{output}");

@@ -45,8 +45,7 @@ fn assert_has_lines(text: &str, expected: &str) {
     }
 }
 
-#[test]
-fn services_are_translated_and_other_keys_are_listed() {
+pub(crate) fn services_are_translated_and_other_keys_are_listed() {
     let project = Project::new("shop", include_str!("compose.yaml"))
         .with(".env", "REPLICAS=2\n")
         .with("orders.env", "# Settings\nexport A=\"x\\ty $REPLICAS\"\nB='$y'\nOVERRIDDEN=file\n");
@@ -87,8 +86,7 @@ fn services_are_translated_and_other_keys_are_listed() {
     assert_eq!(again, (Some(2), "squall: compose.toml already exists\n".to_string()));
 }
 
-#[test]
-fn variables_are_interpolated() {
+pub(crate) fn variables_are_interpolated() {
     let compose = "services:\n  a:\n    image: alpine\n    command: [echo, '${EMPTY-x}', \
                    '${EMPTY:-x}', '${UNSET:+x}', '${FROM_SHELL:+y}', $FROM_SHELL/z, $UNSET, $1]";
     let project = Project::new("variables", compose).with(".env", "EMPTY=\nFROM_SHELL=file\n");
@@ -97,8 +95,7 @@ fn variables_are_interpolated() {
     assert_has_lines(&output, "compose.yaml:4: `UNSET` is not set, so it is empty");
 }
 
-#[test]
-fn services_are_renamed_only_if_their_names_are_ambiguous() {
+pub(crate) fn services_are_renamed_only_if_their_names_are_ambiguous() {
     let names = ["db", "db1", "a.b", "a-b", "all", "3scale", "s3", "my_app"];
     let services = names.map(|name| format!("  {name}: {{ image: redis }}\n")).concat();
     let (_, scenario) = Project::new("names", format!("services:\n{services}")).translate();
@@ -107,8 +104,7 @@ fn services_are_renamed_only_if_their_names_are_ambiguous() {
     assert_has_lines(&scenario, nodes);
 }
 
-#[test]
-fn files_saved_on_windows_give_the_same_scenario() {
+pub(crate) fn files_saved_on_windows_give_the_same_scenario() {
     let text = "services:\n  a:\n    image: alpine\n    command: echo é\n";
     let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
     let utf16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
@@ -117,8 +113,7 @@ fn files_saved_on_windows_give_the_same_scenario() {
     assert_eq!(Project::new("utf16", utf16).translate(), expected);
 }
 
-#[test]
-fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
+pub(crate) fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
     let cases = [
         ("command: a: b", "invalid YAML: "),
         ("command:\u{a0}a", "replace the no-break space"),
@@ -147,8 +142,7 @@ fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
     }
 }
 
-#[test]
-fn translated_scenario_runs_with_faults() {
+pub(crate) fn translated_scenario_runs_with_faults() {
     let compose = "
 services:
   migrate: { image: alpine, command: 'true' }
@@ -163,9 +157,6 @@ services:
     let project = Project::new("runs", compose).with("conf/settings", "on\n");
     project.translate();
     let (code, output) = project.squall("run compose.toml --seeds 4");
-    if output.contains("programs cannot run here") {
-        return eprintln!("not tested: {output}");
-    }
     assert_eq!(code, Some(0), "{output}");
     assert!(output.contains(" crashes") && output.contains(" partitions"), "{output}");
 }

@@ -33,8 +33,7 @@ fn stderr_of(dir: &Path, arguments: &str, code: i32) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
-#[test]
-fn strace_log_is_written_only_when_requested() {
+pub(crate) fn strace_log_is_written_only_when_requested() {
     let dir = create_scenario("strace");
     let read = |name: &str| fs::read_to_string(dir.join(name)).expect("cannot read the file");
     let run = "run it.toml --seed 1 --strace calls.log --pin it.json --check-determinism";
@@ -57,8 +56,7 @@ fn strace_log_is_written_only_when_requested() {
     assert!(stderr.starts_with("squall: --strace missing/calls.log: "), "{stderr}");
 }
 
-#[test]
-fn repro_names_its_commands_and_changed_files() {
+pub(crate) fn repro_names_its_commands_and_changed_files() {
     let dir = create_scenario("repro");
     let (starts, changed) = ("squall: it.json starts node: ", "node.sh has changed since");
     stderr_of(&dir, "shrink it.toml --seed 1 --out it.json", 0);

@@ -1,0 +1,51 @@
+//! Tests the commands for real programs. Where the host forbids tracing, the tests that need it are
+//! reported as ignored. With `SQUALL_REQUIRE_TRACING=1`, they run and fail instead.
+
+mod compose;
+mod diagnostics;
+mod keep;
+mod maelstrom;
+mod scaffold;
+
+use libtest_mimic::{Arguments, Trial};
+use std::process::{Command, ExitCode};
+
+macro_rules! trials {
+    ($($module:ident::$test:ident,)*) => {
+        [$(Trial::test(concat!(stringify!($module), "::", stringify!($test)), || {
+            $module::$test();
+            Ok(())
+        })),*]
+    };
+}
+
+fn is_tracing_forbidden() -> bool {
+    let doctor = Command::new(env!("CARGO_BIN_EXE_squall")).arg("doctor").output();
+    let report = doctor.expect("squall starts").stdout;
+    String::from_utf8_lossy(&report).contains("programs cannot run here")
+}
+
+fn main() -> ExitCode {
+    let untraced = trials![
+        compose::services_are_translated_and_other_keys_are_listed,
+        compose::variables_are_interpolated,
+        compose::services_are_renamed_only_if_their_names_are_ambiguous,
+        compose::files_saved_on_windows_give_the_same_scenario,
+        compose::bad_input_is_one_error_with_its_line_and_writes_nothing,
+    ];
+    let traced = trials![
+        compose::translated_scenario_runs_with_faults,
+        diagnostics::strace_log_is_written_only_when_requested,
+        diagnostics::repro_names_its_commands_and_changed_files,
+        keep::only_requested_run_writes_to_keep_directory,
+        keep::hung_run_keeps_files_and_prints_events,
+        keep::interrupted_run_keeps_files,
+        maelstrom::maelstrom_test_writes_reproducible_scenario,
+        scaffold::new_command_generates_runnable_scenario_for_program,
+    ];
+    #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]
+    let required = std::env::var_os("SQUALL_REQUIRE_TRACING").is_some_and(|value| value == "1");
+    let skip = !required && is_tracing_forbidden();
+    let trials = untraced.into_iter().chain(traced.map(|trial| trial.with_ignored_flag(skip)));
+    libtest_mimic::run(&Arguments::from_args(), trials.collect()).exit_code()
+}
