@@ -19,7 +19,7 @@ pub struct MachineClock {
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum MachineInput<M> {
-    /// The node crashed. The host decides from `unsynced` and `seed` whether the machine lost power.
+    /// The node crashed. The host decides from `unsynced` and `seed` whether it lost power.
     Crash {
         /// Which unsynced writes survive.
         unsynced: Unsynced,

@@ -84,13 +84,8 @@ impl Ingredient {
 }
 
 impl Explainer<'_, '_> {
-    /// Reruns the plan without each contributing factor in turn. Returns the factors with their
-    /// results, and the modified plans that pass.
-    pub(super) fn rerun_without_each_factor(
-        &mut self,
-        story: &[Step],
-        scope: Scope,
-    ) -> (Vec<Ingredient>, Vec<(String, Plan)>) {
+    /// Returns the factors worth a run, each with the plan that lacks it.
+    fn removals(&mut self, story: &[Step], scope: Scope) -> Vec<(Ingredient, Plan)> {
         let in_story = |event: EventId| story.iter().any(|step| step.event == event);
         let mut candidates = self.fault_removals();
         let explicit_plan = match scope {
@@ -116,6 +111,17 @@ impl Explainer<'_, '_> {
         if scope != Scope::Whole || cost > events {
             candidates.truncate((EVENTS_MAX / cost) as usize);
         }
+        candidates
+    }
+
+    /// Reruns the plan without each contributing factor in turn. Returns the factors with their
+    /// results, and the modified plans that pass.
+    pub(super) fn rerun_without_each_factor(
+        &mut self,
+        story: &[Step],
+        scope: Scope,
+    ) -> (Vec<Ingredient>, Vec<(String, Plan)>) {
+        let candidates = self.removals(story, scope);
         let mut passing = Vec::new();
         let mut found = Vec::new();
         let (ingredients, plans): (Vec<Ingredient>, Vec<Plan>) = candidates.into_iter().unzip();

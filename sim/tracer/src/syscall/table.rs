@@ -71,7 +71,8 @@ macro_rules! table {
         table!(@row $number $name Absent, |_| fail(Errno::$errno), Vec::new)
     };
     (@refuse $number:tt $name:tt $errno:ident) => {
-        table!(@row $number $name Refuse, |cx| cx.refuse(stringify!($name), Errno::$errno), Vec::new)
+        table!(@row $number $name Refuse,
+            |cx| cx.refuse(stringify!($name), Errno::$errno), Vec::new)
     };
     (@row $number:tt $name:tt $class:ident, $handle:expr, $formats:expr) => {
         Row {
