@@ -18,7 +18,7 @@ use crate::ipc::{Request, Response, Settings};
 pub struct Tracer(process::Process);
 
 impl Tracer {
-    /// Runs the current executable with the argument [`MARKER`](crate::MARKER).
+    /// Runs the current executable with the argument `--squall-tracer`.
     ///
     /// # Errors
     /// If the platform is not supported, or the host forbids user namespaces.
