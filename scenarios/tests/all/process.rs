@@ -1,6 +1,5 @@
 //! Tests behaviour that requires a real `squall` process, such as exit codes and closed pipes.
 
-use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Command, Stdio};
 
