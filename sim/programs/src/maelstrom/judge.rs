@@ -205,7 +205,7 @@ fn check_echo(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
         };
         let expected = format!("\"Please echo {number}\"");
         if *echoed != expected {
-            let message = format!("{} asked for {expected} and was told {echoed}.", entry.process);
+            let message = format!("{} asked for {expected} but received {echoed}.", entry.process);
             return violation(run_history, "another-echo", message, [index]);
         }
     }
