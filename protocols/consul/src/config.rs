@@ -122,9 +122,11 @@ pub enum Bug {
     #[default]
     None,
     /// A new leader does not reset session timers. It counts each TTL from the time it learned of
-    /// the session, so all older sessions expire immediately. Consul issue 1162, 2015.
+    /// the session, so all older sessions expire immediately. Consul prevents this in
+    /// `initializeSessionTimers`.
     SessionTimerNotResetOnNewLeader,
     /// A restarted agent loses its service registration and removes the instance from the catalogue
-    /// until the service registers again. Part of Slack's outage of 2022-02-22.
+    /// until the service registers again. Slack's outage of 2022-02-22 had this symptom, from
+    /// agents that left and rejoined as designed.
     AntiEntropyReplacesWarmNode,
 }
