@@ -85,7 +85,8 @@ pub enum Bug {
     None,
     /// Registries expect two renewals per minute from every instance, regardless of
     /// `lease_renewal_interval`. If instances renew more often, self-preservation never starts.
-    /// spring-cloud-netflix issue 373, 2015.
+    /// spring-cloud-netflix issue 373, 2015. This is still Eureka's default: Netflix/eureka 1093
+    /// only added a setting for the expected interval.
     RenewalIntervalNotTold,
     /// A registry forwards registrations that it received from another registry. The registrations
     /// circulate forever and resurrect cancelled instances.

@@ -70,7 +70,7 @@ impl Default for Config {
     }
 }
 
-/// A planted bug, modelled on a real RabbitMQ issue.
+/// A planted bug, modelled on a report about RabbitMQ or one of its clients.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Bug {
@@ -78,11 +78,11 @@ pub enum Bug {
     #[default]
     None,
     /// A new queue leader assumes that all of the previous leader's deliveries arrived. Lost
-    /// deliveries stay assigned to a consumer that never received them (rabbitmq-server issue
-    /// 15473, 2026).
+    /// deliveries stay assigned to a consumer that never received them. The open
+    /// rabbitmq-server issue 15473 (2026) has this symptom; the cause is our assumption.
     DeliveriesNotSentAgain,
     /// After reconnecting, a consumer acknowledges a delivery from its old channel. Tags restart at
-    /// 1 in each channel, so the wrong message is acknowledged (rabbitmq-server pull request 4305,
-    /// 2022).
+    /// 1 in each channel, so the wrong message is acknowledged. Tags that restart are the subject
+    /// of ruby-amqp/bunny issue 142 (2013).
     AcksAfterReconnect,
 }

@@ -67,7 +67,8 @@ pub enum Bug {
     /// valkey#445).
     MigrationNotReplicated,
     /// A master that receives a slot does not bump its epoch, and the other nodes keep the previous
-    /// owner, so the nodes never agree on the owner (redis#2969).
+    /// owner, so the nodes never agree on the owner. redis#2969 reports this symptom, and
+    /// redis#10346 describes the cause.
     SetslotSameEpoch,
     /// A master grants every vote request, omitting the checks of `lastVoteEpoch` and `voted_time`
     /// in `clusterSendFailoverAuthIfNeeded` (src/cluster_legacy.c).
