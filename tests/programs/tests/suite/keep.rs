@@ -1,7 +1,7 @@
 //! Tests of `config.keep`. The directory must contain the files of the latest run only, regardless
 //! of how that run ended.
 
-use crate::harness::{TRIAL, count_processes_matching, create_empty_dir, printed, run_ok};
+use crate::harness::{TRIAL, create_empty_dir, printed, run_ok};
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -41,6 +41,18 @@ fn new_run_replaces_previous_output_and_preserves_unrelated_files() {
     assert!(dir.join("n1/new").exists());
 }
 
+fn state_and_parent(pid: u32) -> Option<(char, u32)> {
+    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+    let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
+    Some((fields.next()?.parse().ok()?, fields.next()?.parse().ok()?))
+}
+
+fn children_of(parent: u32) -> Vec<u32> {
+    let entries = fs::read_dir("/proc").expect("/proc is mounted").flatten();
+    let pids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
+    pids.filter(|pid| state_and_parent(*pid).is_some_and(|(_, other)| other == parent)).collect()
+}
+
 fn output_is_preserved_when_hung_run_is_killed() {
     let dir = create_empty_dir("hung");
     let file = dir.join("hung.toml");
@@ -55,9 +67,12 @@ fn output_is_preserved_when_hung_run_is_killed() {
         assert_eq!(run.try_wait().expect("the child can be waited for"), None);
         std::thread::yield_now();
     }
+    let tracers = children_of(run.id());
+    assert!(!tracers.is_empty());
     run.kill().expect("the run is still alive");
     run.wait().expect("the child can be waited for");
-    while count_processes_matching(&dir.to_string_lossy()) > 0 {
+    // The tracer saves the files after its parent has died.
+    while tracers.iter().any(|pid| state_and_parent(*pid).is_some_and(|(state, _)| state != 'Z')) {
         std::thread::yield_now();
     }
     assert!(has("n1/data", "1") && has("printed/n1", "began"));
