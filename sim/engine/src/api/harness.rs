@@ -148,6 +148,12 @@ impl<P: Protocol> Harness<P> {
         self.boot();
     }
 
+    /// Calls the node's [`on_shutdown`](crate::node::Node::on_shutdown).
+    pub fn shutdown(&mut self) {
+        self.env.is_shutdown_input = true;
+        self.run_handler(Input::Start);
+    }
+
     /// Creates a request from the first client, for the test to wrap in a protocol message.
     pub fn request(&mut self, operation: <P::Model as Model>::Operation) -> Request<P::Model> {
         self.request_count += 1;

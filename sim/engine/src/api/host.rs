@@ -208,6 +208,7 @@ impl<P: Protocol> Host<P> for NativeHost<P> {
         let node = self.nodes[env.id.index()].as_mut().expect("only running nodes receive input");
         let mut cx = Context::new(env, out);
         match input {
+            Input::Start if cx.take_shutdown_input() => node.on_shutdown(&mut cx),
             Input::Start => node.on_start(&mut cx),
             Input::Message { from, message } => node.on_message(&mut cx, from, message),
             Input::Timer(timer) => node.on_timer(&mut cx, timer),

@@ -5,6 +5,7 @@
 
 mod diagnostics;
 mod flow_control;
+mod lifecycle;
 
 use crate::api::assertion::FailedAssertion;
 use crate::api::effect::{Outbox, PlainEffect};
@@ -69,6 +70,13 @@ pub trait Node: Sized + 'static {
     /// `peer` has room for at least one message.
     fn on_writable(&mut self, cx: &mut Context<'_, Self>, peer: NodeId) {
         let _ = (cx, peer);
+    }
+
+    /// Called when the fault `restart` asks the node to stop, like SIGTERM, if the protocol sets
+    /// [`STOP_TIMEOUT`](crate::protocol::Protocol::STOP_TIMEOUT). The node keeps running until it
+    /// calls [`Context::exit`] or the timeout expires. The default exits at once.
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        cx.exit()
     }
 
     /// Lists what the node is waiting for. Called at the end of a run. If the run violated a

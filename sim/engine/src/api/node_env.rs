@@ -133,6 +133,8 @@ pub struct NodeEnv {
     /// Whether the next `Input::Session` stands for a call of `on_writable`. `Input` cannot get a
     /// variant for that, because hosts match it exhaustively.
     pub(crate) is_writable_input: bool,
+    /// Whether the pending `Input::Start` stands for a call of `on_shutdown`.
+    pub(crate) is_shutdown_input: bool,
 }
 
 impl NodeEnv {
@@ -162,6 +164,7 @@ impl NodeEnv {
             failed_assertion: None,
             send_buffers: None,
             is_writable_input: false,
+            is_shutdown_input: false,
             text_enabled: false,
         }
     }

@@ -72,6 +72,14 @@ pub trait Protocol: Sized + 'static {
 
     /// The transport that carries the protocol's messages.
     const LINKS: Links = Links::Datagram;
+    /// Whether a node's machine closes its sessions when the process stops without a power loss,
+    /// and refuses new ones until the process is back. Peers then get [`Node::on_session`] after
+    /// one link latency instead of a timeout. Needs [`Links::Stream`].
+    const CLOSES_CONNECTIONS: bool = false;
+    /// How long the fault `restart` waits for a node to [exit](crate::node::Context::exit) after
+    /// [`Node::on_shutdown`], before it kills the node. With `None`, it stops the node at once and
+    /// does not call that handler.
+    const STOP_TIMEOUT: Option<Span> = None;
 
     /// End-of-run hooks for protocols whose nodes are real programs.
     #[doc(hidden)]

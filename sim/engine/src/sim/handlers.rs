@@ -145,6 +145,16 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.deliver_message(node, envelope);
     }
 
+    /// Like [`Sim::on_message_arrival`], but a node handles the message in a later step. The node
+    /// must be up, with room in its inbox.
+    pub(super) fn enqueue_arrival(&mut self, envelope: u32, to: NodeId) {
+        if to.is_client() {
+            return self.deliver_to_external(envelope, to);
+        }
+        self.core.nodes[to.index()].queued_messages += 1;
+        self.core.enqueue_input(to.index(), QueuedInput::Message { envelope });
+    }
+
     /// Slow path for a message that reaches a node that may be unable to handle it immediately.
     #[inline(never)]
     fn on_message_arrival_slow(&mut self, node: usize, envelope: u32) {
@@ -232,6 +242,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             NextInput::Queued(QueuedInput::Writable { peer, cause }) => {
                 self.handle_writable(node, peer, cause);
             }
+            NextInput::Queued(QueuedInput::Shutdown { cause }) => self.handle_shutdown(node, cause),
             NextInput::Queued(QueuedInput::Session { peer, session, cause }) => {
                 if Self::HAS_SESSIONS {
                     self.handle_session(node, peer, session, cause);

@@ -10,6 +10,7 @@ mod core;
 mod effects;
 mod extension;
 mod handlers;
+mod in_flight;
 mod inspect;
 mod logs;
 mod machine;
@@ -21,6 +22,7 @@ mod queue;
 mod reseed;
 mod send_log;
 mod sessions;
+mod shutdown;
 mod stats;
 mod steps;
 mod storm;
@@ -86,6 +88,7 @@ enum Scheduled {
     ServiceCheck,
     RoleCheck { rule: u32 },
     Restart { node: u32, boot: u32 },
+    StopTimeout { node: u32, boot: u32 },
     Machine { node: u32 },
     Storm(Alarm),
     Calm,
@@ -156,6 +159,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Creates a run of `plan` on `host` whose random choices come from `decider`.
     #[must_use]
     pub fn with_host(plan: Plan, config: P::Config, mut decider: D, host: H) -> Sim<P, D, H> {
+        const {
+            let is_valid = Self::HAS_SESSIONS || !P::CLOSES_CONNECTIONS;
+            assert!(is_valid, "`CLOSES_CONNECTIONS` needs `LINKS = Links::Stream`");
+        }
         let mut core = Core::new(plan, ProtocolConstants::for_protocol::<P>(), &mut decider);
         core.role_names.extend(P::configured_roles(&config));
         let storm = Storm::new(&core.plan, &core.roster, &mut decider);
@@ -359,6 +366,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Scheduled::ServiceCheck => self.check_readably(Self::check_service),
             Scheduled::RoleCheck { rule } => self.core.check_role_deadline(rule),
             Scheduled::Restart { node, boot } => self.core.restart_halted(node as usize, boot),
+            Scheduled::StopTimeout { node, boot } => self.on_stop_timeout(node as usize, boot),
             Scheduled::Machine { node } => {
                 if Self::HAS_MACHINES {
                     self.handle_machine_entry(node as usize, sequence);

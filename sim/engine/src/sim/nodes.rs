@@ -38,6 +38,7 @@ pub(super) enum QueuedInput {
     Synced(CompletedSync),
     Session { peer: NodeId, session: Session, cause: EventId },
     Writable { peer: NodeId, cause: EventId },
+    Shutdown { cause: EventId },
 }
 
 /// The kernel's state for one node.
@@ -94,6 +95,9 @@ pub(super) struct NodeState {
     pub(super) machine_entry: Option<u64>,
     /// The fault that waits for the node to shut down, and the alarm that notifies it.
     pub(super) stopping_for: Option<(u32, u32)>,
+    /// Whether the machine has kept its power since the process last stopped.
+    pub(super) refuses_connections: bool,
+    pub(super) power_losses: u32,
 }
 
 impl NodeState {
@@ -127,6 +131,8 @@ impl NodeState {
             deferred_entry: 0,
             machine_entry: None,
             stopping_for: None,
+            refuses_connections: false,
+            power_losses: 0,
             current_event: EventId::BEGINNING,
             inbox: VecDeque::new(),
             queued_messages: 0,

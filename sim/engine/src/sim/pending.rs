@@ -37,7 +37,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         &self.core.events
     }
 
-    fn describe_entry(&self, entry: Entry) -> PendingEntry {
+    pub(super) fn describe_entry(&self, entry: Entry) -> PendingEntry {
         let message = match entry.action {
             Scheduled::Packet { packet: flight } => Some(self.sessions.packet_link(flight)),
             Scheduled::Message { envelope, to } => Some((self.messages.get(envelope).from, to)),

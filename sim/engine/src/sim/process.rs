@@ -37,6 +37,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// node is down.
     pub(super) fn stop_process(&mut self, id: NodeId, cause: EventId) {
         if self.core.nodes[id.index()].up {
+            self.close_connections(id);
             let event = self.kill_process(id, cause);
             let mut empty_stream = Stream::scripted(Vec::new());
             let disk = &mut self.core.nodes[id.index()].env.disk;

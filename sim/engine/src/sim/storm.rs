@@ -20,6 +20,7 @@ use crate::base::units::{Ratio, Span};
 use crate::base::view::View;
 use crate::config::scenario::fault::{self, Fault, Unsynced};
 use crate::config::scenario::roster::Roster;
+use crate::config::scenario::tables::InFlightRule;
 use crate::env::clock::Clock;
 use crate::env::disk::ActiveDiskFault;
 use crate::env::network::Network;
@@ -92,6 +93,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let result = catch_unwind(AssertUnwindSafe(|| action(&mut storm, self)));
         self.storm = storm;
         self.update_fault_clocks();
+        if self.core.network.take_new_cut()
+            && self.core.plan.network.in_flight == InFlightRule::Drop
+        {
+            self.drop_blocked_messages();
+        }
         result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
@@ -128,6 +134,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Crashes the node if it is running, and replaces its disk by an empty one or a backup.
     fn crash_and_replace_disk(&mut self, node: NodeId, cause: EventId, backup: Option<Span>) {
+        self.record_power_loss(node);
         let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
         let disk = &mut self.core.nodes[node.index()].env.disk;
         disk.set_history_time(self.core.now);
@@ -331,6 +338,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         if Self::HAS_MACHINES {
             return self.crash_machine(node, unsynced, rng, cause);
         }
+        if unsynced == Unsynced::Keep {
+            self.close_connections(node);
+        } else {
+            self.record_power_loss(node);
+        }
         if self.core.nodes[node.index()].up {
             let event = self.kill_process(node, cause);
             let disk = &mut self.core.nodes[node.index()].env.disk;
@@ -358,15 +370,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn request_stop(&mut self, node: NodeId, fault: u32, alarm: u32, cause: EventId) -> bool {
-        let Some(processes) = P::PROCESSES else { return false };
-        let state = &mut self.core.nodes[node.index()];
-        if !state.is_running() || state.booting || state.stopping_for.is_some() {
-            return false;
-        }
-        state.stopping_for = Some((fault, alarm));
-        self.host.request_stop(node);
-        self.arm_timer(node.index(), (processes.wake_timer)(), Span::ZERO, cause);
-        true
+        self.begin_shutdown(node, (fault, alarm), cause)
     }
 
     fn pause(&mut self, node: NodeId, cause: EventId) {

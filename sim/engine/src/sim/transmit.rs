@@ -194,7 +194,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Returns the sender's stream id and allocates the sequence number of its next message.
     #[inline]
-    fn next_message_key(&mut self, from: NodeId) -> (u64, u64) {
+    pub(super) fn next_message_key(&mut self, from: NodeId) -> (u64, u64) {
         if from.is_client() {
             return self.next_external_message_id(from);
         }

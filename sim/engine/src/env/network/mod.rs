@@ -140,6 +140,7 @@ pub struct Network {
     base: LinkProfile,
     overrides: Option<Box<ProfileTable>>,
     cuts: Vec<(u32, Cut)>,
+    has_new_cut: bool,
     link_faults: Vec<LinkFault>,
     priorities: Option<Box<Priorities>>,
     /// The time until which each bandwidth-limited link is busy. Unused links have no entry.
@@ -159,6 +160,7 @@ impl Network {
             overrides: ProfileTable::new(table, roster, &base).map(Box::new),
             base,
             cuts: Vec::new(),
+            has_new_cut: false,
             link_faults: Vec::new(),
             priorities: table.priorities.as_ref().map(Priorities::new).map(Box::new),
             busy_until: BTreeMap::new(),
@@ -192,7 +194,13 @@ impl Network {
     /// Activates a cut on behalf of the fault `fault_index`.
     pub fn partition(&mut self, fault_index: u32, partition: Cut) {
         self.cuts.push((fault_index, partition));
+        self.has_new_cut = true;
         self.update_fast_path();
+    }
+
+    /// Returns true if a cut was activated since the last call.
+    pub(crate) fn take_new_cut(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_cut)
     }
 
     /// Degrades a set of links on behalf of the fault `fault_index`.

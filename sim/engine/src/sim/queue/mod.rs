@@ -203,9 +203,15 @@ impl Queue {
     pub(super) fn move_to_front(&mut self, sequence: u64) -> Option<Time> {
         let mut entries = self.entries();
         let entry = entries.remove(entries.iter().position(|entry| entry.sequence == sequence)?);
-        *self = Queue::new();
-        self.near.0.extend(entries.into_iter().rev().chain([entry]));
+        entries.insert(0, entry);
+        self.rebuild(entries);
         Some(entry.at)
+    }
+
+    /// Replaces all entries by `entries`, which must be in execution order.
+    pub(super) fn rebuild(&mut self, entries: Vec<Entry>) {
+        *self = Queue::new();
+        self.near.0.extend(entries.into_iter().rev());
     }
 
     /// Enables or disables the wheel, and rebuilds it if its size no longer suits the load. The

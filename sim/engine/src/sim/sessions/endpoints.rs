@@ -91,6 +91,23 @@ pub(super) enum Payload<M> {
     Acknowledgement { next: u64, full: bool },
     /// The sender is no longer in this session.
     Reset,
+    /// The sender's process has stopped.
+    Close(Box<Closing<M>>),
+    /// Not sent over a link: reminds the endpoint that gets it to send its `Close` again.
+    RetryClose(Box<Closing<M>>),
+}
+
+/// What a machine still sends after its process has stopped.
+#[derive(Debug)]
+pub(super) struct Closing<M> {
+    /// The unacknowledged segments. The next field is the sequence number of the first.
+    pub(super) segments: VecDeque<Segment<M>>,
+    pub(super) first: u64,
+    pub(super) random: [u32; 4],
+    pub(super) since: Time,
+    pub(super) retransmit_timeout: Span,
+    /// The sender's count of power losses when it stopped.
+    pub(super) power_losses: u32,
 }
 
 impl<M> Sessions<M> {

@@ -1,9 +1,10 @@
 //! TCP-like sessions that deliver messages between two participants in order, in both directions.
 //!
 //! Invariant: within a session, each message is delivered at most once, and only after all earlier
-//! messages. A message is never delivered in a later session, or after its sender or destination
-//! has left the session.
+//! messages. A message is never delivered in a later session, or after its destination has left the
+//! session. After its sender has left, only `closing` delivers it.
 
+mod closing;
 mod endpoints;
 mod flow_control;
 
@@ -146,7 +147,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Payload::Segment { number, random, replaced } => {
                 let sender = &self.sessions.endpoints[state.peer_endpoint as usize];
                 let up = state.owner.is_client() || self.core.nodes[state.owner.index()].up;
-                if sender.session == session && up && self.accept_session(endpoint, session, random)
+                if P::CLOSES_CONNECTIONS && !up {
+                    self.refuse_connection(endpoint, session, random);
+                } else if sender.session == session
+                    && up
+                    && self.accept_session(endpoint, session, random)
                 {
                     let state = &mut self.sessions.endpoints[endpoint as usize];
                     if number >= state.expected {
@@ -162,6 +167,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.end_session(endpoint, EventId::BEGINNING)
             }
             Payload::Acknowledgement { .. } | Payload::Reset => {}
+            Payload::Close(closing) => self.receive_close(endpoint, session, *closing),
+            Payload::RetryClose(closing) => self.send_close(endpoint, session, closing),
         }
     }
 
@@ -361,9 +368,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let last = inbox.iter().rposition(|waiting| match waiting {
             QueuedInput::Message { envelope } => self.messages.get(*envelope).from == peer,
             QueuedInput::Session { peer: other, .. } => *other == peer,
-            QueuedInput::Timer { .. } | QueuedInput::Synced(_) | QueuedInput::Writable { .. } => {
-                false
-            }
+            QueuedInput::Timer { .. }
+            | QueuedInput::Synced(_)
+            | QueuedInput::Writable { .. }
+            | QueuedInput::Shutdown { .. } => false,
         });
         let up = |index: &usize| {
             matches!(inbox[*index], QueuedInput::Session { session: Session::Up, .. })

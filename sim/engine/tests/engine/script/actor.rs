@@ -49,7 +49,8 @@ pub struct Config {
 }
 
 /// The scripted protocol. It uses stream links if `STREAM` is true, and datagram links otherwise.
-pub struct ScriptProtocol<const STREAM: bool>;
+/// With `LIFECYCLE`, its nodes shut down in order and close their connections.
+pub struct ScriptProtocol<const STREAM: bool, const LIFECYCLE: bool = false>;
 
 /// The scripted protocol over datagram links.
 pub type Script = ScriptProtocol<false>;
@@ -155,6 +156,8 @@ impl ScriptedNode {
                 self.x += u64::from(taken);
             }
             ["part", to, text] => run_embedded_effects(cx, parse_node_id(to), text),
+            ["job", timer, time] => cx.work_in_background(timer.to_string(), parse_span(time)),
+            ["exit"] => cx.exit(),
             ["halt"] => cx.halt("as the script says"),
             ["try", ..] => run_fallible_disk_step(cx, &tokens[1..]),
             ["panic"] => panic!("as the script says"),
@@ -375,6 +378,10 @@ impl Node for ScriptedNode {
         self.run_handler(cx, &event);
     }
 
+    fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        self.run_handler(cx, "shutdown");
+    }
+
     /// Corrupts the text message `Frail` by replacing its text. No other message can be corrupted.
     fn corrupt(message: &Message, random_bits: [u32; 4]) -> Option<Message> {
         match message {
@@ -392,7 +399,9 @@ impl Node for ScriptedNode {
     }
 }
 
-impl<const STREAM: bool> Protocol for ScriptProtocol<STREAM> {
+impl<const STREAM: bool, const LIFECYCLE: bool> Protocol for ScriptProtocol<STREAM, LIFECYCLE> {
+    const CLOSES_CONNECTIONS: bool = LIFECYCLE;
+    const STOP_TIMEOUT: Option<Span> = if LIFECYCLE { Some(Span::millis(100)) } else { None };
     const LINKS: Links = if STREAM { Links::Stream } else { Links::Datagram };
     const NAME: &'static str = "script";
     const ROLES: &'static [&'static str] = &["leader", "follower"];

@@ -82,31 +82,36 @@ pub fn new_sim(plan: Plan) -> (Sim<Script>, actor::MonitorLog) {
     new_sim_with_links(plan)
 }
 
-fn new_sim_with_links<const STREAM: bool>(
+fn new_sim_with_links<const STREAM: bool, const LIFECYCLE: bool>(
     plan: Plan,
-) -> (Sim<ScriptProtocol<STREAM>>, actor::MonitorLog) {
+) -> (Sim<ScriptProtocol<STREAM, LIFECYCLE>>, actor::MonitorLog) {
     let config: Config = serde_json::from_value(plan.config.clone()).expect("the config is valid");
     let observations = config.seen.clone();
     (Sim::new(plan, config), observations)
 }
 
 pub fn run_plan(plan: Plan) -> ScriptRun {
-    run_with_links::<false>(plan)
+    run_with_links::<false, false>(plan)
 }
 
 /// Runs a script's plan over stream links.
 pub fn run_over_streams(plan: Plan) -> ScriptRun {
-    run_with_links::<true>(plan)
+    run_with_links::<true, false>(plan)
+}
+
+/// Runs a script's plan with nodes that shut down in order and close their connections.
+pub fn run_with_lifecycle(plan: Plan) -> ScriptRun {
+    run_with_links::<true, true>(plan)
 }
 
 /// Runs a plan over stream links without an observer and returns its digest.
 pub fn digest_over_streams(plan: Plan) -> squall_engine::digest::Digest {
-    let (mut sim, _) = new_sim_with_links::<true>(plan);
+    let (mut sim, _) = new_sim_with_links::<true, false>(plan);
     drive(&mut sim, &mut squall_engine::run::NullObserver).digest
 }
 
-fn run_with_links<const STREAM: bool>(plan: Plan) -> ScriptRun {
-    let (mut sim, observations) = new_sim_with_links::<STREAM>(plan);
+fn run_with_links<const STREAM: bool, const LIFECYCLE: bool>(plan: Plan) -> ScriptRun {
+    let (mut sim, observations) = new_sim_with_links::<STREAM, LIFECYCLE>(plan);
     let mut recorder = TranscriptRecorder::default();
     let outcome = drive(&mut sim, &mut recorder);
     match &outcome.ending {

@@ -12,7 +12,7 @@ pub use crate::faults::kinds::{
     Extent,
 };
 pub use network::{
-    Bandwidth, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
+    Bandwidth, InFlightRule, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
 };
 pub use time_limit::TimeLimit;
 

@@ -36,6 +36,27 @@ pub struct Network {
     pub priorities: Option<Priorities>,
     /// Retransmission settings, for protocols that use streams.
     pub stream: Streams,
+    /// What a new partition does to the messages that are in flight on the links that it blocks.
+    #[serde(skip_serializing_if = "InFlightRule::is_default")]
+    pub in_flight: InFlightRule,
+}
+
+/// What a new partition does to messages in flight.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "kebab-case")]
+#[non_exhaustive]
+pub enum InFlightRule {
+    /// They arrive: a partition blocks only messages that are sent while it is active.
+    #[default]
+    Deliver,
+    /// They are lost.
+    Drop,
+}
+
+impl InFlightRule {
+    fn is_default(&self) -> bool {
+        *self == InFlightRule::default()
+    }
 }
 
 /// `[network.priorities]`: gives each link a priority until the calm. Messages are delayed longer

@@ -1,0 +1,101 @@
+//! Tests of `STOP_TIMEOUT`, `CLOSES_CONNECTIONS` and background jobs.
+
+use crate::script::{plan, run_over_streams, run_with_lifecycle};
+use expect_test::{Expect, expect};
+use proptest::prelude::*;
+
+#[track_caller]
+fn assert_transcript(script: &str, want: Expect) {
+    want.assert_eq(&run_with_lifecycle(plan(script, 1)).transcript);
+}
+
+#[test]
+fn restart_waits_for_exit_and_last_message_precedes_close() {
+    assert_transcript(
+        r#"n1 shutdown: send n2 draining; set t 20ms
+           n1 timer t: send n2 bye; exit
+           fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn node_that_does_not_exit_is_killed_after_the_timeout() {
+    assert_transcript(
+        r#"n1 shutdown: note ignored
+           fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn killed_process_closes_and_refuses_connections() {
+    assert_transcript(
+        r#"n2 start: send n1 a; set t 20ms
+           n2 timer t: send n1 b
+           fault { name = "kill", at = "10ms", nodes = "n1", crash = { down = "50ms",
+           + unsynced = "keep" } }"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn power_loss_is_silent() {
+    assert_transcript(
+        r#"n2 start: send n1 a; set t 20ms
+           n2 timer t: send n1 b
+           fault { name = "power", at = "10ms", nodes = "n1", crash = { down = "50ms",
+           + unsynced = "drop" } }"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn close_is_retransmitted_after_a_partition() {
+    assert_transcript(
+        r#"n1 start: send n2 a
+           n1 shutdown: send n2 bye; exit
+           fault { name = "cut", at = "5ms", for = "20ms", partition = { isolate = "n1" } }
+           fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn background_job_blocks_no_handler() {
+    assert_transcript(
+        r#"n1 start: job done 100ms; set renew 30ms"#,
+        expect![[r#""#]],
+    );
+}
+
+#[test]
+fn protocol_that_does_not_opt_in_stops_silently() {
+    let script = r#"n1 start: send n2 a
+        n1 shutdown: note called
+        fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#;
+    expect![[r#""#]].assert_eq(&run_over_streams(plan(script, 1)).transcript);
+}
+
+proptest! {
+    #![proptest_config(crate::laws::fixed_seed_config(64))]
+    #[test]
+    fn peer_gets_every_message_once_and_in_order_before_the_close(seed in 0u64..1_000_000) {
+        let script = r#"set network.latency=1ms..30ms
+            set network.loss=20%
+            set network.duplication=20%
+            set network.stream.retransmit=1ms
+            set network.stream.session_timeout=1h
+            set scenario.duration=1h
+            n1 start: send n2 a; send n2 b; work 9ms; send n2 c
+            n1 shutdown: send n2 d; send n2 e; exit
+            fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#;
+        let transcript = run_with_lifecycle(plan(script, seed)).transcript;
+        let seen: Vec<&str> =
+            transcript.lines().filter_map(|line| Some(line.split_once(" n2 ")?.1)).collect();
+        let seen: Vec<&str> = seen.into_iter().filter(|it| it.contains(" n1")).collect();
+        let gets = ["a", "b", "c", "d", "e"].map(|it| format!("gets {it} from n1")).join("; ");
+        let want = format!("session with n1 is up; {gets}; session with n1 is down");
+        prop_assert_eq!(seen.join("; "), want);
+    }
+}
