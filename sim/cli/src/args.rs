@@ -5,6 +5,7 @@ use crate::commands::bench::BenchArgs;
 use crate::commands::check::CheckArgs;
 use crate::commands::completions::CompletionsArgs;
 use crate::commands::describe::DescribeArgs;
+use crate::commands::doctor::DoctorArgs;
 use crate::commands::explain::ExplainArgs;
 use crate::commands::export::ExportArgs;
 use crate::commands::list::ListArgs;
@@ -91,7 +92,7 @@ pub(crate) enum Command {
     /// Run a program written for Maelstrom, with Maelstrom's options.
     Maelstrom(Box<MaelstromArgs>),
     /// Check whether this machine can run real programs, and suggest fixes.
-    Doctor,
+    Doctor(DoctorArgs),
     /// Print the JSON schema of scenario files, for editors.
     Schema(SchemaArgs),
     /// Run a plan on behalf of another squall process.

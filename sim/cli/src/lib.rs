@@ -81,7 +81,7 @@ fn dispatch(
         Command::Maelstrom(options) => {
             commands::maelstrom::run_maelstrom_test(catalogue, options, console)
         }
-        Command::Doctor => commands::doctor::run_doctor(catalogue, console),
+        Command::Doctor(options) => commands::doctor::run_doctor(catalogue, options, console),
         Command::Run(options) => commands::run::run(catalogue, options, console),
         Command::Shrink(options) => commands::shrink::shrink(catalogue, options, console),
         Command::Explain(options) => commands::explain::explain(catalogue, options, console),

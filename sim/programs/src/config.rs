@@ -7,6 +7,7 @@ pub(crate) mod environment;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{founders_of, kind_of, select_nodes};
 
+use crate::needs::Need;
 use crate::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -61,12 +62,18 @@ pub struct Config {
     /// A directory that receives each node's files and output when the run is over.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<String>,
+    /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub needs: BTreeMap<String, Need>,
+    /// Whether a run takes so long that `all` leaves the scenario out.
+    #[serde(skip_serializing_if = "is_default")]
+    pub slow: bool,
     /// What the nodes of each kind run. In a cluster with a single kind, the kind is `node`.
     pub programs: BTreeMap<String, Program>,
     /// Commands that run once, in order, when all programs are ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<Setup>,
-    /// Commands that run while faults strike, and must exit with status 0.
+    /// Commands that run while faults are injected, and must exit with status 0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drivers: Vec<Driver>,
     /// Commands that run in order in the calm, and must exit with status 0.

@@ -1,14 +1,17 @@
 //! Checks whether the host can run programs, and suggests the command that fixes it.
 
 use crate::address::address_of;
-use crate::executable::{PACKAGES, check_installed};
+use crate::config::Config;
+use crate::executable::{PACKAGES, check_installed, is_on_node};
+use crate::needs;
+use squall::engine::scenario::Roster;
 use squall::engine::subject::Finding;
 use squall::prelude::NodeId;
 use squall_tracer::ipc::{Boot, Command, Input, JobId, Request, Settings};
 use squall_tracer::{Error, Tracer};
 use std::fs;
 
-/// The programs that the shipped scenarios run.
+/// The programs of the shipped scenarios that are not optional.
 const SHIPPED: [&str; 6] =
     ["etcd", "haproxy", "nginx", "python3", "redis-sentinel", "redis-server"];
 
@@ -31,13 +34,31 @@ const PTRACE_SYSCTLS: [Sysctl; 2] = [
 ];
 
 pub(crate) fn findings() -> Vec<Finding> {
-    let tracing = match trace_trivial_program() {
+    vec![check_tracing(), check_shipped_programs()]
+}
+
+/// Reports the programs of a configuration that cannot be executed, other than those it declares.
+pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (kind, words) in config.all_commands(roster) {
+        if let Some((word, program)) = words.first().zip(config.programs.get(kind))
+            && !is_on_node(word, program)
+            && !needs::has_placeholder(word)
+            && let Err(error) = check_installed(word)
+        {
+            findings.push(Finding::missing(&format!("cannot run {word}"), &error.0));
+        }
+    }
+    findings
+}
+
+pub(crate) fn check_tracing() -> Finding {
+    match trace_trivial_program() {
         Ok(()) => Finding::satisfied("programs run here in namespaces of their own"),
         Err(error) => {
             Finding::missing(&format!("programs cannot run here: {error}"), remedy(&error))
         }
-    };
-    vec![tracing, check_shipped_programs()]
+    }
 }
 
 fn trace_trivial_program() -> Result<(), Error> {

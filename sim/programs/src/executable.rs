@@ -1,6 +1,7 @@
 //! Finds programs and scripts on the host, and checks that they can be executed.
 
 use crate::config::Program;
+use crate::needs;
 use squall::engine::subject::PlanError;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
@@ -51,7 +52,7 @@ pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String
 
 /// Returns the file on the user's `PATH` for a program that the system directories lack.
 #[expect(clippy::disallowed_methods, reason = "the result goes into the plan, before any run")]
-fn locate_on_user_path(program: &str) -> Option<PathBuf> {
+pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
     if locate(program).is_some() {
         return None;
     }
@@ -73,6 +74,9 @@ pub(crate) fn resolve_command(
     };
     let mut command = words.to_vec();
     for (index, word) in command.iter_mut().enumerate() {
+        if needs::has_placeholder(word) {
+            continue;
+        }
         if index == 0 && !word.contains('/') {
             if let Some(path) = locate_on_user_path(word) {
                 *word = std::path::absolute(path)?.to_string_lossy().into_owned();

@@ -17,6 +17,7 @@ mod executable;
 mod host;
 mod log_patterns;
 pub mod maelstrom;
+mod needs;
 mod placeholders;
 mod preview;
 mod process;
@@ -32,6 +33,7 @@ pub use config::{
     Client, Config, Driver, Filesystem, FinalCheck, Limits, Program as ProgramConfig, Ready,
     Restart, Role, Setup, Start, Threads,
 };
+pub use needs::Need;
 pub use process::Timer;
 pub use server::{Answer, Bytes, Message, Operation, Program, Programs, Said, Service, subject};
 pub use workloads::Workload;

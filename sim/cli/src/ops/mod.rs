@@ -9,5 +9,6 @@ pub(crate) mod recording;
 pub(crate) mod repro_file;
 pub(crate) mod run_progress;
 pub(crate) mod shrinking;
+pub(crate) mod skipping;
 pub(crate) mod what_if;
 pub(crate) mod worker;

@@ -191,6 +191,25 @@ pub trait Subject: Send + Sync {
     fn findings(&self) -> Vec<Finding> {
         Vec::new()
     }
+
+    /// Checks the host for the software that `plan` declares. A remedy is a shell command.
+    fn needs(&self, plan: &Plan) -> Vec<Finding> {
+        let _ = plan;
+        Vec::new()
+    }
+
+    /// Checks the host for the other prerequisites of `plan`, such as programs that it does not
+    /// declare.
+    fn check_host(&self, plan: &Plan) -> Vec<Finding> {
+        let _ = plan;
+        Vec::new()
+    }
+
+    /// Returns true if a run of `plan` takes so long that `all` leaves its scenario out.
+    fn is_slow(&self, plan: &Plan) -> bool {
+        let _ = plan;
+        false
+    }
 }
 
 /// A command that a run starts.

@@ -232,4 +232,16 @@ impl Subject for Isolated {
     fn findings(&self) -> Vec<Finding> {
         self.subject.findings()
     }
+
+    fn needs(&self, plan: &Plan) -> Vec<Finding> {
+        self.subject.needs(plan)
+    }
+
+    fn check_host(&self, plan: &Plan) -> Vec<Finding> {
+        self.subject.check_host(plan)
+    }
+
+    fn is_slow(&self, plan: &Plan) -> bool {
+        self.subject.is_slow(plan)
+    }
 }

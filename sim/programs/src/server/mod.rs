@@ -182,6 +182,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
 
     fn nested_tables() -> Vec<(&'static str, TableDoc)> {
         vec![
+            ("needs.NAME", config_key_docs::<crate::Need>()),
             ("programs.KIND", config_key_docs::<config::Program>()),
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
             ("programs.KIND.ready", config_key_docs::<config::Ready>()),

@@ -6,9 +6,9 @@ mod unused_properties;
 
 use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
 use crate::validate::InvalidSetting;
-use crate::{doctor, validate_commands};
+use crate::{doctor, needs, validate_commands};
 use checksums::Checksums;
-use plan_config::{CHECKSUMS_KEY, SplitPlan};
+use plan_config::{CHECKSUMS_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
@@ -29,7 +29,8 @@ const STARTUP_EVENTS: u64 = 400;
 /// An event of a program takes about as long as this many events of a Rust node.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that describe the whole run, so that no restart can change them.
-const RUN_KEYS: [&str; 5] = ["start", "workload", "setup", "drivers", "final_checks"];
+const RUN_KEYS: [&str; 7] =
+    ["needs", "slow", "start", "workload", "setup", "drivers", "final_checks"];
 
 /// Runs a protocol on a [`ProgramHost`].
 pub(crate) struct ProgramSubject<P>(pub(crate) ProtocolSubject<P>);
@@ -60,6 +61,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             document.error_at(&path, error.message)
         };
         P::validate(&scenario, &config).map_err(locate)?;
+        needs::validate(&declared_needs(&untyped), &untyped).map_err(locate)?;
         validate_restarts::<P>(document, &scenario, &untyped)?;
         // Defaults go into the plan, so that a stored plan without them keeps its behaviour.
         P::apply_defaults(document, &mut scenario, &mut config);
@@ -77,6 +79,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         }
         let (plan, config) = parse_plan::<P>(name, plan)?;
         self.0.check(name, &plan)?;
+        needs::validate(&declared_needs(&plan.config), &plan.config)
+            .map_err(|error| plan_error(name, format!("plan.config: {}", error.message)))?;
         let (config, roster) = (P::programs(&config), Roster::new(&plan.cluster, &[]));
         if let Some(kind) = roster.kinds().find(|kind| !config.programs.contains_key(*kind)) {
             let message = format!("plan.config: the nodes of the kind `{kind}` have no command");
@@ -104,6 +108,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.run_with(plan, options);
         }
+        require_installed(self.needs(plan))?;
         let SplitPlan { plan, strace, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
         let programs = P::programs(&config);
@@ -197,6 +202,29 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     fn findings(&self) -> Vec<Finding> {
         doctor::findings()
     }
+
+    fn needs(&self, plan: &Plan) -> Vec<Finding> {
+        declared_needs(&plan.config).iter().map(|(name, need)| need.finding(name)).collect()
+    }
+
+    fn check_host(&self, plan: &Plan) -> Vec<Finding> {
+        let mut findings = vec![doctor::check_tracing()];
+        if let Ok((plan, config)) = parse_plan::<P>(&plan.name, plan) {
+            let roster = Roster::new(&plan.cluster, &[]);
+            findings.extend(doctor::missing_programs(&P::programs(&config), &roster));
+        }
+        findings
+    }
+
+    fn is_slow(&self, plan: &Plan) -> bool {
+        plan.config["slow"] == true
+    }
+}
+
+fn require_installed(needs: Vec<Finding>) -> Result<(), PlanError> {
+    let describe = |need: Finding| Some(format!("{}; run:\n  {}", need.what, need.remedy?));
+    let missing: Vec<String> = needs.into_iter().filter_map(describe).collect();
+    if missing.is_empty() { Ok(()) } else { Err(PlanError(missing.join("\n"))) }
 }
 
 fn workload_subject<P: ProgramProtocol>(plan: &Plan) -> Option<&'static dyn Subject> {
@@ -218,8 +246,9 @@ fn validate_restarts<P: ProgramProtocol>(
         if let Some(key) = RUN_KEYS.iter().find(|key| overrides.contains_key(**key)) {
             return Err(locate(format!("`{key}` cannot change during a run")));
         }
-        let merged = plan_config::parse::<P>(&plan_config::merge(config, overrides));
-        let merged = merged.map_err(|error| locate(error.0))?;
+        let merged = plan_config::merge(config, overrides);
+        needs::validate(&declared_needs(config), &merged).map_err(|error| locate(error.message))?;
+        let merged = plan_config::parse::<P>(&merged).map_err(|error| locate(error.0))?;
         P::validate(scenario, &merged).map_err(|error| locate(error.message))?;
     }
     Ok(())
@@ -246,7 +275,8 @@ fn resolve_host_files<P: ProgramProtocol>(
         configs.push(plan_config::merge(&base, overrides));
     }
     let mut checksums = Checksums::new();
-    for config in &configs {
+    for config in &mut configs {
+        needs::expand(config, &declared_needs(&base));
         let config = P::programs(&parse(config)?);
         for (kind, words) in config.all_commands(&roster) {
             checksums::record(words, &config.programs[kind], &mut checksums);

@@ -5,6 +5,7 @@ use crate::config::{Config, kind_of, select_nodes};
 use crate::copy;
 use crate::executable::{resolve_command, resolve_path};
 use crate::host::ProgramProtocol;
+use crate::needs::{self, Needs};
 use crate::validate::InvalidSetting;
 use serde::Deserialize;
 use serde_json::Value;
@@ -34,8 +35,20 @@ impl SplitPlan {
         let mut plan = plan.clone();
         let strace = take_key(&mut plan.config, STRACE_KEY)?;
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
+        // A stored plan keeps the placeholders, so that it runs wherever the software is installed.
+        let needs = declared_needs(&plan.config);
+        needs::expand(&mut plan.config, &needs);
+        let restarts = plan.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());
+        for value in restarts.flat_map(|restart| restart.config.values_mut()) {
+            needs::expand(value, &needs);
+        }
         Ok(SplitPlan { plan, strace, checksums })
     }
+}
+
+/// A malformed table counts as empty here, and is reported when the configuration is parsed.
+pub(super) fn declared_needs(config: &Value) -> Needs {
+    Needs::deserialize(&config["needs"]).unwrap_or_default()
 }
 
 fn take_key<T: Default + for<'de> Deserialize<'de>>(

@@ -3,8 +3,8 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::inputs;
 use crate::ops::limits::available_cores;
+use crate::ops::skipping::select_runnable_scenarios;
 use crate::options::StrategyName;
 use crate::output::formatting::{format_count, format_number};
 use crate::output::json::VERSION;
@@ -89,7 +89,7 @@ pub(super) fn bench_search(
     options: &SearchArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let variants = scenarios_with_known_bugs(catalogue, options)?;
+    let variants = scenarios_with_known_bugs(catalogue, options, console)?;
     let named: Vec<StrategyKind> = options.strategy.iter().map(|name| name.0).collect();
     let strategies = if named.is_empty() { StrategyKind::ALL.to_vec() } else { named };
     let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
@@ -137,12 +137,13 @@ pub(super) fn bench_search(
 fn scenarios_with_known_bugs<'a>(
     catalogue: &'a Catalogue,
     options: &SearchArgs,
+    console: &mut Console<'_>,
 ) -> Result<Vec<Variant<'a>>, CliError> {
     let all = ["all".to_string()];
     let named = !options.scenarios.is_empty();
     let names = if named { options.scenarios.as_slice() } else { &all };
     let mut variants = Vec::new();
-    for selected in inputs::select_scenarios(catalogue, names, &[])? {
+    for selected in select_runnable_scenarios(catalogue, names, &[], console)? {
         let expects = selected.planner.plan(0)?.scenario.expect.is_some();
         if !expects && named {
             let message =

@@ -18,6 +18,7 @@ use crate::ops::determinism::Cause;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::shrinking::is_shrunk_program_run;
+use crate::ops::skipping::select_runnable_scenarios;
 use crate::ops::{determinism, inputs, repro_file};
 use crate::output::event_log::EventLog;
 use crate::output::formatting::{shell_quote, shell_quote_path};
@@ -75,7 +76,7 @@ pub(crate) fn run(
     let keep_override =
         options.keep.iter().map(|dir| format!("config.keep={}", Value::from(&**dir)));
     let sets: Vec<String> = options.sets.iter().cloned().chain(keep_override).collect();
-    let selected = inputs::select_scenarios(catalogue, &options.scenarios, &sets)?;
+    let selected = select_runnable_scenarios(catalogue, &options.scenarios, &sets, console)?;
     let several = selected.len() > 1;
     if !matches!(seeds, SeedSelection::Many(_)) {
         selected.iter().for_each(|selected| warn_if_chaos_faults_cannot_occur(selected, console));

@@ -21,6 +21,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{self, SelectedScenario};
+use crate::ops::skipping::select_runnable_scenarios;
 use crate::ops::limits::available_cores;
 use crate::ops::repro_file;
 use crate::output::formatting::{format_count, shell_quote};
@@ -66,7 +67,7 @@ pub(crate) fn sweep(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let settings = SweepSettings::new(options)?;
-    let chosen = inputs::select_scenarios(catalogue, &options.scenarios, &options.sets)?;
+    let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &options.sets, console)?;
     let variants = build_variants(chosen, options.grid)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
     let known = match &options.baseline {

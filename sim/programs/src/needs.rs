@@ -1,0 +1,270 @@
+//! `[config.needs]`: the software that a scenario needs, where it is, and how to install it.
+
+use crate::executable::{locate, locate_on_user_path};
+use crate::validate::{InvalidSetting, invalid};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use squall::engine::subject::Finding;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+const PLACEHOLDER_START: &str = "{needs.";
+
+pub(crate) type Needs = BTreeMap<String, Need>;
+
+/// Software that a scenario needs. It comes from exactly one of `debian`, `conda` and `maven`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct Need {
+    /// A file in the directory that shows that the software is installed. It may contain `*`.
+    pub has: String,
+    /// The Debian package.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub debian: Option<String>,
+    /// With `debian`: the directory that the package installs to. It may contain `*`, and the
+    /// highest version is used. Default: the directory of the program `has`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dir: Option<String>,
+    /// The package of conda-forge, as `NAME=VERSION`. The directory is its prefix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conda: Option<String>,
+    /// Maven artifacts, as `GROUP:ARTIFACT:VERSION`. The directory has their jars and those of
+    /// their dependencies.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub maven: Vec<String>,
+    /// With `maven`: a bill of materials that selects the versions of dependencies.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bom: Option<String>,
+}
+
+impl Need {
+    /// Returns the directory in which the software is installed.
+    fn locate(&self, name: &str) -> Option<PathBuf> {
+        let mut candidates = match (own_installation(name), &self.debian, &self.dir) {
+            (Some(dir), ..) => vec![dir],
+            (None, None, _) => vec![cache_dir(name)],
+            (None, Some(_), Some(pattern)) => matching_paths(pattern),
+            (None, Some(_), None) => {
+                let program = locate(&self.has).or_else(|| locate_on_user_path(&self.has))?;
+                program.parent().map(Path::to_path_buf).into_iter().collect()
+            }
+        };
+        candidates.retain(|dir| {
+            let dir = glob::Pattern::escape(&dir.to_string_lossy());
+            !matching_paths(&format!("{dir}/{}", self.has)).is_empty()
+        });
+        let newest = candidates.into_iter().max_by_key(|dir| version_numbers(dir))?;
+        std::path::absolute(newest).ok()
+    }
+
+    pub(crate) fn finding(&self, name: &str) -> Finding {
+        if let Some(dir) = self.locate(name) {
+            return Finding::satisfied(&format!("{name} is in {}", dir.display()));
+        }
+        let variable = variable_name(name);
+        if let Some(dir) = own_installation(name) {
+            let what = format!("{variable} is {}, which has no {}", dir.display(), self.has);
+            return Finding::missing(&what, &format!("unset {variable}"));
+        }
+        let what = format!(
+            "{name} is not installed (to use your own, set {variable} to the directory with {})",
+            self.has
+        );
+        Finding::missing(&what, &self.install_command(&cache_dir(name)))
+    }
+
+    fn install_command(&self, dir: &Path) -> String {
+        let dir = format!("'{}'", dir.to_string_lossy().replace('\'', r"'\''"));
+        if let Some(package) = &self.debian {
+            return format!("apt-get install --yes {package}");
+        }
+        if let Some(package) = &self.conda {
+            return format!(
+                "micromamba create --yes --prefix {dir} --channel conda-forge {package}"
+            );
+        }
+        format!(
+            "mkdir -p {dir} && echo '{}' >{dir}/pom.xml && mvn --quiet --file {dir}/pom.xml \
+             dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory={dir}",
+            self.pom()
+        )
+    }
+
+    fn pom(&self) -> String {
+        let bom = self.bom.as_ref().map_or_else(String::new, |bom| {
+            format!(
+                "<dependencyManagement><dependencies><dependency>{}<type>pom</type>\
+                 <scope>import</scope></dependency></dependencies></dependencyManagement>",
+                coordinates_as_xml(bom)
+            )
+        });
+        let dependency =
+            |it: &String| format!("<dependency>{}</dependency>", coordinates_as_xml(it));
+        format!(
+            "<project><modelVersion>4.0.0</modelVersion>{}{bom}<dependencies>{}</dependencies>\
+             </project>",
+            coordinates_as_xml("squall:needs:1"),
+            self.maven.iter().map(dependency).collect::<String>()
+        )
+    }
+
+    fn validate(&self, name: &str) -> Result<(), InvalidSetting> {
+        let invalid = |message: String| invalid(&["config", "needs", name], message);
+        if !is_made_of(name, "-_") {
+            return invalid(format!("`{name}` must consist of letters, digits, `-` and `_`"));
+        }
+        let sources = [self.debian.is_some(), self.conda.is_some(), !self.maven.is_empty()];
+        if sources.iter().filter(|is_set| **is_set).count() != 1 {
+            return invalid(format!("`{name}` needs exactly one of `debian`, `conda` and `maven`"));
+        }
+        if self.dir.is_some() && self.debian.is_none() {
+            return invalid("`dir` applies only to `debian`".to_string());
+        }
+        if self.bom.is_some() && self.maven.is_empty() {
+            return invalid("`bom` applies only to `maven`".to_string());
+        }
+        // These become words of a shell command.
+        if let Some(it) = self.debian.iter().chain(&self.conda).find(|it| !is_made_of(it, "+-.=_"))
+        {
+            return invalid(format!("expected a package, such as `consul=1.22.0`, found `{it}`"));
+        }
+        let is_artifact = |it: &str| {
+            it.split(':').count() == 3 && it.split(':').all(|part| is_made_of(part, "-._"))
+        };
+        if let Some(it) = self.maven.iter().chain(&self.bom).find(|it| !is_artifact(it)) {
+            return invalid(format!("expected `GROUP:ARTIFACT:VERSION`, found `{it}`"));
+        }
+        let is_pattern = |it: &str| !it.is_empty() && glob::Pattern::new(it).is_ok();
+        match self.dir.iter().chain([&self.has]).find(|it| !is_pattern(it)) {
+            Some(it) => invalid(format!("expected a path, which may contain `*`, found `{it}`")),
+            None => Ok(()),
+        }
+    }
+}
+
+/// Returns true if `text` is a letter or digit, followed by more of those or by `punctuation`.
+fn is_made_of(text: &str, punctuation: &str) -> bool {
+    text.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && text.chars().all(|it| it.is_ascii_alphanumeric() || punctuation.contains(it))
+}
+
+fn coordinates_as_xml(coordinates: &str) -> String {
+    let parts = ["groupId", "artifactId", "version"].into_iter().zip(coordinates.split(':'));
+    parts.map(|(tag, value)| format!("<{tag}>{value}</{tag}>")).collect()
+}
+
+fn matching_paths(pattern: &str) -> Vec<PathBuf> {
+    glob::glob(pattern).into_iter().flatten().flatten().collect()
+}
+
+fn version_numbers(dir: &Path) -> Vec<u64> {
+    let text = dir.to_string_lossy();
+    text.split(|it: char| !it.is_ascii_digit()).filter_map(|digits| digits.parse().ok()).collect()
+}
+
+fn variable_name(name: &str) -> String {
+    format!("SQUALL_NEEDS_{}", name.to_ascii_uppercase().replace('-', "_"))
+}
+
+#[expect(clippy::disallowed_methods, reason = "like PATH, this selects the programs of a run")]
+fn path_from_environment(variable: &str) -> Option<PathBuf> {
+    std::env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
+}
+
+fn own_installation(name: &str) -> Option<PathBuf> {
+    path_from_environment(&variable_name(name))
+}
+
+fn cache_dir(name: &str) -> PathBuf {
+    let default = || path_from_environment("HOME").unwrap_or_default().join(".cache");
+    path_from_environment("XDG_CACHE_HOME").unwrap_or_else(default).join("squall/needs").join(name)
+}
+
+pub(crate) fn has_placeholder(text: &str) -> bool {
+    text.contains(PLACEHOLDER_START)
+}
+
+/// Checks the declarations, and that `config` has no placeholder for anything else.
+pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetting> {
+    needs.iter().try_for_each(|(name, need)| need.validate(name))?;
+    let text = config.to_string();
+    let rests = text.split(PLACEHOLDER_START).skip(1);
+    let mut names = rests.filter_map(|rest| Some(rest.split_once('}')?.0));
+    match names.find(|name| is_made_of(name, "-_") && !needs.contains_key(*name)) {
+        Some(name) => {
+            invalid(&["config"], format!("`{{needs.{name}}}` is not declared in [config.needs]"))
+        }
+        None => Ok(()),
+    }
+}
+
+/// Replaces `{needs.NAME}` in all strings of `value` by the directory, if the software is installed.
+pub(crate) fn expand(value: &mut Value, needs: &Needs) {
+    for (name, need) in needs {
+        if let Some(dir) = need.locate(name) {
+            replace(value, &format!("{PLACEHOLDER_START}{name}}}"), &dir.to_string_lossy());
+        }
+    }
+}
+
+fn replace(value: &mut Value, from: &str, to: &str) {
+    match value {
+        Value::String(text) => *text = text.replace(from, to),
+        Value::Array(items) => items.iter_mut().for_each(|item| replace(item, from, to)),
+        Value::Object(table) => table.values_mut().for_each(|item| replace(item, from, to)),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn needs(table: Value) -> Needs {
+        serde_json::from_value(table).expect("the table is well formed")
+    }
+
+    #[test]
+    fn placeholder_becomes_the_directory_that_has_the_file() {
+        let root = env!("CARGO_MANIFEST_DIR");
+        let needs = needs(json!({
+            "source": { "debian": "x", "dir": format!("{root}/src/*"), "has": "redis.r*" },
+            "absent": { "debian": "x", "dir": root, "has": "no-such-file" },
+        }));
+        let mut value = json!({ "command": ["{needs.source}/a", "{needs.absent}/b"] });
+        expand(&mut value, &needs);
+        assert_eq!(value["command"], json!([format!("{root}/src/client/a"), "{needs.absent}/b"]));
+        assert_eq!(needs["source"].finding("source").remedy, None);
+        assert_eq!(needs["absent"].finding("absent").remedy.unwrap(), "apt-get install --yes x");
+    }
+
+    #[test]
+    fn versions_compare_as_numbers() {
+        assert!(
+            version_numbers(Path::new("/pg/9.6/bin")) < version_numbers(Path::new("/pg/15/bin"))
+        );
+    }
+
+    #[test]
+    fn malformed_declarations_are_rejected() {
+        for (need, error) in [
+            (json!({ "has": "a" }), "exactly one of"),
+            (json!({ "has": "a", "debian": "a", "conda": "a" }), "exactly one of"),
+            (json!({ "has": "a", "debian": "a; reboot" }), "expected a package"),
+            (json!({ "has": "a", "conda": "--help" }), "expected a package"),
+            (json!({ "has": "a", "maven": ["a:b"] }), "GROUP:ARTIFACT:VERSION"),
+            (json!({ "has": "a", "maven": ["a:b:1'"] }), "GROUP:ARTIFACT:VERSION"),
+            (json!({ "has": "a", "conda": "a", "dir": "/a" }), "only to `debian`"),
+            (json!({ "has": "a", "conda": "a", "bom": "a:b:1" }), "only to `maven`"),
+            (json!({ "has": "", "conda": "a" }), "expected a path"),
+        ] {
+            let message = validate(&needs(json!({ "a": need })), &Value::Null).unwrap_err().message;
+            assert!(message.contains(error), "{message}");
+        }
+        let undeclared = validate(&Needs::new(), &json!(["{needs.a}/b"])).unwrap_err();
+        assert_eq!(undeclared.message, "`{needs.a}` is not declared in [config.needs]");
+    }
+}
