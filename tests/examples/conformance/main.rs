@@ -66,7 +66,7 @@ fn parse_options() -> Result<Options, String> {
 impl Runner for Options {
     fn squall(&self, arguments: &[String]) -> Result<(), String> {
         if self.verbose {
-            let quoted: Vec<String> = arguments.iter().map(|word| format!("'{word}'")).collect();
+            let quoted: Vec<String> = arguments.iter().map(|word| format!("{word:?}")).collect();
             println!("{} {}", self.squall, quoted.join(" "));
         }
         run(Command::new(&self.squall).args(arguments)).map(drop)

@@ -79,8 +79,7 @@ impl Fault {
             Fault::RollingRestart => {
                 let Restart { down, gap } = settings.restart.expect("the settings are valid");
                 let restart = format!(r#"{{ down = "{down}", gap = "{gap}" }}"#);
-                // Slow shutdowns can make it last longer than the time reserved for it.
-                format!("nodes = {nodes}, restart = {restart}, through_calm = true")
+                format!("nodes = {nodes}, restart = {restart}")
             }
         };
         format!(r#"{{ name = "{self}", at = "{}", {keys} }}"#, side.at).replace('"', "'")

@@ -42,6 +42,9 @@ impl<'a> Service<'a> {
     ) -> Result<Service<'a>, String> {
         let timeout = settings.timeout.as_nanos();
         let horizon = history.end.saturating_sub(timeout);
+        if history.fault.end >= horizon {
+            return Err("the fault lasted until the end of the run; raise `after`".to_string());
+        }
         let service = Service {
             operations: history.operations.iter().filter(|it| it.invoked < horizon).collect(),
             served_if: settings.served_if,

@@ -188,10 +188,12 @@ impl System {
     fn overrides(&self, side: Side, fault: Fault) -> Vec<String> {
         let (settings, side_settings) = (&self.settings, self.side(side));
         let clients = if side_settings.consumer_views { 0 } else { settings.clients };
+        // Slow shutdowns prolong a rolling restart, and the calm must not cut it short.
+        let calm = if fault == Fault::RollingRestart { settings.timeout } else { settings.after };
         let mut overrides = vec![
             format!("faults=[{}]", fault.to_toml(settings, side_settings)),
             format!("scenario.duration={}", self.duration(side, fault)),
-            format!("scenario.calm={}", settings.after),
+            format!("scenario.calm={calm}"),
             format!("cluster.clients={clients}"),
             "checks.eventually=[]".to_string(),
         ];
