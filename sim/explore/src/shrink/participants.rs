@@ -118,8 +118,13 @@ fn identity_mapping(id: NodeId) -> (String, String) {
 }
 
 /// Returns a copy of the plan in which the participants whose names start with `prefix` are
-/// renamed. Returns `None` if a fault cannot be converted to JSON.
-fn rename_participants(plan: &Plan, prefix: char, names: &NameMap) -> Option<Plan> {
+/// renamed. Returns `None` if a fault cannot be converted to JSON, or if a participant would gain
+/// or lose settings that `[config]` assigns by name.
+pub(super) fn rename_participants(plan: &Plan, prefix: char, names: &NameMap) -> Option<Plan> {
+    let is_configured = |name: &str| mentions(&plan.config, name);
+    if names.iter().any(|(old, new)| old != new && (is_configured(old) || is_configured(new))) {
+        return None;
+    }
     let mut renamed = plan.clone();
     let mut faults = Vec::new();
     for fault in &plan.faults {
@@ -148,6 +153,18 @@ fn rename_participants(plan: &Plan, prefix: char, names: &NameMap) -> Option<Pla
         })
         .collect();
     Some(renamed)
+}
+
+/// Returns true if `name` is a key or a string anywhere in `value`.
+fn mentions(value: &Value, name: &str) -> bool {
+    match value {
+        Value::String(text) => text == name,
+        Value::Array(items) => items.iter().any(|item| mentions(item, name)),
+        Value::Object(fields) => {
+            fields.iter().any(|(key, field)| key == name || mentions(field, name))
+        }
+        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+    }
 }
 
 fn is_participant_name(text: &str, prefix: char) -> bool {

@@ -161,6 +161,18 @@ fn rounding_pass_removes_overrides_that_match_no_message() {
 }
 
 #[test]
+fn renaming_never_moves_settings_between_participants() {
+    let names = [("n1", "n1"), ("n3", "n2")].map(|(old, new)| (old.to_string(), new.to_string()));
+    let is_renamed = |config: serde_json::Value| {
+        let plan = Plan { config, ..failing_plan() };
+        participants::rename_participants(&plan, 'n', &names.clone().into()).is_some()
+    };
+    assert!(is_renamed(serde_json::json!({ "levels": { "n1": "one" } })));
+    assert!(!is_renamed(serde_json::json!({ "levels": { "n2": "one" } })));
+    assert!(!is_renamed(serde_json::json!({ "learners": ["n3"] })));
+}
+
+#[test]
 fn candidate_key_uniquely_identifies_plan() {
     let operation =
         |value: u32| PlannedOperation { at: None, not_before: None, operation: value.into() };
