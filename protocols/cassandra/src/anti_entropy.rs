@@ -1,22 +1,16 @@
-//! Background convergence of replicas: gossip, hinted handoff and Merkle tree repair
-//! (hints/HintsService.java, repair/Validator.java).
+//! Background convergence of replicas: gossip and Merkle tree repair (repair/Validator.java).
 
 use super::Timer;
 use super::gossip::{self, States};
 use super::join::JoinState;
 use super::message::{Message, Rows};
 use super::node::{Cx, Server};
-use super::table::{Cell, digest, mix64};
+use super::table::{digest, mix64};
 use squall::prelude::*;
 use std::collections::BTreeSet;
 
-/// Name of the file that stores hints.
-const HINTS: &str = "hints";
 /// Number of leaves in a Merkle tree.
 const LEAVES: usize = 16;
-
-/// The contents of the hints file: the writes that each node has missed.
-type StoredHints = Vec<(NodeId, Rows)>;
 
 /// Returns the index of the Merkle tree leaf that covers a key.
 fn leaf_index(key: Key) -> usize {
@@ -24,6 +18,34 @@ fn leaf_index(key: Key) -> usize {
 }
 
 impl Server {
+    /// Starts the failure detector. Founders begin with each other up, as a cluster that has
+    /// formed. At any other boot, peers are down until they respond (`Gossiper.addSavedEndpoint`).
+    pub(super) fn start_gossip(&mut self, cx: &mut Cx<'_>, restarts: u32) {
+        let own = cx.id();
+        let ring = self.ring.members().union(self.ring.joining());
+        let peers: Vec<NodeId> = ring.copied().filter(|node| *node != own).collect();
+        let is_member = self.join_state == JoinState::Member;
+        let are_up = is_member && restarts == 0;
+        self.gossip.start(&peers, are_up, cx.now());
+        if is_member && !are_up {
+            self.gossip.increment_heartbeat(own, restarts, false);
+            peers.into_iter().for_each(|node| self.send_gossip(cx, node, true));
+        }
+        cx.set_timer(Timer::Gossip, gossip::INTERVAL);
+    }
+
+    fn send_gossip(&self, cx: &mut Cx<'_>, to: NodeId, wants_reply: bool) {
+        cx.send(to, Message::Gossip(self.gossip.states.clone(), wants_reply));
+    }
+
+    /// Tells the other nodes that this one is shutting down, so that they mark it down at once.
+    pub(super) fn announce_shutdown(&mut self, cx: &mut Cx<'_>, restarts: u32) {
+        self.gossip.record_shutdown(cx.id(), restarts);
+        let message = Message::Gossip(self.gossip.states.clone(), true);
+        let peers = self.known_peers(cx);
+        self.gossip.send_to_live_nodes(cx, &peers, &message);
+    }
+
     /// Runs once per second: updates the failure detector and gossips with a random peer.
     pub(super) fn run_gossip_round(&mut self, cx: &mut Cx<'_>, own: NodeId, restarts: u32) {
         cx.set_timer(Timer::Gossip, gossip::INTERVAL);
@@ -39,7 +61,7 @@ impl Server {
         let others = self.known_peers(cx);
         if !others.is_empty() {
             let index = cx.random().below(others.len() as u64) as usize;
-            cx.send(others[index], Message::Gossip(self.gossip.states.clone(), true));
+            self.send_gossip(cx, others[index], true);
         }
         self.purge_tombstones(cx);
     }
@@ -50,6 +72,8 @@ impl Server {
         cx.peers().chain(gossiped).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
+    /// Merges a peer's states. A heartbeat may be old, so a node that is down is only marked up
+    /// when it replies itself. That round trip stands for Cassandra's echo request.
     pub(super) fn on_gossip(
         &mut self,
         cx: &mut Cx<'_>,
@@ -58,66 +82,17 @@ impl Server {
         wants_reply: bool,
     ) {
         self.update_ring_from_gossip(cx, states);
-        for node in self.gossip.merge_states(cx.id(), states, cx.now()) {
-            self.send_hints(cx, node);
-        }
+        let revived = self.gossip.merge_states(cx.id(), states, cx.now());
         if wants_reply {
-            cx.send(from, Message::Gossip(self.gossip.states.clone(), false));
+            self.send_gossip(cx, from, false);
+        } else if self.gossip.mark_up(from) {
+            self.send_hints(cx, from);
         }
-    }
-
-    /// Stores a hint for a node that missed a write, unless the node has been down for at least
-    /// `max_hint_window`. Returns true if the hint was stored.
-    pub(super) fn store_hint(
-        &mut self,
-        cx: &mut Cx<'_>,
-        node: NodeId,
-        key: Key,
-        cell: Cell,
-    ) -> bool {
-        let downtime = self.gossip.downtime(node, cx.now()).unwrap_or(Span::ZERO);
-        if downtime >= self.config.max_hint_window {
-            return false;
-        }
-        cx.mark("hinted");
-        let held = self.hints.entry(node).or_default().entry(key).or_insert(cell);
-        *held = (*held).max(cell);
-        true
-    }
-
-    fn send_hints(&self, cx: &mut Cx<'_>, node: NodeId) {
-        if let Some(rows) = self.hints.get(&node).filter(|rows| !rows.is_empty()) {
-            let rows = rows.iter().map(|(key, cell)| (*key, *cell)).collect();
-            cx.send(node, Message::Hints(rows));
-        }
-    }
-
-    pub(super) fn drop_hints(&mut self, node: NodeId, acknowledged: &Rows) {
-        if let Some(hints) = self.hints.get_mut(&node) {
-            hints.retain(|key, cell| !acknowledged.contains(&(*key, *cell)));
-        }
-    }
-
-    /// Writes the hints to disk and sends them to the nodes that are up.
-    pub(super) fn flush_hints(&mut self, cx: &mut Cx<'_>) {
-        cx.set_timer(Timer::Hints, self.config.hints_flush_period);
-        let hints = self
-            .hints
-            .iter()
-            .map(|(node, rows)| (*node, rows.iter().map(|(key, cell)| (*key, *cell)).collect()));
-        let stored: StoredHints = hints.collect();
-        cx.disk().slot(HINTS).write(&stored);
-        for node in self.hints.keys().copied().collect::<Vec<_>>() {
-            if self.gossip.downtime(node, cx.now()).is_none() {
-                self.send_hints(cx, node);
+        for node in revived {
+            if self.gossip.downtime(node, cx.now()).is_some() {
+                self.send_gossip(cx, node, true);
             }
         }
-    }
-
-    pub(super) fn load_hints(&mut self, cx: &mut Cx<'_>) {
-        let stored: StoredHints = cx.disk().slot(HINTS).read().unwrap_or_default();
-        self.hints =
-            stored.into_iter().map(|(node, rows)| (node, rows.into_iter().collect())).collect();
     }
 
     /// Returns the rows in the given leaves that both nodes replicate.

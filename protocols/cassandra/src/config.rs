@@ -20,7 +20,8 @@ pub struct Config {
     pub num_tokens: NonZeroU32,
     /// The consistency level of reads. Drivers use `local_one` by default.
     pub read_consistency: Level,
-    /// The consistency level of writes. Drivers use `local_one` by default.
+    /// The consistency level of writes, and of the commit of conditional writes. Drivers use
+    /// `local_one` by default.
     pub write_consistency: Level,
     /// Per-client consistency levels, such as `c2 = { read = "one" }`. In Cassandra, each request
     /// specifies its own level.
@@ -29,7 +30,8 @@ pub struct Config {
     pub timestamps: Timestamps,
     /// How long a coordinator waits for replicas to respond to a read: `read_request_timeout`.
     pub read_request_timeout: Span,
-    /// How long a coordinator waits for replicas to acknowledge a write: `write_request_timeout`.
+    /// How long a coordinator waits for replicas to acknowledge a write or to complete a
+    /// lightweight transaction: `write_request_timeout`.
     pub write_request_timeout: Span,
     /// How long a lightweight transaction retries under contention before it times out:
     /// `cas_contention_timeout`.
@@ -45,7 +47,7 @@ pub struct Config {
     pub commitlog_sync: CommitLogSync,
     /// How often a `periodic` commit log is synced: `commitlog_sync_period`.
     pub commitlog_sync_period: Span,
-    /// How long tombstones are retained: `gc_grace_seconds`.
+    /// How long tombstones and hints are retained: `gc_grace_seconds`. With 0s, no hint is sent.
     pub gc_grace: Span,
     /// How often an operator runs `nodetool repair` on each node. Default: never.
     pub repair_every: Option<Span>,
@@ -69,7 +71,6 @@ impl Config {
             ("cas_contention_timeout", self.cas_contention_timeout),
             ("hints_flush_period", self.hints_flush_period),
             ("commitlog_sync_period", self.commitlog_sync_period),
-            ("gc_grace", self.gc_grace),
             ("repair_every", self.repair_every.unwrap_or(Span::secs(1))),
         ];
         if let Some((key, _)) = spans.iter().find(|(_, span)| *span == Span::ZERO) {
@@ -181,7 +182,7 @@ pub enum Timestamps {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Level {
-    /// Writes only: one replica must respond, or a hint must be stored.
+    /// Writes only: if no replica responds, the write is kept as a hint and still succeeds.
     Any,
     /// One replica must respond.
     One,

@@ -1,17 +1,18 @@
 //! The coordinator's side of reads and writes (service/StorageProxy.java, service/reads).
 //!
 //! Invariant: the coordinator acknowledges a write or returns a read result only after as many
-//! replicas as the consistency level requires have the data.
+//! replicas as the consistency level requires have the data. Only `any` requires none.
 
 use super::Timer;
 use super::config::{Bug, Level, ReadRepair};
 use super::message::{Call, Message};
 use super::node::{self, Cx, PendingCall, Server};
+use super::paxos::Proposal;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// A client write or read repair that is waiting for acknowledgements from replicas.
+/// A client write, Paxos commit or read repair that is waiting for acknowledgements from replicas.
 #[derive(Debug)]
 pub(super) struct PendingWrite {
     client: NodeId,
@@ -25,8 +26,17 @@ pub(super) struct PendingWrite {
     needed: usize,
     /// Replicas that have not acknowledged the write yet.
     missing: Vec<NodeId>,
-    /// Whether unresponsive replicas get hints. True for client writes, false for read repairs.
-    stores_hints: bool,
+    kind: WriteKind,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum WriteKind {
+    /// An unconditional write or deletion at the given level.
+    Plain(Level),
+    /// The commit of a conditional write.
+    Commit(Proposal),
+    /// A read repair, for which unresponsive replicas get no hints.
+    Repair,
 }
 
 /// A read that is waiting for rows and digests from replicas.
@@ -34,14 +44,24 @@ pub(super) struct PendingWrite {
 pub(super) struct PendingRead {
     client: NodeId,
     request: Request<Table>,
+    started_at: LocalTime,
+    /// Number of responses that the consistency level requires.
+    needed: usize,
+    /// The replicas whose responses count.
     queried: Vec<NodeId>,
+    /// The replica to query as well if the others are slow.
+    fallback: Option<NodeId>,
     rows: BTreeMap<NodeId, Option<Cell>>,
     digests: BTreeMap<NodeId, u64>,
 }
 
 impl Server {
     /// Splits `nodes` into live and down nodes according to the failure detector.
-    fn partition_by_liveness(&self, cx: &Cx<'_>, nodes: Vec<NodeId>) -> (Vec<NodeId>, Vec<NodeId>) {
+    pub(super) fn partition_by_liveness(
+        &self,
+        cx: &Cx<'_>,
+        nodes: Vec<NodeId>,
+    ) -> (Vec<NodeId>, Vec<NodeId>) {
         nodes.into_iter().partition(|node| self.gossip.downtime(*node, cx.now()).is_none())
     }
 
@@ -52,6 +72,24 @@ impl Server {
             (Level::Any, _) | (_, Bug::PendingReplicasDoNotCount) => 0,
             _ => pending.len(),
         }
+    }
+
+    /// Returns the number of acknowledgements that a write to `key` needs.
+    fn acks_required(&self, key: Key, level: Level) -> usize {
+        level.required_responses(self.ring.replicas(key).len())
+            + self.extra_acks_required(level, &self.ring.pending(key))
+    }
+
+    /// Returns the number of acknowledgements that a Paxos commit needs. At `any`, it needs none.
+    pub(super) fn commit_acks_required(&self, key: Key, level: Level) -> usize {
+        if level == Level::Any { 0 } else { self.acks_required(key, level) }
+    }
+
+    /// Returns the live and the down replicas of a row, including joining nodes.
+    fn write_targets(&self, cx: &Cx<'_>, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
+        let mut replicas = self.ring.replicas(key);
+        replicas.extend(self.ring.pending(key));
+        self.partition_by_liveness(cx, replicas)
     }
 
     /// Returns the additional replicas that a read repair must write to, so that the newest row
@@ -80,11 +118,8 @@ impl Server {
     ) {
         let key = request.operation().key();
         let level = self.config.write_level(request.process.client);
-        let (mut replicas, pending) = (self.ring.replicas(key), self.ring.pending(key));
-        let needed =
-            level.required_responses(replicas.len()) + self.extra_acks_required(level, &pending);
-        replicas.extend(pending);
-        let (up, down) = self.partition_by_liveness(cx, replicas);
+        let needed = self.acks_required(key, level);
+        let (up, down) = self.write_targets(cx, key);
         if up.len() < needed && level != Level::Any {
             cx.mark("unavailable");
             return node::reply_to_client(cx, client, request.failed());
@@ -96,7 +131,6 @@ impl Server {
         let cell = Cell::new(stamp.unwrap_or_else(|| self.next_timestamp(cx)), value);
         self.observed.started_writes.push((key, cell));
         let hints = down.into_iter().filter(|node| self.store_hint(cx, *node, key, cell)).count();
-        let call = self.next_call_id();
         let write = PendingWrite {
             client,
             key,
@@ -105,17 +139,50 @@ impl Server {
             timeout_reply: request.unknown(),
             needed: if level == Level::Any { needed.saturating_sub(hints) } else { needed },
             missing: up,
-            stores_hints: true,
+            kind: WriteKind::Plain(level),
         };
-        self.send_write(cx, call, write);
+        self.send_write(cx, write, self.config.write_request_timeout);
     }
 
-    /// Sends the cell to the replicas in `write.missing` and starts the write timeout.
-    fn send_write(&mut self, cx: &mut Cx<'_>, call: Call, mut write: PendingWrite) {
-        for replica in &write.missing {
-            cx.send(*replica, Message::Mutate(call, write.key, write.cell));
+    /// Commits a client's decided proposal, and replies once as many replicas have its cell as the
+    /// write's level requires (`commitPaxos`).
+    pub(super) fn coordinate_commit(
+        &mut self,
+        cx: &mut Cx<'_>,
+        client: NodeId,
+        request: &Request<Table>,
+        (proposal, cell): (Proposal, Cell),
+        timeout: Span,
+    ) {
+        let key = request.operation().key();
+        let (up, down) = self.write_targets(cx, key);
+        for node in down {
+            self.store_hint(cx, node, key, cell);
         }
-        cx.set_timer(Timer::Call(call), self.config.write_request_timeout);
+        let write = PendingWrite {
+            client,
+            key,
+            cell,
+            reply: Some(request.reply(KvAnswer::Swapped(true))),
+            timeout_reply: request.unknown(),
+            needed: self.commit_acks_required(key, self.config.write_level(request.process.client)),
+            missing: up,
+            kind: WriteKind::Commit(proposal),
+        };
+        self.send_write(cx, write, timeout);
+    }
+
+    /// Sends the cell to the replicas in `write.missing` and starts the timeout.
+    fn send_write(&mut self, cx: &mut Cx<'_>, mut write: PendingWrite, timeout: Span) {
+        let call = self.next_call_id();
+        let message = match write.kind {
+            WriteKind::Commit(proposal) => Message::Commit(call, write.key, proposal),
+            WriteKind::Plain(_) | WriteKind::Repair => Message::Mutate(call, write.key, write.cell),
+        };
+        for replica in &write.missing {
+            cx.send(*replica, message.clone());
+        }
+        cx.set_timer(Timer::Call(call), timeout);
         self.reply_if_acknowledged(cx, &mut write);
         self.calls.insert(call, PendingCall::Write(write));
     }
@@ -126,9 +193,13 @@ impl Server {
             return;
         }
         if let Some(reply) = write.reply.take() {
-            if write.stores_hints {
-                self.observed.acknowledged_writes.push((write.key, write.cell));
-                self.last_completed = Some((write.key, write.cell));
+            match write.kind {
+                WriteKind::Plain(_) => {
+                    self.observed.acknowledged_writes.push((write.key, write.cell));
+                    self.last_completed = Some((write.key, write.cell));
+                }
+                WriteKind::Commit(_) => self.observed.applied += 1,
+                WriteKind::Repair => {}
             }
             node::reply_to_client(cx, write.client, reply);
         }
@@ -143,7 +214,7 @@ impl Server {
         write.missing.retain(|node| *node != from);
         write.needed = write.needed.saturating_sub(before - write.missing.len());
         self.reply_if_acknowledged(cx, &mut write);
-        if write.missing.is_empty() {
+        if write.missing.is_empty() && write.reply.is_none() {
             cx.cancel_timer(Timer::Call(call));
         } else {
             self.calls.insert(call, PendingCall::Write(write));
@@ -168,42 +239,71 @@ impl Server {
         // If the coordinator is a replica, it is the nearest and is queried first.
         let own = cx.id();
         queried.sort_by_key(|node| *node != own);
+        let fallback = queried.get(needed).copied();
         queried.truncate(needed);
         let call = self.next_call_id();
         for (index, replica) in queried.iter().enumerate() {
             cx.send(*replica, Message::Read(call, key, index == 0));
         }
         cx.set_timer(Timer::Call(call), self.config.read_request_timeout);
-        let (rows, digests) = (BTreeMap::new(), BTreeMap::new());
-        self.calls.insert(
-            call,
-            PendingCall::Read(PendingRead { client, request, queried, rows, digests }),
-        );
+        if fallback.is_some() {
+            cx.set_timer(Timer::Again(call), self.read_latencies.speculation_delay());
+        }
+        let read = PendingRead {
+            client,
+            request,
+            started_at: cx.now(),
+            needed,
+            queried,
+            fallback,
+            rows: BTreeMap::new(),
+            digests: BTreeMap::new(),
+        };
+        self.calls.insert(call, PendingCall::Read(read));
+    }
+
+    /// Queries one more replica for a slow read (`speculative_retry`), or retries a Paxos round.
+    pub(super) fn on_retry_timer(&mut self, cx: &mut Cx<'_>, call: Call) {
+        let Some(PendingCall::Read(read)) = self.calls.get_mut(&call) else {
+            return self.retry_round(cx, call);
+        };
+        if let Some(replica) = read.fallback.take() {
+            cx.mark("speculative-retry");
+            read.queried.push(replica);
+            let wants_row = read.rows.is_empty();
+            cx.send(replica, Message::Read(call, read.request.operation().key(), wants_row));
+        }
     }
 
     pub(super) fn on_row(&mut self, cx: &mut Cx<'_>, from: NodeId, call: Call, row: Option<Cell>) {
-        if let Some(PendingCall::Read(read)) = self.calls.get_mut(&call) {
+        if let Some(PendingCall::Read(read)) = self.calls.get_mut(&call)
+            && read.queried.contains(&from)
+        {
             read.rows.insert(from, row);
             self.resolve_read(cx, call);
         }
     }
 
     pub(super) fn on_digest(&mut self, cx: &mut Cx<'_>, from: NodeId, call: Call, digest: u64) {
-        if let Some(PendingCall::Read(read)) = self.calls.get_mut(&call) {
+        if let Some(PendingCall::Read(read)) = self.calls.get_mut(&call)
+            && read.queried.contains(&from)
+        {
             read.digests.insert(from, digest);
             self.resolve_read(cx, call);
         }
     }
 
-    /// Completes a read once all queried replicas have responded. A digest mismatch triggers full
-    /// reads, and stale replicas are repaired before the client gets the result.
+    /// Completes a read once enough replicas have responded. A digest mismatch triggers full reads
+    /// from those replicas.
     fn resolve_read(&mut self, cx: &mut Cx<'_>, call: Call) {
         let Some(PendingCall::Read(read)) = self.calls.get_mut(&call) else { return };
         let key = read.request.operation().key();
         let Some(newest) = read.rows.values().copied().max() else { return };
-        if read.rows.len() + read.digests.len() < read.queried.len() {
+        if read.rows.len() + read.digests.len() < read.needed {
             return;
         }
+        cx.cancel_timer(Timer::Again(call));
+        read.queried.retain(|node| read.rows.contains_key(node) || read.digests.contains_key(node));
         if read.digests.values().any(|other_digest| *other_digest != digest(key, newest)) {
             cx.mark("digest-mismatch");
             for replica in std::mem::take(&mut read.digests).into_keys() {
@@ -213,7 +313,14 @@ impl Server {
         }
         let Some(PendingCall::Read(read)) = self.calls.remove(&call) else { return };
         cx.cancel_timer(Timer::Call(call));
+        self.read_latencies.record(read.started_at, cx.now());
+        self.finish_read(cx, read, newest);
+    }
+
+    /// Repairs the stale replicas among those that responded, and then answers the client.
+    fn finish_read(&mut self, cx: &mut Cx<'_>, read: PendingRead, newest: Option<Cell>) {
         let PendingRead { client, request, queried, rows, .. } = read;
+        let key = request.operation().key();
         let reply = request.reply(KvAnswer::Value(newest.and_then(Cell::live_value)));
         let older = rows.into_iter().filter(|(_, row)| *row != newest);
         let mut missing: Vec<NodeId> = older.map(|(node, _)| node).collect();
@@ -238,23 +345,31 @@ impl Server {
             timeout_reply,
             needed,
             missing,
-            stores_hints: false,
+            kind: WriteKind::Repair,
         };
-        let call = self.next_call_id();
-        self.send_write(cx, call, write);
+        self.send_write(cx, write, self.config.write_request_timeout);
+    }
+
+    /// Stores hints for the replicas that have not responded. At `any`, the write then succeeds,
+    /// even if the hint window of every replica has passed (`StorageProxy.mutate`).
+    fn on_write_timeout(&mut self, cx: &mut Cx<'_>, mut write: PendingWrite) {
+        if write.kind != WriteKind::Repair {
+            for replica in &write.missing {
+                self.store_hint(cx, *replica, write.key, write.cell);
+            }
+        }
+        if write.kind == WriteKind::Plain(Level::Any) {
+            write.needed = 0;
+            self.reply_if_acknowledged(cx, &mut write);
+        } else if write.reply.is_some() {
+            node::reply_to_client(cx, write.client, write.timeout_reply);
+        }
     }
 
     /// Handles the timeout of a pending write, read or Paxos round.
     pub(super) fn on_call_timeout(&mut self, cx: &mut Cx<'_>, call: Call) {
         match self.calls.remove(&call) {
-            Some(PendingCall::Write(write)) => {
-                if write.reply.is_some() {
-                    node::reply_to_client(cx, write.client, write.timeout_reply);
-                }
-                for replica in write.missing.into_iter().filter(|_| write.stores_hints) {
-                    self.store_hint(cx, replica, write.key, write.cell);
-                }
-            }
+            Some(PendingCall::Write(write)) => self.on_write_timeout(cx, write),
             Some(PendingCall::Read(read)) => {
                 node::reply_to_client(cx, read.client, read.request.failed())
             }

@@ -10,19 +10,22 @@ use std::hash::{Hash, Hasher};
 pub(super) const INTERVAL: Span = Span::secs(1);
 /// Number of heartbeat inter-arrival times retained per node.
 const WINDOW: usize = 1000;
-/// The inter-arrival time assumed for a node's first heartbeat.
+/// The inter-arrival time assumed for a node's first heartbeat. Longer ones are ignored.
 const INITIAL_INTERVAL: Span = Span::secs(2);
 /// A local pause longer than this suspends failure detection for the length of the pause.
 const MAX_LOCAL_PAUSE: Span = Span::secs(5);
 /// ln(10) in millionths, which converts the base-10 phi threshold to a natural logarithm.
 const LN_10: u64 = 2_302_585;
 
+/// The heartbeat version with which a node announces its shutdown, as in `markAsShutdown`.
+const SHUTDOWN: u64 = u64::MAX;
+
 /// A node's heartbeat state: its boot generation and a counter within that generation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Heartbeat {
     /// The number of times the node had restarted.
     pub generation: u32,
-    /// The number of heartbeats since the node booted.
+    /// The number of heartbeats since the node booted, or `u64::MAX` once it shuts down.
     pub version: u64,
     /// Whether the node is still joining, i.e. its status is `BOOT` rather than `NORMAL`.
     pub joining: bool,
@@ -47,7 +50,6 @@ pub type States = BTreeMap<NodeId, Heartbeat>;
 pub(super) struct Gossip {
     pub(super) states: States,
     arrivals: BTreeMap<NodeId, ArrivalWindow>,
-    started_at: LocalTime,
     /// The time at which the failure detector last ran.
     last_checked_at: LocalTime,
     suspended_until: LocalTime,
@@ -64,9 +66,18 @@ struct ArrivalWindow {
 }
 
 impl Gossip {
-    /// Records the boot time of the local node.
-    pub(super) fn start(&mut self, now: LocalTime) {
-        (self.started_at, self.last_checked_at) = (now, now);
+    /// Starts to monitor the peers that the local node knows when it boots.
+    pub(super) fn start(&mut self, peers: &[NodeId], are_up: bool, now: LocalTime) {
+        self.last_checked_at = now;
+        let down_since = if are_up { None } else { Some(now) };
+        for peer in peers {
+            self.arrivals.insert(*peer, ArrivalWindow::new(now, down_since));
+        }
+    }
+
+    /// Sets the last heartbeat of the local node's current generation.
+    pub(super) fn record_shutdown(&mut self, own: NodeId, generation: u32) {
+        self.states.insert(own, Heartbeat { generation, version: SHUTDOWN, joining: false });
     }
 
     /// Increments the local node's heartbeat.
@@ -80,35 +91,42 @@ impl Gossip {
         self.states.get(&node).is_none_or(|known| known < heartbeat)
     }
 
-    /// Merges newer heartbeats from a peer and returns the nodes that have come back up.
+    /// Merges newer heartbeats from a peer and returns the nodes that are marked down but have a
+    /// new heartbeat. Nodes that were unknown start as down.
     pub(super) fn merge_states(
         &mut self,
         own: NodeId,
         states: &States,
         now: LocalTime,
     ) -> Vec<NodeId> {
-        let mut recovered = Vec::new();
+        let mut revived = Vec::new();
         for (node, heartbeat) in states.iter().filter(|(node, _)| **node != own) {
             if !self.is_newer_heartbeat(*node, heartbeat) {
                 continue;
             }
-            self.states.insert(*node, *heartbeat);
-            let fresh = || ArrivalWindow {
-                last: now,
-                intervals: VecDeque::from([INITIAL_INTERVAL]),
-                sum: INITIAL_INTERVAL,
-                down_since: None,
-            };
-            let arrivals = self.arrivals.entry(*node).or_insert_with(fresh);
-            if arrivals.down_since.take().is_some() {
-                recovered.push(*node);
-                *arrivals = fresh();
-            } else if arrivals.last != now {
-                arrivals.add_interval(now.since(arrivals.last));
+            let previous = self.states.insert(*node, *heartbeat);
+            let arrivals =
+                self.arrivals.entry(*node).or_insert_with(|| ArrivalWindow::new(now, Some(now)));
+            if previous.is_some_and(|previous| previous.generation == heartbeat.generation) {
+                arrivals.record_arrival(now);
+            } else {
+                *arrivals = ArrivalWindow::new(now, arrivals.down_since);
             }
-            arrivals.last = now;
+            if heartbeat.version == SHUTDOWN {
+                arrivals.down_since.get_or_insert(now);
+            } else if arrivals.down_since.is_some() {
+                revived.push(*node);
+            }
         }
-        recovered
+        revived
+    }
+
+    /// Marks a node up that has replied, unless it is shutting down. Returns true if it was down.
+    pub(super) fn mark_up(&mut self, node: NodeId) -> bool {
+        if self.states.get(&node).is_some_and(|heartbeat| heartbeat.version == SHUTDOWN) {
+            return false;
+        }
+        self.arrivals.get_mut(&node).is_some_and(|arrivals| arrivals.down_since.take().is_some())
     }
 
     /// Marks nodes whose phi exceeds `threshold` as down, and returns the newly marked nodes.
@@ -133,7 +151,7 @@ impl Gossip {
     /// Returns the time since the last heartbeat from `node`, or since the local boot if there was
     /// none.
     pub(super) fn time_since_heartbeat(&self, node: NodeId, now: LocalTime) -> Span {
-        now.since(self.arrivals.get(&node).map_or(self.started_at, |arrivals| arrivals.last))
+        self.arrivals.get(&node).map_or(Span::ZERO, |arrivals| now.since(arrivals.last))
     }
 
     /// Sends `message` to each of `nodes` that is not marked down.
@@ -153,7 +171,16 @@ impl Gossip {
 }
 
 impl ArrivalWindow {
-    fn add_interval(&mut self, interval: Span) {
+    fn new(now: LocalTime, down_since: Option<LocalTime>) -> ArrivalWindow {
+        let intervals = VecDeque::from([INITIAL_INTERVAL]);
+        ArrivalWindow { last: now, intervals, sum: INITIAL_INTERVAL, down_since }
+    }
+
+    fn record_arrival(&mut self, now: LocalTime) {
+        let interval = now.since(std::mem::replace(&mut self.last, now));
+        if interval == Span::ZERO || interval > INITIAL_INTERVAL {
+            return;
+        }
         self.intervals.push_back(interval);
         self.sum += interval;
         if self.intervals.len() > WINDOW

@@ -131,6 +131,7 @@ impl Server {
         remaining.remove(&from);
         let is_last = remaining.is_empty();
         rows.into_iter().for_each(|(key, cell)| self.apply_mutation(cx, key, cell));
+        self.make_rows_durable(cx);
         for (key, theirs) in paxos {
             let own = self.paxos.entry(key).or_default();
             *own = own.merge(theirs);

@@ -7,12 +7,15 @@ mod config;
 mod coordinator;
 mod divergence;
 mod gossip;
+mod hints;
 mod join;
 mod message;
 mod monitors;
 mod node;
 mod paxos;
+mod read_latencies;
 mod ring;
+mod round;
 mod table;
 
 pub use config::{Bug, CommitLogSync, Config, Level, Levels, ReadRepair, Timestamps};
@@ -50,9 +53,9 @@ pub fn subject() -> &'static dyn Subject {
 pub enum Timer {
     /// A coordinator's pending call times out.
     Call(Call),
-    /// A lightweight transaction retries after its backoff.
+    /// A lightweight transaction retries after its backoff, or a slow read asks another replica.
     Again(Call),
-    /// The node starts a gossip round.
+    /// The node starts a gossip round, or exits if it has announced its shutdown.
     Gossip,
     /// The node persists its hints and sends them to live nodes.
     Hints,
@@ -83,6 +86,8 @@ impl Protocol for Cassandra {
         "completes-another",
         "joining",
         "joined",
+        "hint-expired",
+        "speculative-retry",
     ];
     const MEASURES: &'static [Measure] = &[
         Measure {
@@ -98,6 +103,7 @@ impl Protocol for Cassandra {
     ];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(30));
     const ENFORCE_RANGES: bool = true;
 
     type Config = Config;

@@ -1,6 +1,6 @@
 //! Cassandra's cluster-wide properties, and the measure of lost writes.
 
-use super::config::Timestamps;
+use super::config::{Level, Timestamps};
 use super::divergence::{RowHistory, find_divergent_row};
 use super::node::FinalRead;
 use super::paxos::Ballot;
@@ -200,9 +200,9 @@ impl JoinMonitor {
         let AcknowledgedWrite { cell, event, coordinator, joining } = self.newest[&key];
         let replicas = ring.replicas(key);
         let read_count = world.config().read_consistency.required_responses(replicas.len());
-        let overlap = read_count
-            + world.config().write_consistency.required_responses(replicas.len())
-            > replicas.len();
+        let write_level = world.config().write_consistency;
+        let overlap = write_level != Level::Any
+            && read_count + write_level.required_responses(replicas.len()) > replicas.len();
         let misses =
             |node: &NodeId| world.node(*node).is_some_and(|server| server.row(key) < Some(cell));
         let missing: Vec<String> =

@@ -4,15 +4,18 @@
 //! Invariant: for each row, a replica retains the greatest cell that it has received, until a
 //! tombstone expires and is purged.
 
+use super::Timer;
 use super::config::{CommitLogSync, Config, Level};
 use super::coordinator::{PendingRead, PendingWrite};
 use super::gossip::Gossip;
+use super::hints::Hint;
 use super::join::JoinState;
 use super::message::{Call, Message};
-use super::paxos::{Ballot, Paxos, PaxosRound};
+use super::paxos::{Ballot, Paxos};
+use super::read_latencies::ReadLatencies;
 use super::ring::Ring;
+use super::round::PaxosRound;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
-use super::{Timer, gossip};
 use squall::engine::disk::Replay;
 use squall::prelude::*;
 use std::borrow::Cow;
@@ -24,6 +27,9 @@ pub(super) type Cx<'a> = Context<'a, Server>;
 const COMMIT_LOG: &str = "commitlog";
 /// Name of the file that stores the Paxos state of lightweight transactions (`system.paxos`).
 const PAXOS: &str = "paxos";
+/// How long a node keeps running after it has announced its shutdown
+/// (`cassandra.shutdown_announce_in_ms`).
+const SHUTDOWN_DELAY: Span = Span::secs(2);
 
 /// An entry in the commit log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -45,10 +51,13 @@ pub struct Server {
     pub(super) paxos: BTreeMap<Key, Paxos>,
     pub(super) gossip: Gossip,
     /// Writes that other nodes have missed, stored for hinted handoff.
-    pub(super) hints: BTreeMap<NodeId, BTreeMap<Key, Cell>>,
+    pub(super) hints: BTreeMap<NodeId, BTreeMap<Key, Hint>>,
     /// The operations that this node is coordinating.
     pub(super) calls: BTreeMap<Call, PendingCall>,
     last_call_id: u64,
+    pub(super) read_latencies: ReadLatencies,
+    /// Whether the node has announced its shutdown. It then refuses client requests.
+    is_draining: bool,
     /// The highest timestamp that this node has issued or seen in a ballot.
     pub(super) latest_timestamp: Stamp,
     pub(super) observed: HandlerRecord,
@@ -123,6 +132,8 @@ impl Server {
             hints: BTreeMap::new(),
             calls: BTreeMap::new(),
             last_call_id: u64::from(boot.restarts) << 32,
+            read_latencies: ReadLatencies::new(config.read_request_timeout),
+            is_draining: false,
             latest_timestamp: Stamp::default(),
             observed: HandlerRecord::default(),
             last_completed: None,
@@ -159,11 +170,17 @@ impl Server {
         }
     }
 
+    /// Syncs a `periodic` commit log before its time. A `batch` one is always synced.
+    pub(super) fn make_rows_durable(&self, cx: &mut Cx<'_>) {
+        if self.config.commitlog_sync == CommitLogSync::Periodic {
+            cx.disk().sync_file(COMMIT_LOG);
+        }
+    }
+
     /// Drops tombstones older than `gc_grace`, as compaction would.
     pub(super) fn purge_tombstones(&mut self, cx: &mut Cx<'_>) {
-        let now = Stamp::from_wall_time(cx.wall_clock()).0;
-        let grace = self.config.gc_grace.as_nanos() / 1000;
-        let is_expired = |cell: &Cell| cell.deleted && cell.stamp.0.saturating_add(grace) < now;
+        let now = Stamp::from_wall_time(cx.wall_clock());
+        let is_expired = |cell: &Cell| cell.deleted && cell.stamp.after(self.config.gc_grace) < now;
         let expired = self.rows.iter().filter(|(_, cell)| is_expired(cell)).map(|(key, _)| *key);
         for key in expired.collect::<Vec<_>>() {
             cx.mark("tombstone-dropped");
@@ -186,6 +203,13 @@ impl Server {
         self.load_ring(cx);
     }
 
+    /// Makes the rows and hints durable, and exits.
+    fn flush_and_exit(&self, cx: &mut Cx<'_>) -> ! {
+        self.write_hints(cx);
+        cx.disk().sync();
+        cx.exit()
+    }
+
     /// Handles a client request. `stamp` is the client-assigned write timestamp, if any.
     fn on_request(
         &mut self,
@@ -194,7 +218,7 @@ impl Server {
         request: Request<Table>,
         stamp: Option<Stamp>,
     ) {
-        if self.join_state != JoinState::Member {
+        if self.join_state != JoinState::Member || self.is_draining {
             return reply_to_client(cx, client, request.redirect(None));
         }
         let serial = self.config.read_level(request.process.client) == Level::Serial;
@@ -242,13 +266,23 @@ impl Node for Server {
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.load_from_disk(cx);
-        self.gossip.start(cx.now());
-        cx.set_timer(Timer::Gossip, gossip::INTERVAL);
+        self.read_latencies.start(cx.now());
+        self.start_gossip(cx, self.restarts);
         cx.set_timer(Timer::Hints, self.config.hints_flush_period);
         cx.set_timer(Timer::Sync, self.config.commitlog_sync_period);
         if let Some(every) = self.config.repair_every {
             cx.set_timer(Timer::Repair, every);
         }
+    }
+
+    fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        self.observed = HandlerRecord::default();
+        if self.join_state != JoinState::Member {
+            self.flush_and_exit(cx);
+        }
+        self.is_draining = true;
+        self.announce_shutdown(cx, self.restarts);
+        cx.set_timer(Timer::Gossip, SHUTDOWN_DELAY);
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
@@ -282,7 +316,8 @@ impl Node for Server {
         self.observed = HandlerRecord::default();
         match timer {
             Timer::Call(call) => self.on_call_timeout(cx, call),
-            Timer::Again(call) => self.send_prepare(cx, call),
+            Timer::Again(call) => self.on_retry_timer(cx, call),
+            Timer::Gossip if self.is_draining => self.flush_and_exit(cx),
             Timer::Gossip => self.run_gossip_round(cx, self.id, self.restarts),
             Timer::Hints => self.flush_hints(cx),
             Timer::Repair => self.start_repair(cx),

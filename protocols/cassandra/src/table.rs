@@ -142,6 +142,7 @@ impl Generate for Table {
         Kind { name: "cas", weight: 0 },
     ];
     const READS: &'static [&'static str] = &["read"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, source: &mut OperationSource<'_>) -> TableOp {
         let key = Key(source.key());
@@ -154,6 +155,13 @@ impl Generate for Table {
                 TableOp::Cas { key, expected, new: source.unique_value() }
             }
             _ => panic!("a table has kinds 0 to 3, not {kind}"),
+        }
+    }
+
+    fn final_reads(operation: &TableOp) -> Vec<TableOp> {
+        match operation {
+            TableOp::Read { .. } => Vec::new(),
+            _ => vec![TableOp::Read { key: operation.key() }],
         }
     }
 }
@@ -169,6 +177,11 @@ impl Stamp {
     #[must_use]
     pub fn from_wall_time(now: WallTime) -> Stamp {
         Stamp(now.as_nanos() / 1000)
+    }
+
+    /// Returns the timestamp that is `span` later.
+    pub(super) fn after(self, span: Span) -> Stamp {
+        Stamp(self.0.saturating_add(span.as_nanos() / 1000))
     }
 }
 
