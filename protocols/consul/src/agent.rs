@@ -6,16 +6,17 @@
 
 use super::config::{Bug, Config};
 use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
-use super::{Message, Participant, SERVER, Timer};
+use super::{Message, Participant, RETRY_DELAY, SERVER, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
 use squall_shared::lease_monitor::HeldLease;
+use squall_shared::renewals::Renewals;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long the agent waits for a response before retrying on another server.
-const REQUEST_TIMEOUT: Span = Span::secs(1);
+/// How often an unanswered renewal is repeated (`RenewPeriodic` in api/session.go).
+const RENEW_RETRY: Span = Span::secs(1);
 /// How long the agent waits before retrying an unacknowledged anti-entropy sync (agent/ae/ae.go).
 const SYNC_RETRY: Span = Span::secs(15);
 /// Delay between a restart and the re-registration of an instance that the agent lost in the
@@ -43,8 +44,7 @@ pub struct Agent {
     session_ended: bool,
     /// Counter for session ids, which stay unique across restarts.
     session_counter: u64,
-    /// Request number and send time of the pending session renewal.
-    pending_renewal: Option<(u64, LocalTime)>,
+    renewals: Renewals,
     stage: JobStage,
 }
 
@@ -58,10 +58,16 @@ enum JobStage {
     Locking,
     /// Waiting in a blocking query for the lock to change.
     Looking,
+    /// Reading the lock to learn why it was refused.
+    Refused,
+    /// Holding the lock and computing the given value.
+    Working(u64, Sequencer),
     /// Holding the lock and writing the protected value.
     Writing,
     /// Releasing the lock.
     Unlocking,
+    /// The job has ended, and the agent is leaving the cluster.
+    Stopped,
 }
 
 impl Agent {
@@ -77,7 +83,7 @@ impl Agent {
             session: None,
             session_ended: false,
             session_counter: u64::from(boot.restarts) * 1000,
-            pending_renewal: None,
+            renewals: Renewals::default(),
             stage: JobStage::Resting,
         }
     }
@@ -94,19 +100,31 @@ impl Agent {
         }
     }
 
-    fn send_to_server(&self, cx: &mut Cx<'_>, request: RequestOf<Operation>) {
+    fn current_server(&self, cx: &Cx<'_>) -> NodeId {
         let servers = cx.members(SERVER);
-        let server = servers[self.server % servers.len()];
-        cx.send(server, Message::Ask(request));
+        servers[self.server % servers.len()]
+    }
+
+    fn send_to_server(&self, cx: &mut Cx<'_>, request: RequestOf<Operation>) {
+        cx.send(self.current_server(cx), Message::Ask(request));
     }
 
     fn start_request(&mut self, cx: &mut Cx<'_>, stage: JobStage, operation: Operation) {
         self.stage = stage;
-        // A blocking query can take its full wait time plus up to 1/16 of jitter.
-        let blocks = operation.min_query_index().is_some_and(|min_index| min_index > Revision(0));
-        let wait = if blocks { self.config.default_query_time * 17 / 16 } else { Span::ZERO };
+        cx.set_timer(Timer::Patience, self.config.request_timeout(&operation));
         let request = self.caller.start_request(operation);
-        cx.set_timer(Timer::Patience, wait + REQUEST_TIMEOUT);
+        self.send_to_server(cx, request);
+    }
+
+    /// Repeats the pending request on the next server. A blocking query restarts from index 0, so
+    /// that a server that cannot respond is noticed soon.
+    fn retry_request(&mut self, cx: &mut Cx<'_>) {
+        self.server += 1;
+        let Some(request) = self.caller.pending().cloned() else { return };
+        if let Operation::Look(_) = request.operation() {
+            return self.start_request(cx, self.stage, Operation::Look(Revision(0)));
+        }
+        cx.set_timer(Timer::Patience, self.config.request_timeout(request.operation()));
         self.send_to_server(cx, request);
     }
 
@@ -139,12 +157,10 @@ impl Agent {
         cx.set_timer(Timer::Rest, delay);
     }
 
-    /// Requests the lock, or first creates a session if the agent has no valid session.
+    /// Reads the lock, or first creates a session if the agent has no valid session.
     fn acquire_lock(&mut self, cx: &mut Cx<'_>) {
-        if let Some(session) = self.session
-            && self.has_session(cx.now())
-        {
-            return self.start_request(cx, JobStage::Locking, Operation::Lock(session.key));
+        if self.has_session(cx.now()) {
+            return self.start_request(cx, JobStage::Looking, Operation::Look(Revision(0)));
         }
         self.session = None;
         self.session_counter += 1;
@@ -152,38 +168,40 @@ impl Agent {
         self.start_request(cx, JobStage::Opening(cx.now()), Operation::Open(session));
     }
 
+    /// Takes the next step of `Lock` in api/lock.go, or of the job.
     fn advance_job(&mut self, cx: &mut Cx<'_>, response: &Answer) {
         match (self.stage, &response.result) {
             (JobStage::Opening(since), Outcome::Done) => {
                 let session = SessionId { node: cx.id(), number: self.session_counter };
                 self.session = Some(HeldLease::new(session, since, cx.now()));
-                self.session_ended = false;
+                (self.session_ended, self.renewals) = (false, Renewals::default());
                 cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
                 self.acquire_lock(cx);
             }
             // The servers do not consider this node alive yet.
             (JobStage::Opening(_), _) => self.schedule_lock_retry(cx),
-            (JobStage::Locking, Outcome::Lock { lock_index, value, .. }) => {
+            // After a retry, a read can be the first to show that the agent holds the lock.
+            (
+                JobStage::Locking | JobStage::Looking | JobStage::Refused,
+                Outcome::Lock { holder: Some(holder), lock_index, value },
+            ) if self.session.is_some_and(|held| held.key == *holder) => {
                 cx.mark("locked");
-                self.write_protected_value(cx, *lock_index, *value);
+                self.start_job(cx, Sequencer { session: *holder, lock_index: *lock_index }, *value);
             }
-            (JobStage::Locking, _) if !self.has_session(cx.now()) => self.schedule_next_job(cx),
-            (JobStage::Locking, _) => {
-                self.start_request(cx, JobStage::Looking, Operation::Look(Revision(0)))
-            }
-            // The agent already holds the lock: one of two attempts succeeded and the other was
-            // refused.
-            (JobStage::Looking, Outcome::Lock { holder, lock_index, value })
-                if self.session.is_some_and(|held| *holder == Some(held.key)) =>
+            (JobStage::Locking | JobStage::Looking | JobStage::Refused, _)
+                if !self.has_session(cx.now()) =>
             {
-                cx.mark("locked");
-                self.write_protected_value(cx, *lock_index, *value);
+                self.schedule_next_job(cx);
             }
-            (JobStage::Looking, Outcome::Lock { holder: Some(_), .. }) => {
+            (JobStage::Locking, _) => {
+                self.start_request(cx, JobStage::Refused, Operation::Look(Revision(0)));
+            }
+            (JobStage::Looking | JobStage::Refused, Outcome::Lock { holder: Some(_), .. }) => {
                 self.start_request(cx, JobStage::Looking, Operation::Look(response.index));
             }
-            // The lock is free, but the lock delay may still be running.
-            (JobStage::Looking, _) => self.schedule_lock_retry(cx),
+            (JobStage::Looking, _) => self.request_lock(cx),
+            // The lock is free and was refused, so the lock delay is probably running.
+            (JobStage::Refused, _) => self.schedule_lock_retry(cx),
             (JobStage::Writing, result) => {
                 cx.mark(if *result == Outcome::Refused { "refused" } else { "written" });
                 match self.session {
@@ -194,6 +212,14 @@ impl Agent {
                 }
             }
             (JobStage::Unlocking | JobStage::Resting, _) => self.schedule_next_job(cx),
+            (JobStage::Working(..) | JobStage::Stopped, _) => {}
+        }
+    }
+
+    fn request_lock(&mut self, cx: &mut Cx<'_>) {
+        match self.session {
+            Some(held) => self.start_request(cx, JobStage::Locking, Operation::Lock(held.key)),
+            None => self.schedule_next_job(cx),
         }
     }
 
@@ -202,50 +228,70 @@ impl Agent {
         cx.set_timer(Timer::Rest, self.config.lock_retry_time);
     }
 
-    /// Checks that the session is still valid, simulates some work, and writes the incremented
-    /// value.
-    fn write_protected_value(&mut self, cx: &mut Cx<'_>, lock_index: u64, value: u64) {
-        let Some(held) = self.session.filter(|_| self.has_session(cx.now())) else {
+    /// Checks that the session is still valid, and starts to compute the successor of `value`.
+    fn start_job(&mut self, cx: &mut Cx<'_>, sequencer: Sequencer, value: u64) {
+        if !self.has_session(cx.now()) {
             cx.mark("too-late");
             return self.schedule_next_job(cx);
-        };
+        }
         let work = cx.random_span(self.config.work);
-        cx.work(work);
-        let sequencer = Sequencer { session: held.key, lock_index };
-        let write = Operation::Write(value + 1, self.config.sequencer.then_some(sequencer));
+        cx.work_in_background(Timer::Rest, work);
+        self.stage = JobStage::Working(value + 1, sequencer);
+    }
+
+    /// Writes the result of the job, without checking the session again.
+    fn write_protected_value(&mut self, cx: &mut Cx<'_>, value: u64, sequencer: Sequencer) {
+        let write = Operation::Write(value, self.config.sequencer.then_some(sequencer));
         self.start_request(cx, JobStage::Writing, write);
     }
 
+    /// Sends a renewal, and repeats it until one is answered or the TTL has passed (`RenewPeriodic`
+    /// in api/session.go).
     fn renew_session(&mut self, cx: &mut Cx<'_>) {
-        let Some(session) = self.session.filter(|_| !self.session_ended) else { return };
-        if self.pending_renewal.is_some() {
-            self.server += 1;
+        let Some(session) = self.session else { return };
+        if !self.has_session(cx.now()) {
+            return;
         }
-        cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
+        if self.renewals.unanswered() > 0 {
+            self.server += 1;
+            // A blocking query would keep waiting at the server that does not respond.
+            if self.stage == JobStage::Looking {
+                self.acquire_lock(cx);
+            }
+        }
+        cx.set_timer(Timer::Renew, RENEW_RETRY);
         let request = self.caller.request(Operation::Renew(session.key));
-        self.pending_renewal = Some((request.number, cx.now()));
+        self.renewals.record(request.number, cx.now());
         self.send_to_server(cx, request);
+    }
+
+    fn on_renewal_answered(&mut self, cx: &mut Cx<'_>, sent: LocalTime, result: &Outcome) {
+        let Some(held) = &mut self.session else { return };
+        // After twice the TTL, a confirmation proves nothing: the leader also confirms a session
+        // whose invalidation it has proposed but not yet applied (`Session.Renew`).
+        let may_have_expired = cx.now() >= held.since + self.config.session_ttl * 2;
+        self.session_ended |= *result != Outcome::Done || may_have_expired;
+        if !self.session_ended {
+            *held = HeldLease::new(held.key, sent, cx.now());
+            cx.set_timer(Timer::Renew, self.config.session_ttl / 2);
+        }
     }
 
     fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
         if self.sync_caller.complete_request(reply).is_some() {
             return cx.set_timer(Timer::Sync, self.config.ae_interval);
         }
-        let done = reply.answer().map(|response| response.result == Outcome::Done);
-        let is_this_renewal = |(number, _): &(u64, LocalTime)| {
-            self.caller.is_recipient(reply) && *number == reply.number
-        };
-        if let Some((_, sent)) = self.pending_renewal.filter(is_this_renewal) {
-            if let (Some(renewed), Some(held)) = (done, &mut self.session) {
-                self.pending_renewal = None;
-                self.session_ended |= !renewed;
-                if renewed {
-                    *held = HeldLease::new(held.key, sent, cx.now());
-                }
-            }
-        } else if let Some(response) = self.caller.complete_request(reply) {
+        if let Some(response) = reply.answer()
+            && self.caller.is_recipient(reply)
+            && let Some(sent) = self.renewals.complete(reply.number)
+        {
+            return self.on_renewal_answered(cx, sent, &response.result);
+        }
+        if let Some(response) = self.caller.complete_request(reply) {
             cx.cancel_timer(Timer::Patience);
             self.advance_job(cx, &response);
+        } else if self.caller.is_pending(reply) {
+            cx.set_timer(Timer::Patience, RETRY_DELAY);
         }
     }
 
@@ -280,24 +326,44 @@ impl Agent {
             Timer::Gossip(timer) => {
                 let gossip = &mut self.gossip;
                 cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.on_timer(cx, timer));
+                if self.gossip.has_left() {
+                    cx.exit();
+                }
             }
-            Timer::Rest => self.acquire_lock(cx),
+            Timer::Rest => match self.stage {
+                JobStage::Working(value, token) => self.write_protected_value(cx, value, token),
+                JobStage::Stopped => {}
+                _ => self.acquire_lock(cx),
+            },
             Timer::Renew => self.renew_session(cx),
             Timer::Learn => self.register_instance(cx),
             Timer::Sync => self.sync_catalogue(cx),
-            Timer::Patience => {
-                self.server += 1;
-                if let Some(request) = self.caller.pending().cloned() {
-                    cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
-                    self.send_to_server(cx, request);
-                }
-            }
+            Timer::Patience => self.retry_request(cx),
             _ => {}
         }
     }
 
+    /// Moves to the next server if the connection to the current one is lost.
+    pub(super) fn on_connection_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if peer == self.current_server(cx) {
+            cx.set_timer(Timer::Patience, RETRY_DELAY);
+        }
+    }
+
+    /// Abandons the job, releases the lock and leaves the cluster, which ends the session.
+    pub(super) fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        self.stage = JobStage::Stopped;
+        if let Some(held) = self.session.take() {
+            self.start_request(cx, JobStage::Stopped, Operation::Unlock(held.key));
+        }
+        let gossip = &mut self.gossip;
+        if !cx.part(Message::Gossip, Timer::Gossip, |cx| gossip.begin_leave(cx)) {
+            cx.exit();
+        }
+    }
+
     pub(super) fn view(&self, view: &mut View) {
-        if matches!(self.stage, JobStage::Writing) {
+        if matches!(self.stage, JobStage::Working(..) | JobStage::Writing) {
             view.role("holder");
         }
         if let Some(session) = self.session {

@@ -66,6 +66,11 @@ impl Model for Clients {
 impl Generate for Clients {
     const KINDS: &'static [Kind] = Kv::KINDS;
     const READS: &'static [&'static str] = Kv::READS;
+    const FINAL_READS: bool = Kv::FINAL_READS;
+
+    fn final_reads(operation: &Operation) -> Vec<Operation> {
+        Kv::final_reads(unwrap_kv_op(operation)).into_iter().map(Operation::Kv).collect()
+    }
 
     fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         Operation::Kv(Kv::generate(kind, draws))

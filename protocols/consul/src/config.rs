@@ -2,8 +2,15 @@
 //! (agent/config/default.go and agent/consul/config.go). The keys for lock jobs follow the client
 //! library (api/lock.go).
 
+use super::operation::Operation;
 use squall::prelude::*;
+use squall_shared::watches::Revision;
 use std::num::NonZeroU32;
+
+/// The wait time of a blocking query for the lock (`DefaultLockWaitTime` in api/lock.go).
+const LOCK_WAIT_TIME: Span = Span::secs(15);
+/// How long a caller waits for a response, in addition to the wait time of a blocking query.
+const REQUEST_TIMEOUT: Span = Span::secs(1);
 
 /// The `[config]` table of a Consul scenario.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -15,7 +22,8 @@ pub struct Config {
     pub raft_multiplier: NonZeroU32,
     /// The consistency mode for reads.
     pub consistency: ReadMode,
-    /// Maximum wait time of a blocking query. The server adds up to 1/16 of this time as jitter.
+    /// Maximum wait time of a blocking query. The server adds up to 1/16 of this time as jitter. A
+    /// query for the lock waits for at most 15 s.
     pub default_query_time: Span,
     /// How often the leader reconciles the catalogue with the gossip membership.
     pub reconcile_interval: Span,
@@ -33,7 +41,8 @@ pub struct Config {
     /// Whether a write to the protected value succeeds only if the writer still holds the lock.
     /// Consul leaves this check to the application.
     pub sequencer: bool,
-    /// How long an agent computes between checking its session and writing.
+    /// How long an agent computes between checking its session and writing. It keeps gossiping and
+    /// renewing its session meanwhile.
     pub work: SpanRange,
     /// How long an agent stays idle before it requests the lock again.
     pub rest: SpanRange,
@@ -61,6 +70,23 @@ impl Config {
             return Err(ConfigError::new("session_ttl", message));
         }
         self.gossip.check()
+    }
+
+    /// Returns how long a server may hold `operation`, without the jitter.
+    pub(super) fn wait_time(&self, operation: &Operation) -> Span {
+        match operation {
+            Operation::Instances(index) if *index > Revision(0) => self.default_query_time,
+            Operation::Look(index) if *index > Revision(0) => {
+                self.default_query_time.min(LOCK_WAIT_TIME)
+            }
+            _ => Span::ZERO,
+        }
+    }
+
+    /// Returns how long a caller waits for the response to `operation` before it tries another
+    /// server.
+    pub(super) fn request_timeout(&self, operation: &Operation) -> Span {
+        self.wait_time(operation) * 17 / 16 + REQUEST_TIMEOUT
     }
 
     /// Returns the Raft configuration. The leader's read lease lasts half the minimum election

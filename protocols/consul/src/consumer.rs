@@ -1,30 +1,32 @@
 //! A consumer that tracks the healthy instances with blocking queries, as a load balancer does.
 
+use super::config::Config;
 use super::operation::{Answer, Operation, Outcome};
-use super::{Message, Participant, SERVER, Timer};
+use super::{Message, Participant, RETRY_DELAY, SERVER, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
 
-/// How long the consumer waits for a response in addition to the query's wait time.
-const REQUEST_TIMEOUT: Span = Span::secs(1);
+/// How often the consumer repeats a blocked query, so that it notices a server that has lost power.
+/// This stands in for the keep-alive of Consul's connections (yamux's `KeepAliveInterval`).
+const KEEP_ALIVE_INTERVAL: Span = Span::secs(30);
 
 /// A service discovery client that tracks the healthy instances.
 #[derive(Debug)]
 pub struct Consumer {
     caller: Caller<Operation>,
-    query_time: Span,
+    config: Config,
     /// Index of the server that receives the consumer's queries.
     server: usize,
     instances: Vec<NodeId>,
 }
 
 impl Consumer {
-    pub(super) fn new(config: &super::Config, boot: &Boot) -> Consumer {
-        let (caller, query_time) = (Caller::new(boot), config.default_query_time);
-        Consumer { caller, query_time, server: boot.id.index(), instances: Vec::new() }
+    pub(super) fn new(config: &Config, boot: &Boot) -> Consumer {
+        let (caller, config) = (Caller::new(boot), config.clone());
+        Consumer { caller, config, server: boot.id.index(), instances: Vec::new() }
     }
 
     /// Returns the nodes with a healthy instance, according to the latest response.
@@ -33,18 +35,32 @@ impl Consumer {
         &self.instances
     }
 
+    fn current_server(&self, cx: &Cx<'_>) -> NodeId {
+        let servers = cx.members(SERVER);
+        servers[self.server % servers.len()]
+    }
+
     /// Sends a query that blocks until the list of instances changes after `index`.
     fn query_instances(&mut self, cx: &mut Cx<'_>, index: Revision) {
         let request = self.caller.start_request(Operation::Instances(index));
-        let wait = if index > Revision(0) { self.query_time * 17 / 16 } else { Span::ZERO };
-        cx.set_timer(Timer::Patience, wait + REQUEST_TIMEOUT);
-        let servers = cx.members(SERVER);
-        let server = servers[self.server % servers.len()];
-        cx.send(server, Message::Ask(request));
+        cx.set_timer(Timer::Patience, self.config.request_timeout(request.operation()));
+        self.send_pending_query(cx);
+    }
+
+    fn send_pending_query(&self, cx: &mut Cx<'_>) {
+        if let Some(request) = self.caller.pending() {
+            cx.set_timer(Timer::Renew, KEEP_ALIVE_INTERVAL);
+            cx.send(self.current_server(cx), Message::Ask(request.clone()));
+        }
     }
 
     fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        let Some(response) = self.caller.complete_request(reply) else { return };
+        let Some(response) = self.caller.complete_request(reply) else {
+            if self.caller.is_pending(reply) {
+                cx.set_timer(Timer::Patience, RETRY_DELAY);
+            }
+            return;
+        };
         if let Outcome::Instances(instances) = response.result {
             self.instances = instances;
         }
@@ -61,11 +77,19 @@ impl Consumer {
         }
     }
 
-    /// Restarts the query from index 0 on the next server after a timeout.
+    /// Restarts the query from index 0 on the next server after a timeout or a failure.
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         if timer == Timer::Patience {
             self.server += 1;
             self.query_instances(cx, Revision(0));
+        } else if timer == Timer::Renew {
+            self.send_pending_query(cx);
+        }
+    }
+
+    pub(super) fn on_connection_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if peer == self.current_server(cx) {
+            cx.set_timer(Timer::Patience, RETRY_DELAY);
         }
     }
 

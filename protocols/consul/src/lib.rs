@@ -38,6 +38,9 @@ const AGENT: &str = "agent";
 /// Node kind of the service discovery clients.
 const CONSUMER: &str = "consumer";
 
+/// How long an agent or a consumer waits before it repeats a request that failed.
+const RETRY_DELAY: Span = Span::millis(250);
+
 /// The Consul protocol.
 #[derive(Debug)]
 pub struct Consul;
@@ -109,9 +112,9 @@ pub enum Timer {
     Sync,
     /// The local instance registers with its agent again after a restart.
     Learn,
-    /// An idle job requests the lock again.
+    /// A job has finished resting or computing.
     Rest,
-    /// An agent renews its session.
+    /// An agent renews its session, or a consumer checks its connection.
     Renew,
     /// A request times out.
     Patience,
@@ -153,6 +156,25 @@ impl Node for Participant {
     ) {
         if let Participant::Server(server) = self {
             server.on_disk(cx, ticket, result);
+        }
+    }
+
+    fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
+        if session != Session::Down {
+            return;
+        }
+        match self {
+            Participant::Server(server) => server.on_connection_lost(cx, peer),
+            Participant::Agent(agent) => agent.on_connection_lost(cx, peer),
+            Participant::Consumer(consumer) => consumer.on_connection_lost(cx, peer),
+        }
+    }
+
+    /// Only agents leave the cluster, which is the default of `leave_on_terminate`.
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        match self {
+            Participant::Agent(agent) => agent.on_shutdown(cx),
+            Participant::Server(_) | Participant::Consumer(_) => cx.exit(),
         }
     }
 
@@ -214,6 +236,9 @@ impl Protocol for Consul {
         { Raft::MEASURES.len() + Swim::MEASURES.len() },
     >(Raft::MEASURES, Swim::MEASURES);
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
+    /// `gracefulTimeout` in command/agent/agent.go.
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(15));
     const ENFORCE_RANGES: bool = true;
 
     type Config = Config;

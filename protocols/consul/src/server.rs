@@ -39,6 +39,9 @@ pub struct Server {
     /// Node health updates that this leader has proposed and that may not be applied yet.
     proposed_health: BTreeMap<NodeId, bool>,
     blocked_queries: Vec<BlockedQuery>,
+    /// The latest blocking query of each caller that this server has forwarded, and the leader
+    /// that received it. The leader responds directly, so the query may have completed.
+    forwarded_queries: BTreeMap<NodeId, (NodeId, RequestOf<Operation>)>,
     /// The sessions that this server has declared expired since it booted, for monitors.
     pub(super) expired_sessions: Vec<SessionId>,
 }
@@ -69,6 +72,7 @@ impl Server {
             admitted_lock_requests: 0,
             proposed_health: BTreeMap::new(),
             blocked_queries: Vec::new(),
+            forwarded_queries: BTreeMap::new(),
             expired_sessions: Vec::new(),
         }
     }
@@ -94,15 +98,36 @@ impl Server {
             let response = self.catalogue().read(operation);
             return cx.send(caller, Message::Tell(request.reply(response)));
         }
+        if let Some(leader) = self.raft.leader()
+            && leader != cx.id()
+            && self.config.wait_time(operation) > Span::ZERO
+        {
+            self.forwarded_queries.insert(caller, (leader, request.clone()));
+        }
         if let Some(request) = self.raft.route(cx, caller, request) {
             self.handle_as_leader(cx, caller, request);
         }
     }
 
+    /// Fails the blocking queries that were forwarded to a server for which `is_gone` is true.
+    fn fail_forwarded_queries(&mut self, cx: &mut Cx<'_>, is_gone: impl Fn(NodeId) -> bool) {
+        self.forwarded_queries.retain(|caller, (leader, request)| {
+            if is_gone(*leader) {
+                cx.send(*caller, Message::Tell(request.unknown()));
+            }
+            !is_gone(*leader)
+        });
+    }
+
     fn handle_as_leader(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let (now, operation) = (cx.now(), request.operation());
         if self.should_block(operation) {
-            let wait = self.config.default_query_time;
+            let is_same =
+                |it: &BlockedQuery| it.caller == caller && it.request.number == request.number;
+            if self.blocked_queries.iter().any(is_same) {
+                return;
+            }
+            let wait = self.config.wait_time(operation);
             let wait = wait + cx.random_span(SpanRange::new(Span::ZERO, wait / 16));
             self.blocked_queries.push(BlockedQuery { caller, request, deadline: now + wait });
             return cx.set_timer(Timer::Query, wait);
@@ -155,7 +180,7 @@ impl Server {
         }
         for node in cx.members(AGENT).to_vec() {
             let Some((_, status)) = self.gossip.member_state(node) else { continue };
-            let alive = status != Status::Dead;
+            let alive = matches!(status, Status::Alive | Status::Suspect);
             let recorded =
                 self.proposed_health.get(&node).copied().or(self.catalogue().is_alive(node));
             if recorded != Some(alive) {
@@ -188,6 +213,8 @@ impl Server {
         if lost > self.lock_lost_index {
             (self.lock_lost_index, self.delayed_until) = (lost, now + self.config.lock_delay);
         }
+        let leader = self.raft.leader();
+        self.fail_forwarded_queries(cx, |server| Some(server) != leader);
         for (caller, request) in self.raft.take_waiting() {
             self.handle_request(cx, caller, request);
         }
@@ -246,6 +273,11 @@ impl Server {
     ) {
         self.raft.on_disk(cx, ticket, result);
         self.after_raft_step(cx);
+    }
+
+    pub(super) fn on_connection_lost(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        self.forwarded_queries.remove(&peer);
+        self.fail_forwarded_queries(cx, |server| server == peer);
     }
 
     pub(super) fn view(&self, view: &mut View) {

@@ -171,6 +171,18 @@ impl Generate for Clients {
         Kind { name: "txn", weight: 15 },
     ];
     const READS: &'static [&'static str] = &["read", "range"];
+    const FINAL_READS: bool = true;
+
+    fn final_reads(operation: &Operation) -> Vec<Operation> {
+        let Operation::Txn(txn) = operation else { return Vec::new() };
+        let read = |step: &Step| match *step {
+            Step::Put { name, .. } | Step::Delete(name) => {
+                Some(Operation::from_steps(vec![Step::Get(KeyRange::One(name))]))
+            }
+            Step::Get(_) => None,
+        };
+        txn.then.iter().chain(&txn.otherwise).filter_map(read).collect()
+    }
 
     fn generate(kind: usize, draws: &mut OperationSource<'_>) -> Operation {
         let key = draws.key();

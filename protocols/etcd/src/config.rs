@@ -29,12 +29,16 @@ pub struct Config {
     /// Whether reads are `serializable`, which means that any member serves them from its locally
     /// applied state.
     pub serializable: bool,
+    /// Whether watches are opened with `WithRequireLeader`. A member without a leader then rejects
+    /// new watches, and cancels existing ones after three election timeouts.
+    pub require_leader: bool,
     /// The TTL of a worker's session lease (`WithTTL` in the client library).
     pub session_ttl: Span,
     /// Whether a worker's write succeeds only if the worker still holds the lock. The client
     /// library leaves this check to the application.
     pub guarded: bool,
-    /// How long a worker computes between checking its session and writing.
+    /// How long a worker computes between checking its session and writing. It keeps renewing its
+    /// lease meanwhile.
     pub work: SpanRange,
     /// How long a worker stays idle before it requests the lock again.
     pub rest: SpanRange,
@@ -69,6 +73,12 @@ impl Config {
         self.session_ttl.max(Span::secs(min_secs))
     }
 
+    /// Returns how long a member waits for a leadership transfer (`ReqTimeout` in
+    /// server/config/config.go).
+    pub(super) fn request_timeout(&self) -> Span {
+        Span::secs(5) + self.election_timeout * 2
+    }
+
     pub(super) fn raft_config(&self) -> squall_raft::Config {
         squall_raft::Config {
             election_timeout: SpanRange::new(self.election_timeout, self.election_timeout * 2),
@@ -90,6 +100,7 @@ impl Default for Config {
             auto_compaction_retention: 0,
             auto_compaction_interval: Span::secs(300),
             serializable: false,
+            require_leader: false,
             session_ttl: Span::secs(60),
             guarded: false,
             work: SpanRange::new(Span::millis(20), Span::millis(200)),

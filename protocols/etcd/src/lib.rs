@@ -70,7 +70,8 @@ pub enum Message {
         /// The first revision to report.
         since: Revision,
     },
-    /// Cancels the watch with the given id.
+    /// Cancels the watch with the given id. A member sends this if the watch requires a leader and
+    /// there is none.
     Unwatch(u64),
     /// A periodic ping that lets an otherwise silent watcher detect a broken connection.
     Ping,
@@ -143,11 +144,11 @@ pub enum Timer {
     Watches,
     /// The leader compacts the revision history.
     Compact,
-    /// An idle worker requests the lock again.
+    /// A worker has finished resting or computing, or a watcher opens its watch again.
     Rest,
     /// A worker renews its lease, or a watcher sends a ping.
     KeepAlive,
-    /// A request times out.
+    /// A request or a leadership transfer times out.
     Patience,
 }
 
@@ -198,6 +199,14 @@ impl Node for Participant {
         }
     }
 
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        match self {
+            Participant::Member(member) => member.on_shutdown(cx),
+            Participant::Worker(worker) => worker.on_shutdown(cx),
+            Participant::Watcher(_) => cx.exit(),
+        }
+    }
+
     fn view(&self, view: &mut View) {
         match self {
             Participant::Member(member) => member.view(view),
@@ -220,8 +229,17 @@ impl Host<Store> for Participant {
 }
 
 /// etcd's own marks, in addition to the Raft marks.
-const MARKS: &[&str] =
-    &["lease-expired", "compacted", "locked", "session-expired", "too-late", "written", "refused"];
+const MARKS: &[&str] = &[
+    "lease-expired",
+    "compacted",
+    "locked",
+    "session-expired",
+    "too-late",
+    "written",
+    "refused",
+    "watch-cancelled",
+    "leadership-transferred",
+];
 
 impl Protocol for Etcd {
     const NAME: &'static str = "etcd";
@@ -239,6 +257,8 @@ impl Protocol for Etcd {
     const CONSISTENCY: Consistency = Consistency::None;
     const ISOLATION: Isolation = Isolation::At(Level::StrictSerializable);
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(30));
     const SHRINKABLE: &'static [&'static str] = &["snapshot_count", "snapshot_catchup_entries"];
     const ENFORCE_RANGES: bool = true;
 

@@ -13,6 +13,7 @@ use squall_raft::Service;
 use squall_shared::caller::Caller;
 use squall_shared::deadlines::Deadlines;
 use squall_shared::watches::{Revision, Watches};
+use std::collections::BTreeSet;
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -21,6 +22,9 @@ const LEASE_CHECK_INTERVAL: Span = Span::millis(500);
 /// How often a member sends missed changes to lagging watches
 /// (server/storage/mvcc/watchable_store.go).
 const WATCH_SYNC_INTERVAL: Span = Span::millis(100);
+/// The number of election timeouts without a leader after which a member cancels the watches that
+/// require one (`maxNoLeaderCnt` in server/etcdserver/api/v3rpc/interceptor.go).
+const LEADERLESS_TIMEOUTS_MAX: u64 = 3;
 
 /// A member of an etcd cluster.
 #[derive(Debug)]
@@ -40,6 +44,12 @@ pub struct Member {
     watches: Watches<KeyRange>,
     /// The latest revision that has been sent to all synced watches.
     notified_revision: Revision,
+    /// When this member last knew a leader, or when it booted.
+    last_had_leader: LocalTime,
+    /// The nodes to which this member has a connection.
+    connected: BTreeSet<NodeId>,
+    /// Whether this member was the leader when it was told to stop, and waits for a successor.
+    stopping: bool,
 }
 
 impl Member {
@@ -50,7 +60,8 @@ impl Member {
                 boot.members(ETCD),
                 &config.raft_config(),
                 boot,
-            ),
+            )
+            .with_leadership_transfer(),
             caller: Caller::new(boot),
             deadlines: Deadlines::default(),
             leadership_check: None,
@@ -58,6 +69,9 @@ impl Member {
             revoked: Vec::new(),
             watches: Watches::default(),
             notified_revision: Revision::default(),
+            last_had_leader: LocalTime::default(),
+            connected: BTreeSet::new(),
+            stopping: false,
         }
     }
 
@@ -70,6 +84,10 @@ impl Member {
     /// Handles a direct or forwarded request. Serializable reads are served locally, and all other
     /// requests are routed to the leader.
     fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
+        if self.stopping {
+            // The request may be a retry of one that took effect, so it must not be failed.
+            return cx.send(caller, Message::Tell(request.redirect(None)));
+        }
         let operation = request.operation();
         if self.config.serializable && caller.is_client() && Store::is_read(operation) {
             let response = self.store().read(operation);
@@ -103,7 +121,7 @@ impl Member {
 
     /// Looks for expired leases, and starts a leadership check before revoking them.
     fn check_expired_leases(&mut self, cx: &mut Cx<'_>) {
-        if !self.raft.is_leader() {
+        if !self.raft.is_leader() || self.stopping {
             return;
         }
         cx.set_timer(Timer::Leases, LEASE_CHECK_INTERVAL);
@@ -132,7 +150,8 @@ impl Member {
     fn compact_history(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Compact, self.config.auto_compaction_interval);
         let first = self.store().revision().0.saturating_sub(self.config.auto_compaction_retention);
-        if self.raft.is_leader() && Revision(first) > self.store().changes().first() {
+        let accepts_proposals = self.raft.is_leader() && !self.stopping;
+        if accepts_proposals && Revision(first) > self.store().changes().first() {
             let request = self.caller.request(Operation::Compact(Revision(first)));
             self.raft.serve(cx, cx.id(), request);
         }
@@ -154,6 +173,44 @@ impl Member {
         }
     }
 
+    fn open_watch(
+        &mut self,
+        cx: &mut Cx<'_>,
+        (node, number): (NodeId, u64),
+        names: KeyRange,
+        since: Revision,
+    ) {
+        if self.config.require_leader && self.raft.leader().is_none() {
+            return cx.send(node, Message::Unwatch(number));
+        }
+        self.watches.open(node, number, names, since);
+    }
+
+    fn cancel_watches_without_leader(&mut self, cx: &mut Cx<'_>) {
+        if self.raft.leader().is_some() {
+            self.last_had_leader = cx.now();
+        }
+        let limit = self.config.election_timeout * LEADERLESS_TIMEOUTS_MAX;
+        if self.config.require_leader && cx.now().since(self.last_had_leader) >= limit {
+            for (node, number) in self.watches.drain() {
+                cx.mark("watch-cancelled");
+                cx.send(node, Message::Unwatch(number));
+            }
+        }
+    }
+
+    /// Hands the leadership to a connected member, and exits once another member leads.
+    fn continue_shutdown(&mut self, cx: &mut Cx<'_>) {
+        if self.raft.is_leader() {
+            self.raft.transfer_leadership(cx, |member| self.connected.contains(&member));
+            if !self.raft.is_leader() {
+                cx.mark("leadership-transferred");
+            }
+        } else if self.raft.leader().is_some() {
+            cx.exit();
+        }
+    }
+
     /// Updates lease deadlines, waiting requests and watches after Raft has processed an input.
     fn after_raft_step(&mut self, cx: &mut Cx<'_>) {
         let (now, grace) = (cx.now(), self.config.election_timeout);
@@ -169,10 +226,14 @@ impl Member {
             self.notify_watches(cx, self.notified_revision.next());
             self.notified_revision = revision;
         }
+        if self.stopping {
+            self.continue_shutdown(cx);
+        }
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.raft.on_start(cx);
+        self.last_had_leader = cx.now();
         self.notified_revision = self.store().revision();
         cx.set_timer(Timer::Watches, WATCH_SYNC_INTERVAL);
         if self.config.auto_compaction_retention > 0 {
@@ -187,7 +248,7 @@ impl Member {
             Message::Tell(reply) => self.on_reply(cx, &reply),
             Message::Raft(message) => self.raft.on_message(cx, from, *message),
             Message::Watch { number, names, since } => {
-                self.watches.open(from, number, names, since);
+                self.open_watch(cx, (from, number), names, since);
             }
             Message::Unwatch(number) => self.watches.close(from, number),
             Message::Ping | Message::Seen(..) => {}
@@ -203,9 +264,11 @@ impl Member {
             Timer::Watches => {
                 cx.set_timer(Timer::Watches, WATCH_SYNC_INTERVAL);
                 self.notify_watches(cx, Revision::default());
+                self.cancel_watches_without_leader(cx);
             }
             Timer::Compact => self.compact_history(cx),
-            Timer::Rest | Timer::KeepAlive | Timer::Patience => {}
+            Timer::Patience => cx.exit(),
+            Timer::Rest | Timer::KeepAlive => {}
         }
         self.after_raft_step(cx);
     }
@@ -223,7 +286,23 @@ impl Member {
     pub(super) fn on_session(&mut self, peer: NodeId, session: Session) {
         if session == Session::Down {
             self.watches.close_all(peer);
+            self.connected.remove(&peer);
+        } else {
+            self.connected.insert(peer);
         }
+    }
+
+    /// Exits at once, unless this is the leader and another member can take over
+    /// (`TryTransferLeadershipOnShutdown` in server/etcdserver/server.go).
+    pub(super) fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        let is_successor = |id: &NodeId| *id != cx.id() && self.connected.contains(id);
+        let has_successor = cx.members(ETCD).iter().any(is_successor);
+        if !self.raft.is_leader() || !has_successor {
+            cx.exit();
+        }
+        self.stopping = true;
+        cx.set_timer(Timer::Patience, self.config.request_timeout());
+        self.continue_shutdown(cx);
     }
 
     pub(super) fn view(&self, view: &mut View) {

@@ -35,7 +35,7 @@ pub(super) fn properties() -> Properties<Etcd> {
         .always(
             "lease-lasts",
             "No lease ends before its TTL has elapsed since its owner requested the last \
-             renewal. Does not apply to scenarios with clock drift.",
+             renewal, unless the owner revokes it. Does not apply to scenarios with clock drift.",
             move |world, moment| check_lease_ttls(&mut leases, world, moment),
         )
         .always(
@@ -209,7 +209,9 @@ fn check_lease_ttls(
 ) -> Verdict {
     match moment.node_at_rest(world) {
         Some((id, Participant::Worker(worker))) => {
-            if let Some(session) = worker.session() {
+            if worker.is_stopping() {
+                leases.forget_owner(id);
+            } else if let Some(session) = worker.session() {
                 leases.observe_owner(world, id, session);
             }
             Ok(())

@@ -14,6 +14,9 @@ type Cx<'a> = Context<'a, Participant>;
 /// How long the watcher waits for a response before retrying on another member.
 const REQUEST_TIMEOUT: Span = Span::secs(1);
 
+/// How long the watcher waits before it moves a broken watch to another member.
+const RETRY_DELAY: Span = Span::millis(100);
+
 /// How often the watcher pings its member to detect a broken connection.
 const PING_INTERVAL: Span = Span::secs(1);
 
@@ -73,6 +76,13 @@ impl Watcher {
         self.send_to_member(cx, Message::Watch { number, names, since });
     }
 
+    /// Abandons the current watch, and continues on the next member after a delay.
+    fn switch_member(&mut self, cx: &mut Cx<'_>) {
+        self.member += 1;
+        self.watch_id += 1;
+        cx.set_timer(Timer::Rest, RETRY_DELAY);
+    }
+
     fn read_all_keys(&mut self, cx: &mut Cx<'_>) {
         let request =
             self.caller.start_request(Operation::from_steps(vec![Step::Get(KeyRange::All)]));
@@ -100,6 +110,7 @@ impl Watcher {
     fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
         if let Some(response) = self.caller.complete_request(reply) {
             cx.cancel_timer(Timer::Patience);
+            cx.cancel_timer(Timer::Rest);
             self.next_revision = response.revision.next();
             self.observations.push(Observation::Whole(self.next_revision));
             self.start_watch(cx);
@@ -116,6 +127,7 @@ impl Watcher {
             Message::Seen(number, seen) if number == self.watch_id => {
                 self.on_watch_response(cx, seen)
             }
+            Message::Unwatch(number) if number == self.watch_id => self.switch_member(cx),
             Message::Tell(reply) => self.on_reply(cx, &reply),
             _ => {}
         }
@@ -127,6 +139,8 @@ impl Watcher {
                 cx.set_timer(Timer::KeepAlive, PING_INTERVAL);
                 self.send_to_member(cx, Message::Ping);
             }
+            Timer::Rest if self.caller.pending().is_some() => self.read_all_keys(cx),
+            Timer::Rest => self.start_watch(cx),
             Timer::Patience if self.caller.pending().is_some() => {
                 self.member += 1;
                 self.read_all_keys(cx);
@@ -139,10 +153,7 @@ impl Watcher {
     pub(super) fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         let members = cx.members(ETCD);
         if session == Session::Down && members[self.member % members.len()] == peer {
-            self.member += 1;
-            if self.caller.pending().is_none() {
-                self.start_watch(cx);
-            }
+            self.switch_member(cx);
         }
     }
 

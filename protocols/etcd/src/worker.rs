@@ -12,6 +12,7 @@ use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
 use squall_shared::caller::Caller;
 use squall_shared::lease_monitor::HeldLease;
+use squall_shared::renewals::Renewals;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
@@ -20,6 +21,10 @@ type Cx<'a> = Context<'a, Participant>;
 const REQUEST_TIMEOUT: Span = Span::secs(1);
 /// How long the worker waits before retrying a request that a member could not serve.
 const RETRY_DELAY: Span = Span::millis(100);
+/// How often an unanswered keep-alive is repeated (`retryConnWait` in client/v3/lease.go).
+const KEEP_ALIVE_RETRY: Span = Span::millis(500);
+/// The number of unanswered keep-alives after which the worker tries another member.
+const KEEP_ALIVES_PER_MEMBER: usize = 2;
 
 /// A client that repeatedly acquires the lock and increments the protected value.
 #[derive(Debug)]
@@ -33,8 +38,7 @@ pub struct Worker {
     session_ended: bool,
     /// Counter for lease ids, which stay unique across restarts.
     session_counter: u64,
-    /// Request number and send time of the pending keep-alive.
-    pending_renewal: Option<(u64, LocalTime)>,
+    renewals: Renewals,
     stage: WorkerStage,
     /// Id of the current watch.
     watch_id: u64,
@@ -57,10 +61,14 @@ enum WorkerStage {
     Looking(Revision),
     /// Holding the lock and reading the protected value.
     Reading(Revision),
+    /// Holding the lock and computing the next value.
+    Working(Lease, Revision),
     /// Holding the lock and writing the protected value.
     Writing(Revision),
     /// Deleting the worker's key from the lock queue.
     Leaving,
+    /// Revoking the lease in order to exit.
+    Stopping,
 }
 
 /// A worker's claim to hold the lock, with the create revision of its key and the revision at which
@@ -81,7 +89,7 @@ impl Worker {
             session: None,
             session_ended: false,
             session_counter: u64::from(boot.restarts) * 100,
-            pending_renewal: None,
+            renewals: Renewals::default(),
             stage: WorkerStage::Resting,
             watch_id: 0,
             claim: None,
@@ -104,6 +112,11 @@ impl Worker {
         self.session
     }
 
+    /// Returns true if the worker has given up its lease in order to exit.
+    pub(super) fn is_stopping(&self) -> bool {
+        self.stage == WorkerStage::Stopping
+    }
+
     fn send_to_member(&self, cx: &mut Cx<'_>, message: Message) {
         let members = cx.members(ETCD);
         let member = members[self.member % members.len()];
@@ -123,6 +136,14 @@ impl Worker {
         self.member += 1;
         if let WorkerStage::Waiting(since) = self.stage {
             self.read_lock_queue(cx, since);
+        }
+    }
+
+    /// Sends the pending request again.
+    fn retry_request(&mut self, cx: &mut Cx<'_>) {
+        if let Some(request) = self.caller.pending().cloned() {
+            cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
+            self.send_to_member(cx, Message::Ask(request));
         }
     }
 
@@ -181,7 +202,7 @@ impl Worker {
                 self.check_queue_position(cx, since, response.revision, found)
             }
             WorkerStage::Reading(since) => {
-                self.write_protected_value(cx, since, found.first().map_or(0, |entry| entry.value));
+                self.start_job(cx, since, found.first().map_or(0, |entry| entry.value));
             }
             WorkerStage::Writing(_) => {
                 let refused = matches!(response.result, Outcome::Txn { succeeded: false, .. });
@@ -189,7 +210,8 @@ impl Worker {
                 self.release_lock(cx);
             }
             WorkerStage::Leaving => self.schedule_next_job(cx),
-            WorkerStage::Resting | WorkerStage::Waiting(_) => {}
+            WorkerStage::Stopping => cx.exit(),
+            WorkerStage::Resting | WorkerStage::Waiting(_) | WorkerStage::Working(..) => {}
         }
     }
 
@@ -201,6 +223,7 @@ impl Worker {
     fn on_lease_granted(&mut self, cx: &mut Cx<'_>, since: LocalTime) {
         let lease = Lease(self.session_counter * 100 + cx.id().index() as u64 + 1);
         (self.session, self.session_ended) = (Some(HeldLease::new(lease, since, cx.now())), false);
+        self.renewals = Renewals::default();
         cx.set_timer(Timer::KeepAlive, self.config.lease_ttl() / 3);
         self.acquire_lock(cx);
     }
@@ -242,9 +265,8 @@ impl Worker {
         self.schedule_next_job(cx);
     }
 
-    /// Checks that the session is still valid, simulates some work, and writes the incremented
-    /// value.
-    fn write_protected_value(&mut self, cx: &mut Cx<'_>, since: Revision, value: u64) {
+    /// Checks that the session is still valid, and starts to compute the successor of `value`.
+    fn start_job(&mut self, cx: &mut Cx<'_>, since: Revision, value: u64) {
         let Some(HeldLease { key: lease, .. }) =
             self.session.filter(|_| self.has_session(cx.now()))
         else {
@@ -252,10 +274,15 @@ impl Worker {
             return self.expire_session(cx);
         };
         let work = cx.random_span(self.config.work);
-        cx.work(work);
+        cx.work_in_background(Timer::Rest, work);
         self.value_read = value;
+        self.stage = WorkerStage::Working(lease, since);
+    }
+
+    /// Writes the result of the job, without checking the session again.
+    fn write_protected_value(&mut self, cx: &mut Cx<'_>, lease: Lease, since: Revision) {
         let owns_lock = Compare::Created(StoreKey::Lock(lease), since);
-        let put = Step::Put { name: StoreKey::Guarded, value: value + 1, lease: None };
+        let put = Step::Put { name: StoreKey::Guarded, value: self.value_read + 1, lease: None };
         let compares = if self.config.guarded { vec![owns_lock] } else { Vec::new() };
         let write = Txn { compares, then: vec![put], otherwise: Vec::new() };
         self.start_request(cx, WorkerStage::Writing(since), Operation::Txn(write));
@@ -272,40 +299,44 @@ impl Worker {
         );
     }
 
+    /// Sends a keep-alive, and repeats it until one is answered or the TTL has passed
+    /// (`sendKeepAliveLoop` and `deadlineLoop` in client/v3/lease.go).
     fn keep_alive(&mut self, cx: &mut Cx<'_>) {
-        let Some(HeldLease { key: lease, .. }) = self.session.filter(|_| !self.session_ended)
-        else {
-            return;
-        };
-        if self.pending_renewal.is_some() {
+        let Some(HeldLease { key: lease, .. }) = self.session else { return };
+        cx.set_timer(Timer::KeepAlive, KEEP_ALIVE_RETRY);
+        if !self.has_session(cx.now()) {
+            // `Lock` keeps waiting without a session, so it must still notice a broken connection.
+            return self.send_to_member(cx, Message::Ping);
+        }
+        let unanswered = self.renewals.unanswered();
+        if unanswered > 0 && unanswered.is_multiple_of(KEEP_ALIVES_PER_MEMBER) {
             self.switch_member(cx);
         }
-        cx.set_timer(Timer::KeepAlive, self.config.lease_ttl() / 3);
         let request = self.caller.request(Operation::KeepAlive(lease));
-        self.pending_renewal = Some((request.number, cx.now()));
+        self.renewals.record(request.number, cx.now());
         self.send_to_member(cx, Message::Ask(request));
     }
 
-    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
-        if let Some((number, sent)) = self.pending_renewal
-            && number == reply.number
-        {
-            let Some(response) = reply.answer() else { return };
-            self.pending_renewal = None;
-            if let Some(held) = &mut self.session {
-                match response.result {
-                    Outcome::NoLease => self.session_ended = true,
-                    Outcome::Done | Outcome::Txn { .. } => {
-                        *held = HeldLease::new(held.key, sent, cx.now());
-                    }
-                }
-            }
+    fn on_renewal_answered(&mut self, cx: &mut Cx<'_>, sent: LocalTime, result: &Outcome) {
+        let Some(held) = &mut self.session else { return };
+        if *result == Outcome::NoLease {
+            self.session_ended = true;
             return;
+        }
+        *held = HeldLease::new(held.key, sent, cx.now());
+        cx.set_timer(Timer::KeepAlive, self.config.lease_ttl() / 3);
+    }
+
+    fn on_reply(&mut self, cx: &mut Cx<'_>, reply: &ReplyOf<Answer>) {
+        if let Some(response) = reply.answer()
+            && let Some(sent) = self.renewals.complete(reply.number)
+        {
+            return self.on_renewal_answered(cx, sent, &response.result);
         }
         if let Some(response) = self.caller.complete_request(reply) {
             cx.cancel_timer(Timer::Patience);
             self.advance_stage(cx, &response);
-        } else if self.caller.pending().is_some_and(|open| open.number == reply.number) {
+        } else if self.caller.is_pending(reply) {
             cx.set_timer(Timer::Patience, RETRY_DELAY);
         }
     }
@@ -323,40 +354,64 @@ impl Worker {
                     self.read_lock_queue(cx, since);
                 }
             }
+            Message::Unwatch(number)
+                if number == self.watch_id && matches!(self.stage, WorkerStage::Waiting(_)) =>
+            {
+                self.switch_member(cx);
+            }
             _ => {}
         }
     }
 
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Rest => self.acquire_lock(cx),
+            Timer::Rest => match self.stage {
+                WorkerStage::Working(lease, since) => self.write_protected_value(cx, lease, since),
+                WorkerStage::Stopping => {}
+                _ => self.acquire_lock(cx),
+            },
+            Timer::KeepAlive if self.is_stopping() => cx.exit(),
             Timer::KeepAlive => self.keep_alive(cx),
             Timer::Patience => {
-                self.switch_member(cx);
-                if let Some(request) = self.caller.pending().cloned() {
-                    cx.set_timer(Timer::Patience, REQUEST_TIMEOUT);
-                    self.send_to_member(cx, Message::Ask(request));
-                }
+                self.member += 1;
+                self.retry_request(cx);
             }
             _ => {}
         }
     }
 
+    /// Moves to the next member if the connection to the current one is lost.
     pub(super) fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         let members = cx.members(ETCD);
-        if session == Session::Down && members[self.member % members.len()] == peer {
+        if session != Session::Down || members[self.member % members.len()] != peer {
+            return;
+        }
+        if self.caller.pending().is_some() {
+            cx.set_timer(Timer::Patience, RETRY_DELAY);
+        } else {
             self.switch_member(cx);
         }
     }
 
+    /// Abandons the job and revokes the lease, which releases the lock (`Session.Close` in
+    /// client/v3/concurrency/session.go). Gives up after the TTL.
+    pub(super) fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        let Some(held) = self.session.take() else { cx.exit() };
+        cx.set_timer(Timer::KeepAlive, self.config.lease_ttl());
+        self.start_request(cx, WorkerStage::Stopping, Operation::Revoke(held.key));
+    }
+
     pub(super) fn view(&self, view: &mut View) {
         match self.stage {
-            WorkerStage::Reading(_) | WorkerStage::Writing(_) => view.role("holder"),
+            WorkerStage::Reading(_) | WorkerStage::Working(..) | WorkerStage::Writing(_) => {
+                view.role("holder")
+            }
             WorkerStage::Waiting(_) | WorkerStage::Looking(_) => view.role("waiter"),
             WorkerStage::Resting
             | WorkerStage::Opening(_)
             | WorkerStage::Queueing
-            | WorkerStage::Leaving => {}
+            | WorkerStage::Leaving
+            | WorkerStage::Stopping => {}
         }
         if let Some(held) = self.session {
             view.field("lease", held.key);

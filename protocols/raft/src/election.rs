@@ -103,7 +103,7 @@ impl<S: Service> Replica<S> {
     }
 
     /// Increments the term, votes for this server and requests votes from the other members.
-    fn become_candidate(&mut self, cx: &mut Cx<'_, S>) {
+    pub(super) fn become_candidate(&mut self, cx: &mut Cx<'_, S>) {
         self.role = Role::Candidate(Votes::new(self.id));
         self.enter_term(cx, self.term().next(), Some(self.id));
         self.reset_election_timer(cx);

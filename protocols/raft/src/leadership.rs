@@ -119,6 +119,12 @@ impl<S: Service> LeaderState<S> {
         self.find_follower(id).is_ok_and(|position| self.followers[position].active)
     }
 
+    /// Returns the voting followers whose logs are known to reach `index`.
+    pub(super) fn followers_matching(&self, index: Index) -> impl Iterator<Item = NodeId> {
+        let matching = self.followers.iter().filter(move |it| it.is_member && it.matched >= index);
+        matching.map(|follower| follower.id)
+    }
+
     /// Counts the members that have responded since the last call, including the leader.
     pub(super) fn count_active(&mut self) -> usize {
         let followers = self.followers.iter_mut();

@@ -27,6 +27,7 @@ mod storage;
 mod store;
 #[cfg(feature = "tikv-raft")]
 pub mod tikv;
+mod transfer;
 
 pub use config::{Applied, Bug, Config, LogWrites, Reads};
 pub use log::{Command, Conflict, Entry, Index, Log, Position, Term};

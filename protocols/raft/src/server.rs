@@ -28,6 +28,7 @@ pub trait Host<S: Service>: Node {
 pub struct Server<S: Service> {
     replica: Replica<S>,
     waiting: Vec<(NodeId, RequestOf<S::Operation>)>,
+    accepts_transfers: bool,
 }
 
 impl<S: Service> Server<S> {
@@ -35,7 +36,7 @@ impl<S: Service> Server<S> {
     #[must_use]
     pub fn with_members(initial_members: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
         let replica = Replica::with_members(initial_members.to_vec(), config, boot);
-        Server { replica, waiting: Vec::new() }
+        Server { replica, waiting: Vec::new(), accepts_transfers: false }
     }
 
     /// Makes the server compact its log only when it can drop `keep_entries` entries at a time.
@@ -44,6 +45,24 @@ impl<S: Service> Server<S> {
     pub fn with_batched_compaction(mut self) -> Server<S> {
         self.replica.storage.batched_compaction = true;
         self
+    }
+
+    /// Makes the server take part when its leader calls [`Server::transfer_leadership`].
+    #[must_use]
+    pub fn with_leadership_transfer(mut self) -> Server<S> {
+        self.accepts_transfers = true;
+        self
+    }
+
+    /// Hands the leadership to a follower that has the whole log and satisfies `is_eligible`. Does
+    /// nothing until there is one and every entry is applied, so stop serving requests and call
+    /// this after each handler. All servers need [`Server::with_leadership_transfer`].
+    pub fn transfer_leadership<H: Host<S>>(
+        &mut self,
+        cx: &mut Context<'_, H>,
+        is_eligible: impl Fn(NodeId) -> bool,
+    ) {
+        self.with_replica(cx, |replica, cx| replica.transfer_leadership(cx, is_eligible));
     }
 
     fn with_replica<H: Host<S>>(
@@ -105,6 +124,11 @@ impl<S: Service> Server<S> {
         from: NodeId,
         message: Message<S>,
     ) {
+        if self.accepts_transfers
+            && let Message::VoteReply(vote) = message
+        {
+            self.with_replica(cx, |replica, cx| replica.detect_transfer(cx, from, vote));
+        }
         self.with_replica(cx, |replica, cx| replica.on_message(cx, from, message));
     }
 

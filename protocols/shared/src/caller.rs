@@ -56,13 +56,16 @@ impl<O: Clone> Caller<O> {
         self.pending.as_ref()
     }
 
+    /// Returns true if `reply` responds to the pending request.
+    #[must_use]
+    pub fn is_pending<A>(&self, reply: &ReplyOf<A>) -> bool {
+        self.is_recipient(reply) && self.pending().is_some_and(|it| it.number == reply.number)
+    }
+
     /// Completes the pending request and returns its result, if `reply` carries that result. A
     /// request that did not take effect stays pending and must be retried.
     pub fn complete_request<A: Clone>(&mut self, reply: &ReplyOf<A>) -> Option<A> {
-        let matches_reply = |pending: &RequestOf<O>| {
-            (pending.process, pending.number) == (reply.process, reply.number)
-        };
-        let result = reply.answer().filter(|_| self.pending.as_ref().is_some_and(matches_reply))?;
+        let result = reply.answer().filter(|_| self.is_pending(reply))?;
         self.pending = None;
         Some(result.clone())
     }

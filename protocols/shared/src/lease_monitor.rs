@@ -84,6 +84,11 @@ impl<K: Copy + Display> LeaseMonitor<K> {
         }
     }
 
+    /// Stops checking the lease of `owner`, which has given it up.
+    pub fn forget_owner(&mut self, owner: NodeId) {
+        self.leases.remove(&owner);
+    }
+
     /// Records a server's role, and the leases that it has declared expired since it booted, in
     /// order. Call this whenever the server becomes idle, so that a violation can cite the expiry.
     pub fn observe_server<P: Protocol>(

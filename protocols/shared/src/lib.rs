@@ -10,6 +10,7 @@ pub mod deadlines;
 pub mod lease_monitor;
 pub mod list_cursors;
 pub mod outcomes;
+pub mod renewals;
 pub mod requests;
 pub mod watches;
 

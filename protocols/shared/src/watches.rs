@@ -122,6 +122,11 @@ impl<W> Watches<W> {
         self.0.retain(|(watcher, _), _| *watcher != node);
     }
 
+    /// Cancels every watch, and returns the node and the id of each.
+    pub fn drain(&mut self) -> impl Iterator<Item = (NodeId, u64)> + use<W> {
+        std::mem::take(&mut self.0).into_keys()
+    }
+
     /// Returns the pending notifications of every watch that has caught up to `since`. Watches that
     /// are further behind are left for a later call. `revision` is the store's current revision.
     pub fn take_events<C: Clone>(

@@ -142,11 +142,25 @@ impl Agent {
     }
 
     fn leave(&mut self, cx: &mut Cx<'_>, change: Change) -> Reconfigured {
-        match self.join_state {
-            JoinState::Left => return Reconfigured::Done(change),
-            // Peers would ignore the leave until this node has learnt its pre-crash incarnation.
-            JoinState::Joining | JoinState::Leaving => return Reconfigured::Refused(change),
-            JoinState::Joined => {}
+        if self.has_left() {
+            return Reconfigured::Done(change);
+        }
+        self.begin_leave(cx);
+        Reconfigured::Refused(change)
+    }
+
+    /// Returns true if the agent has left the cluster and has finished announcing that.
+    #[must_use]
+    pub fn has_left(&self) -> bool {
+        self.join_state == JoinState::Left
+    }
+
+    /// Announces for `leave_delay` that this node leaves the cluster. Returns false, and does
+    /// nothing, if the node has not joined or is already leaving.
+    pub fn begin_leave(&mut self, cx: &mut Context<'_, Agent>) -> bool {
+        // Peers would ignore the leave until this node has learnt its pre-crash incarnation.
+        if self.join_state != JoinState::Joined {
+            return false;
         }
         self.join_state = JoinState::Leaving;
         cx.set_timer(Timer::Leave, self.config.leave_delay);
@@ -158,6 +172,6 @@ impl Agent {
             self.broadcasts.push(Update { node, incarnation, claim: Claim::Dead { by: node } });
             self.mark_changed(self.id);
         }
-        Reconfigured::Refused(change)
+        true
     }
 }
