@@ -11,6 +11,9 @@ pub struct Config {
     pub initial_instance_info_replication_interval: Span,
     /// How often an instance renews its lease.
     pub lease_renewal_interval: Span,
+    /// How often a registry assumes that instances renew. It does not follow
+    /// `lease_renewal_interval`, so change both together.
+    pub expected_client_renewal_interval: Span,
     /// The nominal duration of a lease. As in Eureka, a renewed lease actually lasts twice as long.
     pub lease_duration: Span,
     /// How often a registry checks for expired leases.
@@ -28,6 +31,8 @@ pub struct Config {
     pub wait_time_when_sync_empty: Span,
     /// How often a consumer fetches the instance list.
     pub registry_fetch_interval: Span,
+    /// How long an instance or consumer waits for a response before it tries the next registry.
+    pub eureka_server_read_timeout: Span,
     /// How often a consumer calls an instance from its list.
     pub call_interval: Span,
     /// How often each instance is redeployed: it cancels its lease, stops and restarts. 0s disables
@@ -42,11 +47,13 @@ impl Config {
     pub(super) fn validate(&self) -> Result<(), ConfigError> {
         let spans = [
             ("lease_renewal_interval", self.lease_renewal_interval),
+            ("expected_client_renewal_interval", self.expected_client_renewal_interval),
             ("lease_duration", self.lease_duration),
             ("eviction_interval", self.eviction_interval),
             ("renewal_threshold_update_interval", self.renewal_threshold_update_interval),
             ("response_cache_update_interval", self.response_cache_update_interval),
             ("registry_fetch_interval", self.registry_fetch_interval),
+            ("eureka_server_read_timeout", self.eureka_server_read_timeout),
             ("call_interval", self.call_interval),
         ];
         match spans.iter().find(|(_, span)| *span == Span::ZERO) {
@@ -61,6 +68,7 @@ impl Default for Config {
         Config {
             initial_instance_info_replication_interval: Span::secs(40),
             lease_renewal_interval: Span::secs(30),
+            expected_client_renewal_interval: Span::secs(30),
             lease_duration: Span::secs(90),
             eviction_interval: Span::secs(60),
             enable_self_preservation: true,
@@ -69,6 +77,7 @@ impl Default for Config {
             response_cache_update_interval: Span::secs(30),
             wait_time_when_sync_empty: Span::secs(300),
             registry_fetch_interval: Span::secs(30),
+            eureka_server_read_timeout: Span::secs(8),
             call_interval: Span::secs(1),
             redeploy_interval: Span::ZERO,
             bug: Bug::None,
@@ -84,9 +93,9 @@ pub enum Bug {
     #[default]
     None,
     /// Registries expect two renewals per minute from every instance, regardless of
-    /// `lease_renewal_interval`. If instances renew more often, self-preservation never starts.
-    /// spring-cloud-netflix issue 373, 2015. This is still Eureka's default: Netflix/eureka 1093
-    /// only added a setting for the expected interval.
+    /// `expected_client_renewal_interval`. If instances renew more often, self-preservation starts
+    /// too late or never. spring-cloud-netflix issue 373, 2015; Netflix/eureka 1093 added the
+    /// setting.
     RenewalIntervalNotTold,
     /// A registry forwards registrations that it received from another registry. The registrations
     /// circulate forever and resurrect cancelled instances.

@@ -1,8 +1,9 @@
 //! A consumer that calls instances from its cached instance list, even if the list is stale.
 
 use super::config::Config;
+use super::failover::Failover;
 use super::message::{Dirty, Message};
-use super::{Participant, REGISTRY, Timer};
+use super::{Participant, Timer};
 use squall::prelude::*;
 
 type Cx<'a> = Context<'a, Participant>;
@@ -11,10 +12,11 @@ type Cx<'a> = Context<'a, Participant>;
 #[derive(Debug)]
 pub struct Consumer {
     config: Config,
-    /// Index of the registry that the consumer fetches from.
-    registry: usize,
+    failover: Failover,
     /// Whether the last fetch has had no response yet.
     fetch_pending: bool,
+    /// Number of successful fetches.
+    fetches: u64,
     list: Vec<(NodeId, Dirty)>,
     /// Sequence number of the most recent call.
     call_number: u64,
@@ -25,21 +27,41 @@ impl Consumer {
     pub(super) fn new(config: &Config, boot: &Boot) -> Consumer {
         Consumer {
             config: config.clone(),
-            registry: boot.id.index(),
+            failover: Failover::new(boot),
             fetch_pending: false,
+            fetches: 0,
             list: Vec::new(),
             call_number: 0,
             call_pending: false,
         }
     }
 
-    fn fetch_instances(&mut self, cx: &mut Cx<'_>) {
-        cx.set_timer(Timer::Fetch, self.config.registry_fetch_interval);
-        self.registry += usize::from(self.fetch_pending);
+    fn begin_fetch(&mut self, cx: &mut Cx<'_>) {
         self.fetch_pending = true;
-        let registries = cx.members(REGISTRY);
-        let registry = registries[self.registry % registries.len()];
-        cx.send(registry, Message::Fetch);
+        self.failover.begin_request();
+        self.send_fetch(cx);
+    }
+
+    fn send_fetch(&self, cx: &mut Cx<'_>) {
+        cx.send(self.failover.registry(cx), Message::Fetch);
+        cx.set_timer(Timer::Fetch, self.config.eureka_server_read_timeout);
+    }
+
+    fn retry_fetch(&mut self, cx: &mut Cx<'_>) {
+        if self.failover.record_failure(cx) {
+            self.send_fetch(cx);
+        } else {
+            self.end_fetch(cx);
+        }
+    }
+
+    fn end_fetch(&mut self, cx: &mut Cx<'_>) {
+        self.fetch_pending = false;
+        cx.set_timer(Timer::Fetch, self.config.registry_fetch_interval);
+    }
+
+    fn is_waiting_for(&self, cx: &Cx<'_>, peer: NodeId) -> bool {
+        self.fetch_pending && peer == self.failover.registry(cx)
     }
 
     /// Calls a random instance from the list. The previous call counts as failed if it is still
@@ -57,21 +79,33 @@ impl Consumer {
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {
-        self.fetch_instances(cx);
+        self.begin_fetch(cx);
         cx.set_timer(Timer::Call, self.config.call_interval);
     }
 
-    pub(super) fn on_message(&mut self, message: Message) {
+    pub(super) fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
-            Message::List(list) => (self.list, self.fetch_pending) = (list, false),
+            Message::List(list) if self.is_waiting_for(cx, from) => {
+                self.list = list;
+                self.fetches += 1;
+                self.end_fetch(cx);
+            }
+            Message::NotFound(_) if self.is_waiting_for(cx, from) => self.retry_fetch(cx),
             Message::Answer(number) if number == self.call_number => self.call_pending = false,
             _ => {}
         }
     }
 
+    pub(super) fn on_disconnect(&mut self, cx: &mut Cx<'_>, peer: NodeId) {
+        if self.is_waiting_for(cx, peer) {
+            self.retry_fetch(cx);
+        }
+    }
+
     pub(super) fn on_timer(&mut self, cx: &mut Cx<'_>, timer: Timer) {
         match timer {
-            Timer::Fetch => self.fetch_instances(cx),
+            Timer::Fetch if self.fetch_pending => self.retry_fetch(cx),
+            Timer::Fetch => self.begin_fetch(cx),
             Timer::Call => self.call_random_instance(cx),
             _ => {}
         }
@@ -80,5 +114,7 @@ impl Consumer {
     pub(super) fn view(&self, view: &mut View) {
         let list: Vec<String> = self.list.iter().map(|(node, _)| node.to_string()).collect();
         view.field("instances", list.join(" "));
+        view.field("listed", self.list.len());
+        view.field("fetches", self.fetches);
     }
 }

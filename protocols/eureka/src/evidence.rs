@@ -26,7 +26,7 @@ struct NodeRecord {
 enum Life {
     Started,
     Stopped,
-    Crashed,
+    Down,
 }
 
 #[derive(Clone, Copy)]
@@ -41,7 +41,7 @@ impl Evidence {
         self.0.resize_with(world.size() as usize, NodeRecord::default);
         let event = world.event();
         if let Moment::Down(id) = moment {
-            let life = Some((Life::Crashed, event));
+            let life = Some((Life::Down, event));
             self.0[id.index()] = NodeRecord { life, ..NodeRecord::default() };
         }
         let Some((id, node)) = moment.node_at_rest(world) else { return };
@@ -72,7 +72,7 @@ impl Evidence {
         match life {
             Life::Started => format!("started at {event}"),
             Life::Stopped => format!("shut down and cancelled its lease at {event}"),
-            Life::Crashed => format!("crashed at {event}"),
+            Life::Down => format!("went down at {event}"),
         }
     }
 
@@ -83,18 +83,17 @@ impl Evidence {
         registry: NodeId,
         eviction: &Eviction,
     ) -> Explanation {
-        let Eviction { registered, silent, renewals: (renewals, threshold), .. } = eviction;
+        let Eviction { registered, evicted, renewals: (renewals, threshold) } = eviction;
         let mut witnesses = BTreeSet::from([world.event()]);
         let mut message = format!(
-            "{} evicted instances at {}, although {} of {registered} had not renewed for two \
-             minutes",
+            "{} evicted {} of {registered} instances at {}",
             world.name(registry),
-            world.event(),
-            silent.len()
+            evicted.len(),
+            world.event()
         );
-        let leases = silent.iter().filter_map(|instance| self.lease(registry, *instance));
+        let leases = evicted.iter().filter_map(|instance| self.lease(registry, *instance));
         if let Some(last) = leases.map(|lease| lease.renewed).max() {
-            message += &format!(" (none since {last})");
+            message += &format!(" (last renewed at {last})");
             witnesses.insert(last);
         }
         let interval = world.config().lease_renewal_interval;

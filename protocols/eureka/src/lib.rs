@@ -5,6 +5,7 @@ mod compat;
 mod config;
 mod consumer;
 mod evidence;
+mod failover;
 mod instance;
 mod message;
 mod monitors;
@@ -61,15 +62,15 @@ pub enum Timer {
     Recount,
     /// A registry retries copying the instance list from a peer.
     Copy,
-    /// An instance registers with a registry.
+    /// An instance registers with a registry, or its registration times out.
     Register,
-    /// An instance renews its lease.
+    /// An instance renews its lease, or its renewal times out.
     Renew,
-    /// An instance stops for a redeployment.
+    /// An instance stops for a redeployment, or its cancellation times out.
     Stop,
     /// A redeployed instance starts again.
     Start,
-    /// A consumer fetches the instance list.
+    /// A consumer fetches the instance list, or its fetch times out.
     Fetch,
     /// A consumer calls an instance.
     Call,
@@ -91,7 +92,7 @@ impl Node for Participant {
         match self {
             Participant::Registry(registry) => registry.on_message(cx, from, message),
             Participant::Instance(instance) => instance.on_message(cx, from, message),
-            Participant::Consumer(consumer) => consumer.on_message(message),
+            Participant::Consumer(consumer) => consumer.on_message(cx, from, message),
         }
     }
 
@@ -100,6 +101,24 @@ impl Node for Participant {
             Participant::Registry(registry) => registry.on_timer(cx, timer),
             Participant::Instance(instance) => instance.on_timer(cx, timer),
             Participant::Consumer(consumer) => consumer.on_timer(cx, timer),
+        }
+    }
+
+    fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
+        if session == Session::Up {
+            return;
+        }
+        match self {
+            Participant::Registry(_) => {}
+            Participant::Instance(instance) => instance.on_disconnect(cx, peer),
+            Participant::Consumer(consumer) => consumer.on_disconnect(cx, peer),
+        }
+    }
+
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        match self {
+            Participant::Instance(instance) => instance.on_shutdown(cx),
+            Participant::Registry(_) | Participant::Consumer(_) => cx.exit(),
         }
     }
 
@@ -134,6 +153,8 @@ impl Protocol for Eureka {
         },
     ];
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(30));
 
     type Config = Config;
     type Node = Participant;

@@ -28,10 +28,10 @@ pub enum Message {
     Instance(Event),
     /// A registry replicates an instance's event to a peer.
     Replicate(NodeId, Event),
-    /// A registry acknowledges a renewal.
+    /// A registry acknowledges a registration or a renewal.
     Renewed,
     /// The registry has no entry for the instance, or only an older version, so the instance must
-    /// be registered again.
+    /// be registered again. This also acknowledges a cancellation, and refuses a fetch.
     NotFound(NodeId),
     /// A request for the instance list.
     Fetch,

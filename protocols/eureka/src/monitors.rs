@@ -1,6 +1,7 @@
 //! Monitors for Eureka's cluster-wide guarantees.
 
 use super::evidence::Evidence;
+use super::registry::renewal_threshold;
 use super::{Eureka, Participant};
 use squall::prelude::*;
 use std::cell::RefCell;
@@ -18,8 +19,8 @@ pub(super) fn properties() -> Properties<Eureka> {
         .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "preserves-itself",
-            "No registry evicts instances while the share that renewed in the last two minutes \
-             is at or below the renewal threshold.",
+            "No registry evicts instances while the renewals of its last full minute are at or \
+             below the threshold's share of those that its registered instances should send.",
             move |world, moment| check_self_preservation(world, moment, &for_evictions.borrow()),
         )
         .always(
@@ -43,11 +44,12 @@ fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Eviden
         return Ok(());
     };
     let Some(eviction) = registry.last_eviction() else { return Ok(()) };
-    let threshold_ppm = u64::from(world.config().renewal_percent_threshold.as_ppm());
-    let renewing_scaled = (eviction.registered - eviction.silent.len()) as u64 * 1_000_000;
-    if renewing_scaled > eviction.registered as u64 * threshold_ppm
-        || !world.config().enable_self_preservation
-    {
+    // The registry only assumes an interval. This is the one that the instances use.
+    let config = world.config();
+    let threshold =
+        renewal_threshold(config, eviction.registered as u64, config.lease_renewal_interval);
+    let (renewals, _) = eviction.renewals;
+    if renewals > threshold || !config.enable_self_preservation {
         return Ok(());
     }
     let (message, witnesses) = evidence.explain_eviction(world, id, eviction);

@@ -26,7 +26,7 @@ pub struct Registry {
     renewals: (u64, u64),
     /// The cached instance list that is returned to fetch requests.
     response_cache: Vec<(NodeId, Dirty)>,
-    /// The registry ignores fetch requests until this time. Copying a peer's list ends the wait
+    /// The registry refuses fetch requests until this time. Copying a peer's list ends the wait
     /// early.
     serve_from: LocalTime,
     /// Number of attempts so far to copy a peer's list, or `None` once the startup sync is over.
@@ -51,13 +51,19 @@ struct Lease {
 /// A record of an eviction, for the self-preservation monitor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Eviction {
-    at: LocalTime,
-    /// Number of instances registered before the eviction. `silent` lists those without a renewal
-    /// in the last two minutes.
+    /// Number of instances registered before the eviction.
     pub(super) registered: usize,
-    pub(super) silent: Vec<NodeId>,
+    pub(super) evicted: Vec<NodeId>,
     /// The renewals in the previous minute, and the threshold that they exceeded.
     pub(super) renewals: (u64, u64),
+}
+
+/// Returns the self-preservation threshold, in renewals per minute, for `instances` that renew
+/// every `interval`.
+pub(super) fn renewal_threshold(config: &Config, instances: u64, interval: Span) -> u64 {
+    let threshold_ppm = u128::from(config.renewal_percent_threshold.as_ppm());
+    let scaled = u128::from(instances) * u128::from(MINUTE.as_nanos()) * threshold_ppm;
+    (scaled / u128::from(interval.as_nanos()) / 1_000_000) as u64
 }
 
 impl Registry {
@@ -106,17 +112,19 @@ impl Registry {
 
     /// Returns the number of renewals per minute that the registry must exceed to evict instances.
     fn renewal_threshold(&self) -> u64 {
-        let uses_configured_interval = self.config.bug != Bug::RenewalIntervalNotTold;
-        let interval =
-            if uses_configured_interval { self.config.lease_renewal_interval } else { MINUTE / 2 };
-        let threshold_ppm = u64::from(self.config.renewal_percent_threshold.as_ppm());
-        self.expected * MINUTE.as_nanos() / interval.as_nanos() * threshold_ppm / 1_000_000
+        let interval = if self.config.bug == Bug::RenewalIntervalNotTold {
+            MINUTE / 2
+        } else {
+            self.config.expected_client_renewal_interval
+        };
+        renewal_threshold(&self.config, self.expected, interval)
     }
 
     /// Returns true if eviction is suspended because too few renewals arrived in the previous
-    /// minute.
+    /// minute. As in Eureka, a threshold of 0 suspends it too.
     pub(super) fn is_in_self_preservation(&self) -> bool {
-        self.config.enable_self_preservation && self.renewals.1 <= self.renewal_threshold()
+        let (renewals, threshold) = self.renewals_and_threshold();
+        self.config.enable_self_preservation && (threshold == 0 || renewals <= threshold)
     }
 
     fn register(&mut self, now: LocalTime, (source, node): (NodeId, NodeId), dirty: Dirty) {
@@ -163,11 +171,7 @@ impl Registry {
     ) {
         match event {
             Event::Register(dirty) => self.register(cx.now(), (from, node), dirty),
-            Event::Renew(dirty) if self.renew(cx.now(), node, dirty) => {
-                if from == node {
-                    cx.send(from, Message::Renewed);
-                }
-            }
+            Event::Renew(dirty) if self.renew(cx.now(), node, dirty) => {}
             Event::Renew(_) => return cx.send(from, Message::NotFound(node)),
             Event::Cancel => {
                 cx.mark("cancelled");
@@ -177,6 +181,8 @@ impl Registry {
             }
         }
         if from == node {
+            let is_cancel = event == Event::Cancel;
+            cx.send(from, if is_cancel { Message::NotFound(node) } else { Message::Renewed });
             self.replicate(cx, node, event, None);
         } else if self.config.bug == Bug::ReplicationForwards && matches!(event, Event::Register(_))
         {
@@ -205,10 +211,8 @@ impl Registry {
         if expired.is_empty() {
             return;
         }
-        let silent = self.renewal_times().filter(|(_, renewed)| now.since(*renewed) > MINUTE * 2);
-        let silent = silent.map(|(node, _)| node).collect();
         let renewals = self.renewals_and_threshold();
-        self.last_eviction = Some(Eviction { at: now, registered, silent, renewals });
+        self.last_eviction = Some(Eviction { registered, evicted: expired.clone(), renewals });
         cx.mark("evicted");
         expired.into_iter().for_each(|node| self.cancel(node));
     }
@@ -268,8 +272,9 @@ impl Registry {
             Message::Fetch if cx.now() >= self.serve_from => {
                 cx.send(from, Message::List(self.response_cache.clone()));
             }
+            Message::Fetch => cx.send(from, Message::NotFound(from)),
             Message::List(list) => self.on_peer_list(cx, from, &list),
-            Message::Fetch | Message::Renewed | Message::Call(_) | Message::Answer(_) => {}
+            Message::Renewed | Message::Call(_) | Message::Answer(_) => {}
         }
     }
 

@@ -1,7 +1,8 @@
 //! Runs the Eureka scenarios: registries converge, self-preservation mode prevents evictions, and
 //! every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
+use squall::Check;
 use squall_protocols::eureka::Eureka;
 
 #[test]
@@ -24,6 +25,66 @@ fn isolated_instance_is_never_registered() {
     let cut = r#"faults=[{at="0s",for="15m",through_calm=true,partition={isolate="instance1"}}]"#;
     let cut = scenario::<Eureka>("steady").set(cut).set("config.redeploy_interval=0s");
     cut.seed(0).finds("registries-agree");
+}
+
+#[test]
+fn eviction_during_redeployments_does_not_violate_self_preservation() {
+    let crash = r#"faults=[{at="2m",nodes="instance1",crash={}}]"#;
+    let crash = scenario::<Eureka>("steady").set(crash).set("scenario.duration=20m");
+    let crash = crash.set("scenario.calm=5m").seeds(0..10);
+    assert!(count_runs_reaching(&crash, "evicted") > 0);
+    crash.holds();
+}
+
+#[test]
+fn registry_with_default_expectation_evicts_instances_that_renew_faster() {
+    let fast = scenario::<Eureka>("partition").set("config.expected_client_renewal_interval=30s");
+    assert_eq!(fast.seeds(0..5).finds("preserves-itself/evicted").len(), 5);
+}
+
+#[test]
+fn threshold_of_zero_suspends_eviction() {
+    let zero = scenario::<Eureka>("partition").set("config.renewal_percent_threshold=0%");
+    assert_eq!(count_runs_reaching(&zero.seeds(0..3), "evicted"), 0);
+}
+
+/// Applies `fault` to all registries but the last. A lease survives only one missed renewal.
+fn with_one_working_registry(registries: usize, fault: &str) -> Check {
+    let failed: Vec<String> = (1..registries).map(|number| format!("registry{number}")).collect();
+    scenario::<Eureka>("steady")
+        .set(&format!("cluster.nodes.registry={registries}"))
+        .set(&format!(r#"faults=[{{at="2m",nodes={failed:?},{fault}}}]"#))
+        .set("config.redeploy_interval=0s")
+        .set("config.enable_self_preservation=false")
+        .set("config.lease_duration=35s")
+        .set("config.eviction_interval=1s")
+        .set("scenario.duration=7m")
+        .set("checks.sometimes=[]")
+        .seeds(0..3)
+}
+
+#[test]
+fn renewal_tries_three_registries_within_one_request() {
+    for fault in ["crash={}", "pause={}"] {
+        let failover = with_one_working_registry(3, fault);
+        assert_eq!(count_runs_reaching(&failover, "evicted"), 0, "{fault}");
+        failover.holds();
+    }
+}
+
+#[test]
+fn renewal_does_not_try_a_fourth_registry() {
+    assert_eq!(count_runs_reaching(&with_one_working_registry(4, "pause={}"), "evicted"), 3);
+}
+
+#[test]
+fn instance_cancels_its_lease_on_restart_but_not_on_crash() {
+    for (fault, cancelled) in [("restart", 3), ("crash", 0)] {
+        let stopped = scenario::<Eureka>("steady")
+            .set(&format!(r#"faults=[{{at="2m",nodes="instance1",{fault}={{down="1m"}}}}]"#))
+            .set("config.redeploy_interval=0s");
+        assert_eq!(count_runs_reaching(&stopped.seeds(0..3), "cancelled"), cancelled, "{fault}");
+    }
 }
 
 #[test]
