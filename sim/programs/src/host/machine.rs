@@ -7,9 +7,10 @@ use squall_tracer::ipc::{Clock, Connection, Input, Packet, Request, Response, Su
 /// What `CLOCK_MONOTONIC` reads when the run begins, in nanoseconds. Programs do not expect a
 /// machine that has only just booted.
 const INITIAL_UPTIME: u64 = 100_000_000_000_000;
-/// The bound on the offset of a wall clock, in nanoseconds. Programs seed random numbers from the
-/// time, so no two nodes should read the same.
-const MAX_WALL_OFFSET: u64 = 10_000_000;
+/// The bound on the offset of a machine's clocks, in nanoseconds. Programs seed random numbers from
+/// the wall clock or, like `java.util.Random`, the monotonic clock, so no two nodes should read the
+/// same.
+const MAX_CLOCK_OFFSET: u64 = 10_000_000;
 /// How many lost changes the note of a crash lists.
 const MAX_LISTED_LOSSES: usize = 8;
 
@@ -27,7 +28,8 @@ pub(crate) struct Machine {
     id: NodeId,
     state: State,
     clock: Clock,
-    wall_offset: u64,
+    /// Added to both clocks in requests. All monotonic times outside the tracer exclude it.
+    clock_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
     /// The length of the prelude, in nanoseconds. The wall clock is ahead by as much.
@@ -64,7 +66,7 @@ impl Machine {
             id,
             state: State::NeverBooted,
             clock: Clock::default(),
-            wall_offset: 0,
+            clock_offset: 0,
             run_start: 0,
             prelude: 0,
             uptime: Some(INITIAL_UPTIME),
@@ -84,7 +86,7 @@ impl Machine {
     /// Records a boot. The next request must begin with [`Input::Boot`].
     pub(crate) fn boot(&mut self, now: LocalTime, random: &mut Stream) {
         if self.state == State::NeverBooted {
-            self.wall_offset = random.below(MAX_WALL_OFFSET);
+            self.clock_offset = random.below(MAX_CLOCK_OFFSET);
             // A spare boots later than the other nodes.
             let elapsed = squall::current().map_or(0, |current| current.time.as_nanos());
             self.run_start = (INITIAL_UPTIME + now.as_nanos()).saturating_sub(elapsed);
@@ -101,20 +103,20 @@ impl Machine {
     pub(crate) fn set_clock(&mut self, now: LocalTime, wall: WallTime) -> u64 {
         let uptime = *self.uptime.get_or_insert(self.run_start.wrapping_sub(now.as_nanos()));
         self.clock.monotonic = uptime.wrapping_add(now.as_nanos());
-        self.clock.wall = wall.as_nanos() + self.wall_offset + self.prelude;
+        self.clock.wall = wall.as_nanos() + self.prelude;
         self.clock.monotonic
     }
 
     /// Like [`Machine::boot`], before time 0.
     pub(super) fn boot_in_prelude(&mut self, random: &mut Stream) {
-        self.wall_offset = random.below(MAX_WALL_OFFSET);
+        self.clock_offset = random.below(MAX_CLOCK_OFFSET);
         (self.state, self.run_start) = (State::Booted, u64::MAX);
     }
 
     /// Like [`Machine::set_clock`], before time 0.
     pub(super) fn set_prelude_clock(&mut self, elapsed: Span, wall_start: u64) -> u64 {
         self.clock.monotonic = INITIAL_UPTIME + elapsed.as_nanos();
-        self.clock.wall = wall_start + self.wall_offset + elapsed.as_nanos();
+        self.clock.wall = wall_start + elapsed.as_nanos();
         self.clock.monotonic
     }
 
@@ -213,12 +215,15 @@ impl Machine {
     fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = Request::default();
         request.node = self.id.index() as u32;
-        request.clock = self.clock;
+        request.clock.monotonic = self.clock.monotonic + self.clock_offset;
+        request.clock.wall = self.clock.wall + self.clock_offset;
         request.run_time = self.clock.monotonic.saturating_sub(self.run_start);
         request.disk_full = self.is_disk_full;
         request.paused = paused;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
-        run.request(&request)
+        let mut response = run.request(&request);
+        response.wake = response.wake.map(|at| at.saturating_sub(self.clock_offset));
+        response
     }
 
     fn prepend_backlog(&mut self, later: Response) -> Response {

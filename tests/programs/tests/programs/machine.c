@@ -146,6 +146,7 @@ int main(int argc, char **argv) {
   else if (IS("fill")) fill_disk();
   else if (IS("fork")) fork_children();
   else if (IS("deadlines")) wait_for_deadlines();
+  else if (IS("uptime")) printf("%.9f\n", now());
   else if (IS("busy")) poll_busily();
   else if (IS("connect-unix")) connect_unix(argv[2]);
   else if (IS("write-tmp")) write_tmp();

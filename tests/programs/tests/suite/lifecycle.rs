@@ -2,6 +2,7 @@
 
 use crate::harness::compiled;
 use crate::probe::{PROBE, Probe, Run};
+use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 tests![
@@ -15,6 +16,7 @@ tests![
     disk_limit_causes_enospc,
     process_limit_causes_eagain,
     clock_jump_ends_only_absolute_wall_clock_waits,
+    monotonic_clock_differs_between_nodes_and_seeds,
     busy_polling_advances_time,
     refused_syscall_fails_and_causes_warning,
     guide_lists_the_refused_syscalls,
@@ -113,6 +115,18 @@ fn clock_jump_ends_only_absolute_wall_clock_waits() {
             "relative sleep: 10 s".to_string(),
         ];
         assert_eq!(lines, expected, "{jump}");
+    }
+}
+
+fn monotonic_clock_differs_between_nodes_and_seeds() {
+    for config in ["start = 'boot'", "start = 'ready'"] {
+        let mut readings = BTreeSet::new();
+        for seed in [1, 2] {
+            let probe = Probe { seed, config, cluster: "nodes = 2", ..PROBE };
+            let run = run("uptime", probe, "uptime");
+            readings.extend(["n1", "n2"].into_iter().flat_map(|node| run.lines(node)));
+        }
+        assert_eq!(readings.len(), 4, "{config}: {readings:?}");
     }
 }
 
