@@ -5,6 +5,7 @@ mod compose;
 mod diagnostics;
 mod keep;
 mod maelstrom;
+mod needs;
 mod scaffold;
 
 use libtest_mimic::{Arguments, Trial};
@@ -32,6 +33,8 @@ fn main() -> ExitCode {
         compose::services_are_renamed_only_if_their_names_are_ambiguous,
         compose::files_saved_on_windows_give_the_same_scenario,
         compose::bad_input_is_one_error_with_its_line_and_writes_nothing,
+        needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
+        needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
     ];
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
@@ -41,6 +44,7 @@ fn main() -> ExitCode {
         keep::hung_run_keeps_files_and_prints_events,
         keep::interrupted_run_keeps_files,
         maelstrom::maelstrom_test_writes_reproducible_scenario,
+        needs::own_installation_is_used_and_repro_follows_it,
         scaffold::new_command_generates_runnable_scenario_for_program,
     ];
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]

@@ -63,10 +63,7 @@ fn close_is_retransmitted_after_a_partition() {
 
 #[test]
 fn background_job_blocks_no_handler() {
-    assert_transcript(
-        r#"n1 start: job done 100ms; set renew 30ms"#,
-        expect![[r#""#]],
-    );
+    assert_transcript(r#"n1 start: job done 100ms; set renew 30ms"#, expect![[r#""#]]);
 }
 
 #[test]

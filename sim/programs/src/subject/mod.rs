@@ -222,9 +222,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
 }
 
 fn require_installed(needs: Vec<Finding>) -> Result<(), PlanError> {
-    let describe = |need: Finding| Some(format!("{}; run:\n  {}", need.what, need.remedy?));
-    let missing: Vec<String> = needs.into_iter().filter_map(describe).collect();
-    if missing.is_empty() { Ok(()) } else { Err(PlanError(missing.join("\n"))) }
+    let missing = needs.into_iter().filter_map(|need| Some((need.what, need.remedy?)));
+    let (problems, commands): (Vec<String>, Vec<String>) = missing.unzip();
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(PlanError(format!("{}; run: {}", problems.join("; "), commands.join(" && "))))
 }
 
 fn workload_subject<P: ProgramProtocol>(plan: &Plan) -> Option<&'static dyn Subject> {

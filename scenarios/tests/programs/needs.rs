@@ -1,0 +1,74 @@
+//! Tests `[config.needs]`: missing software, a user's own installation, and skipped scenarios.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+fn empty_dir(name: &str) -> PathBuf {
+    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("needs-{name}"));
+    let _ = fs::remove_dir_all(&dir);
+    fs::create_dir_all(&dir).expect("cannot create the scratch directory");
+    dir
+}
+
+/// Runs squall with `dir` as its cache, checks its exit code, and returns stdout and stderr.
+#[track_caller]
+fn squall(dir: &Path, variables: &[(&str, &str)], arguments: &str, code: i32) -> (String, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
+    command.args(arguments.split(' ')).current_dir(dir).env("XDG_CACHE_HOME", dir);
+    let output = command.envs(variables.iter().copied()).output().expect("squall starts");
+    assert_eq!(output.status.code(), Some(code), "{arguments}: {output:?}");
+    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+    (text(&output.stdout), text(&output.stderr))
+}
+
+pub(crate) fn missing_software_is_exit_2_with_the_command_that_doctor_prints() {
+    let dir = empty_dir("missing");
+    let (script, _) = squall(&dir, &[], "doctor --script programs/consul-lock", 0);
+    let install = script.lines().next().expect("Consul is missing");
+    let prefix = dir.join("squall/needs/consul");
+    let start = format!("micromamba create --yes --prefix '{}' ", prefix.display());
+    assert!(install.starts_with(&start) && install.contains(" consul="), "{install}");
+    let (report, _) = squall(&dir, &[], "doctor programs/consul-lock", 1);
+    assert!(report.contains(install), "{report}");
+    let (_, error) = squall(&dir, &[], "run programs/consul-lock --seed 1", 2);
+    assert!(error.contains("consul is not installed") && error.contains(install), "{error}");
+}
+
+pub(crate) fn patterns_skip_missing_software_and_all_skips_slow_scenarios() {
+    let dir = empty_dir("skipped");
+    let (_, notes) = squall(&dir, &[], "run programs/kafka-* raft/partition --seed 1", 0);
+    assert!(notes.contains("skipped programs/kafka-acks-all: software is missing"), "{notes}");
+    let (_, notes) = squall(&dir, &[], "sweep programs/kafka-* --seeds 1", 2);
+    assert!(notes.contains("every scenario was skipped"), "{notes}");
+    // `--trace` takes one scenario, so the command ends after it has selected them.
+    let (_, notes) = squall(&dir, &[], "run all --seed 1 --trace it.trace", 2);
+    assert!(notes.contains("skipped programs/kafka-acks-all: it is slow"), "{notes}");
+    assert!(notes.contains("skipped programs/consul-lock: software is missing"), "{notes}");
+}
+
+pub(crate) fn own_installation_is_used_and_repro_follows_it() {
+    let dir = empty_dir("own");
+    let scenario = "format = 1
+        [scenario]
+        protocol = 'programs'
+        duration = '3s'
+        [cluster]
+        nodes = 1
+        [config.needs]
+        my-server = { conda = 'my-server=1', has = 'server.sh' }
+        [config.programs.node]
+        command = ['sh', '{needs.my-server}/server.sh']";
+    fs::write(dir.join("it.toml"), scenario).expect("cannot write the file");
+    fs::create_dir(dir.join("first")).expect("cannot create the directory");
+    fs::write(dir.join("first/server.sh"), "echo my own; exit 3").expect("cannot write the file");
+    let own = |path| [("SQUALL_NEEDS_MY_SERVER", path)];
+    let (report, _) = squall(&dir, &own("first"), "run it.toml --seed 1", 1);
+    assert!(report.contains("my own"), "{report}");
+    squall(&dir, &own("first"), "shrink it.toml --seed 1 --out repro.json", 0);
+    fs::rename(dir.join("first"), dir.join("second")).expect("cannot rename the directory");
+    let (report, _) = squall(&dir, &own("second"), "run repro.json", 1);
+    assert!(report.contains("my own"), "{report}");
+    let (_, error) = squall(&dir, &own("first"), "run it.toml --seed 1", 2);
+    assert!(error.contains("SQUALL_NEEDS_MY_SERVER is first, which has no server.sh"), "{error}");
+}
