@@ -130,6 +130,7 @@ impl Server {
         };
         let cell = Cell::new(stamp.unwrap_or_else(|| self.next_timestamp(cx)), value);
         self.observed.started_writes.push((key, cell));
+        self.observed.request = Some((request.process, request.number));
         let hints = down.into_iter().filter(|node| self.store_hint(cx, *node, key, cell)).count();
         let write = PendingWrite {
             client,

@@ -9,6 +9,7 @@ mod divergence;
 mod gossip;
 mod hints;
 mod join;
+mod lost_writes;
 mod message;
 mod monitors;
 mod node;
@@ -163,7 +164,7 @@ impl Protocol for Cassandra {
         }
     }
 
-    fn properties(_: &Config) -> Properties<Cassandra> {
-        monitors::properties()
+    fn properties(config: &Config) -> Properties<Cassandra> {
+        monitors::properties(config)
     }
 }

@@ -1,32 +1,23 @@
-//! Cassandra's cluster-wide properties, and the measure of lost writes.
+//! Cassandra's cluster-wide properties.
 
-use super::config::{Level, Timestamps};
+use super::config::{Config, Level};
 use super::divergence::{RowHistory, find_divergent_row};
 use super::node::FinalRead;
 use super::paxos::Ballot;
 use super::ring::Ring;
 use super::table::Cell;
-use super::{APPLIED, Cassandra, LOST};
+use super::{APPLIED, Cassandra, lost_writes};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Cluster<'a> = &'a dyn World<Cassandra>;
 
-pub(super) fn properties() -> Properties<Cassandra> {
-    let (mut checked, mut measured) = (LostWriteMonitor::default(), LostWriteMonitor::default());
+pub(super) fn properties(config: &Config) -> Properties<Cassandra> {
     let (mut decided, mut join_monitor) = (SerialReadMonitor::default(), JoinMonitor::default());
     let rows = RowHistory::default();
     let observer = rows.clone();
-    Properties::none()
+    lost_writes::properties(config.timestamps)
         .observe(move |world, moment| observer.observe(world, moment))
-        .always(
-            "writes-take-effect",
-            "An acknowledged write is newer than every write acknowledged before it began.",
-            move |world, moment| match checked.check(world, moment).into_iter().next() {
-                Some(failure) => Err(failure),
-                None => Ok(()),
-            },
-        )
         .always(
             "serial-reads-are-final",
             "If a serial read or a failed condition returned without seeing an earlier proposal, \
@@ -44,55 +35,10 @@ pub(super) fn properties() -> Properties<Cassandra> {
         })
         .explain_with_witnesses(move |world| rows.explain_divergence(world))
         .measure(move |world, moment, gauge| {
-            gauge.count(LOST, measured.check(world, moment).len() as u64);
             if let Some((_, server)) = moment.node_at_rest(world) {
                 gauge.count(APPLIED, server.observed.applied);
             }
         })
-}
-
-/// Detects lost writes: writes with an older timestamp than a write that was acknowledged before
-/// they began.
-#[derive(Default)]
-struct LostWriteMonitor {
-    newest: BTreeMap<Key, (Cell, EventId)>,
-    /// For each write that will be lost, its start, and the winning cell and its acknowledgement.
-    late: BTreeMap<(Key, Cell), (EventId, (Cell, EventId))>,
-}
-
-impl LostWriteMonitor {
-    /// Returns a failure for each write that was just acknowledged but has no effect.
-    fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Vec<PropertyFailure> {
-        let Some((id, server)) = moment.node_at_rest(world) else { return Vec::new() };
-        for (key, cell) in &server.observed.started_writes {
-            if let Some(newest) = self.newest.get(key).filter(|(newest, _)| newest > cell) {
-                self.late.insert((*key, *cell), (world.event(), *newest));
-            }
-        }
-        let mut lost = Vec::new();
-        for (key, cell) in &server.observed.acknowledged_writes {
-            if let Some((began, (newest, event))) = self.late.remove(&(*key, *cell)) {
-                let (name, now) = (world.name(id), world.event());
-                let clock = match world.config().timestamps {
-                    Timestamps::Coordinator => format!("the clock of {name}"),
-                    Timestamps::Client => "the client's clock".to_string(),
-                };
-                let behind = Span::micros(newest.stamp.0 - cell.stamp.0);
-                let message = format!(
-                    "{key}={newest} was acknowledged at {event}. The write {key}={cell} began \
-                     later, at {began}, but its timestamp, from {clock}, is {behind} older. {name} \
-                     acknowledged it at {now}, although it loses to the first."
-                );
-                let failure = PropertyFailure::new("written-into-the-past", message);
-                lost.push(failure.with_witnesses(BTreeSet::from([event, began, now])));
-            }
-            let newest = self.newest.entry(*key).or_insert((*cell, world.event()));
-            if *cell > newest.0 {
-                *newest = (*cell, world.event());
-            }
-        }
-        lost
-    }
 }
 
 /// Detects proposals that are decided after a serial read with a higher ballot. Tracks each row's

@@ -78,6 +78,8 @@ pub(super) enum PendingCall {
 pub(super) struct HandlerRecord {
     /// Writes that this node started to coordinate.
     pub(super) started_writes: Vec<(Key, Cell)>,
+    /// The process and number of the request that started them.
+    pub(super) request: Option<(Process, u64)>,
     pub(super) acknowledged_writes: Vec<(Key, Cell)>,
     /// The serial reads and failed conditions that this node completed.
     pub(super) final_reads: Vec<FinalRead>,

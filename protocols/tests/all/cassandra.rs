@@ -51,6 +51,17 @@ fn clock_skew_loses_writes_only_if_skewed_clock_assigns_timestamps() {
 }
 
 #[test]
+fn delayed_write_with_client_timestamp_is_not_counted_as_lost() {
+    let check = three_nodes(&[
+        "config.timestamps=client",
+        "faults=[{at='0s',lag={between=['c1',['n1','n2','n3']],by='500ms'}}]",
+        "measures.lost-writes={max=0}",
+        "checks.consistency=linearizable",
+    ]);
+    check.holds();
+}
+
+#[test]
 fn consistency_level_one_allows_stale_reads() {
     let scenario = scenario::<Cassandra>("stale-read");
     scenario.clone().seeds(0..10).finds("linearizable");
