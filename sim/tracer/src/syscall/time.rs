@@ -11,7 +11,8 @@ const SECOND: u64 = 1_000_000_000;
 const TICK: u64 = 10_000_000;
 /// The monitor thread of Go's runtime sleeps for 20 µs again and again, which would take most of a
 /// run's CPU time. It sleeps for its longest period instead, except while another thread is in a
-/// syscall, whose processor it has to take over.
+/// syscall, whose processor it has to take over. It does so only after seeing the same syscall
+/// twice, so during a sync, which may be short, it sleeps no longer than it asked to.
 const GO_MONITOR_SLEEP: u64 = 20_000;
 const GO_MONITOR_IDLE: u64 = 10_000_000;
 const GO_MONITOR_BUSY: u64 = 1_000_000;
@@ -155,9 +156,14 @@ pub(super) fn nanosleep(
         return clock_nanosleep(cx, libc::CLOCK_MONOTONIC, 0, duration, left);
     }
     cx.progress.state = Some(Box::new(GoMonitor));
-    let mut threads = cx.node.processes[&cx.pid].threads.iter();
-    let is_busy = threads.any(|tid| cx.node.threads[tid].call.is_some_and(occupies_go_processor));
-    let sleep = if is_busy { GO_MONITOR_BUSY } else { GO_MONITOR_IDLE };
+    let threads = || cx.node.processes[&cx.pid].threads.iter().map(|tid| &cx.node.threads[tid]);
+    let sleep = if threads().any(|thread| super::fs::is_syncing(&thread.progress)) {
+        GO_MONITOR_SLEEP
+    } else if threads().any(|thread| thread.call.is_some_and(occupies_go_processor)) {
+        GO_MONITOR_BUSY
+    } else {
+        GO_MONITOR_IDLE
+    };
     let deadline = Deadline::Monotonic(cx.node.clock.monotonic + sleep);
     let deadline = cx.progress.deadline.flatten().map_or(deadline, |old| old.min(deadline));
     cx.progress.deadline = Some(Some(deadline));

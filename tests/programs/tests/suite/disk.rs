@@ -16,6 +16,7 @@ tests![
     retried_fsync_does_not_persist_data_of_failed_one,
     wipe_restores_backup_of_given_age,
     power_loss_empties_only_volatile_directories,
+    go_monitor_wakes_twice_during_each_sync,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/disk.c"));
@@ -121,4 +122,10 @@ fn power_loss_empties_only_volatile_directories() {
     assert_eq!(state_after("dirs", POWER_LOSS, "dirs-synced"), synced);
     assert_eq!(state_after("dirs", POWER_LOSS, "dirs"), synced.replace("new", "missing"));
     assert_eq!(state_after("dirs", KILL, "dirs"), synced.replace("missing", "new"));
+}
+
+/// Otherwise, no other goroutine of a Go program would run until the sync has returned.
+fn go_monitor_wakes_twice_during_each_sync() {
+    let lines = PROBE.run("disk-go-monitor", &[&compiled("programs/go_monitor.c")]).lines("n1");
+    assert_eq!(lines, ["fsync: often", "fdatasync: often", "O_DSYNC: often", "idle: rarely"]);
 }

@@ -4,7 +4,7 @@ use super::key_of;
 use crate::ipc::SyncId;
 use crate::node::{File, Interruption, Wait, WaitKey};
 use crate::storage::SyncRequest;
-use crate::syscall::{Action, Context, Fd, Handled, fail, ok};
+use crate::syscall::{Action, Context, Fd, Handled, Progress, fail, ok};
 use rustix::io::Errno;
 
 /// The state of a syscall that waits for a sync.
@@ -35,6 +35,11 @@ pub(in crate::syscall) fn resume(cx: &mut Context<'_>) -> Option<Handled> {
             begin(cx, remaining, result)
         }
     })
+}
+
+/// Whether the syscall is waiting for a sync.
+pub(in crate::syscall) fn is_syncing(progress: &Progress) -> bool {
+    progress.state.as_ref().is_some_and(|state| state.is::<Syncing>())
 }
 
 fn wait_for(id: SyncId) -> Handled {
