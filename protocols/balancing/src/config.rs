@@ -122,7 +122,7 @@ pub struct Stick {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Checks {
-    /// How often a backend is checked.
+    /// The time from the end of one check of a backend to the start of the next.
     pub inter: Span,
     /// The check interval while a backend is transitioning between up and down.
     pub fastinter: Span,

@@ -20,7 +20,7 @@ impl Balancer {
         }
     }
 
-    /// Sends a health probe to a backend and schedules the next probe.
+    /// Sends a health probe to a backend.
     pub(super) fn send_probe(&mut self, cx: &mut Context<'_, Balancer>, backend: u32) {
         let Some(checks) = self.config.checks else { return };
         self.probes += 1;
@@ -28,7 +28,6 @@ impl Balancer {
         upstream.check.pending_probe = Some(self.probes);
         cx.send(upstream.node, Message::Probe(self.probes));
         cx.set_timer(Timer::CheckOver(backend), checks.timeout);
-        cx.set_timer(Timer::Check(backend), upstream.check_interval(&checks));
     }
 
     /// Records a successful health check for the backend that responded to this probe.
@@ -61,6 +60,8 @@ impl Balancer {
             cx.now(),
             succeeded,
         );
+        // As in HAProxy, the interval begins when a check ends, so checks never overlap.
+        cx.set_timer(Timer::Check(backend as u32), self.upstreams[backend].check_interval(&checks));
         if let Some(up) = changed {
             cx.count("state-changes", 1);
             cx.mark(if up { "backend-up" } else { "backend-down" });

@@ -139,6 +139,14 @@ impl AppendOnlyFile {
         }
     }
 
+    /// Writes and syncs what it can. Errors do not prevent a shutdown.
+    pub(super) fn flush_at_shutdown(&mut self, cx: &mut Cx<'_>) {
+        if self.enabled {
+            self.write_buffered(cx);
+            self.sync_failed = cx.disk().try_sync().is_err();
+        }
+    }
+
     /// Handles the completion of a sync. A failed sync is retried, as in Redis.
     pub(super) fn on_disk(&mut self, ticket: Ticket, result: Result<(), DiskError>) {
         if self.syncing == Some(ticket) {
@@ -197,10 +205,9 @@ impl SnapshotWriter {
         };
         let id = if is_primary { history.id } else { at.id };
         *history = History::new(id, data.into_iter().collect(), Some(at));
+        history.checksum = checksum;
         if is_primary {
             history.previous = Some(at);
-        } else {
-            history.checksum = checksum;
         }
     }
 
@@ -230,6 +237,18 @@ impl SnapshotWriter {
         {
             cx.halt(error.describe());
         }
+    }
+
+    /// Writes a snapshot if any save point is configured.
+    pub(super) fn save_at_shutdown(
+        &mut self,
+        cx: &mut Cx<'_>,
+        history: &History,
+    ) -> Result<(), DiskError> {
+        if !self.enabled || self.points.is_empty() {
+            return Ok(());
+        }
+        self.try_save(cx, history)
     }
 
     fn try_save(&mut self, cx: &mut Cx<'_>, history: &History) -> Result<(), DiskError> {

@@ -109,6 +109,10 @@ impl Node for Member {
         either!(self, cx, on_session, peer, session);
     }
 
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        either!(self, cx, on_shutdown);
+    }
+
     fn view(&self, view: &mut View) {
         match self {
             Member::Server(server) => server.view(view),
@@ -159,6 +163,8 @@ impl Protocol for Redis {
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(10));
     const ENFORCE_RANGES: bool = true;
 
     type Config = Config;

@@ -318,6 +318,16 @@ impl Node for Server {
         }
     }
 
+    /// Makes the data durable and exits. If the snapshot fails, the server keeps running
+    /// (`finishShutdown`).
+    fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        self.acknowledged.clear();
+        self.append_only.flush_at_shutdown(cx);
+        if self.snapshots.save_at_shutdown(cx, &self.history).is_ok() {
+            cx.exit();
+        }
+    }
+
     fn view(&self, view: &mut View) {
         view.role(if self.is_primary() { "primary" } else { "replica" });
         view.field("epoch", self.epoch);

@@ -165,6 +165,7 @@ impl Generate for Store {
         Kind { name: "set-session", weight: 5 },
     ];
     const READS: &'static [&'static str] = &["get", "get-session"];
+    const FINAL_READS: bool = true;
 
     fn generate(kind: usize, source: &mut OperationSource<'_>) -> StoreOp {
         let client = source.client;
@@ -174,6 +175,16 @@ impl Generate for Store {
             2 => StoreOp::GetSession { client },
             3 => StoreOp::SetSession { client, value: source.unique_value(), ttl: SESSION_TTL },
             _ => panic!("a store has kinds 0 to 3, not {kind}"),
+        }
+    }
+
+    /// Sessions are not read back, because they may have expired.
+    fn final_reads(operation: &StoreOp) -> Vec<StoreOp> {
+        match *operation {
+            StoreOp::Set { key, .. } => vec![StoreOp::Get { key }],
+            StoreOp::Get { .. } | StoreOp::GetSession { .. } | StoreOp::SetSession { .. } => {
+                Vec::new()
+            }
         }
     }
 }

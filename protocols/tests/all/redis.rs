@@ -35,6 +35,15 @@ fn primary_with_full_disk_rejects_writes_and_fails_over() {
 /// Writes a key to a standalone server, crashes the server after `time`, and returns the result of
 /// reading the key back.
 fn read_after_crash(config: Config, time: Span) -> String {
+    read_after(config, |server| {
+        server.wait(time);
+        // Once-per-second tasks run on every tenth cron tick.
+        (0..10).for_each(|_| server.fire(Timer::Cron));
+        server.crash(Unsynced::Drop);
+    })
+}
+
+fn read_after(config: Config, restart: impl FnOnce(&mut Harness<Redis>)) -> String {
     let kinds = [("redis", 1), ("sentinel", 1)];
     let kinds: BTreeMap<String, u32> =
         kinds.into_iter().map(|(kind, count)| (kind.to_string(), count)).collect();
@@ -42,10 +51,7 @@ fn read_after_crash(config: Config, time: Span) -> String {
     let client = NodeId::client(0);
     let set = server.request(StoreOp::Set { key: Key(1), value: 7 });
     server.deliver(client, Message::Ask(set));
-    server.wait(time);
-    // Once-per-second tasks run on every tenth cron tick.
-    (0..10).for_each(|_| server.fire(Timer::Cron));
-    server.crash(Unsynced::Drop);
+    restart(&mut server);
     let _ = server.take_sent();
     let get = server.request(StoreOp::Get { key: Key(1) });
     server.deliver(client, Message::Ask(get));
@@ -60,6 +66,29 @@ fn server_restores_last_snapshot_after_crash_by_default() {
     let minutes = |minutes: u64| read_after_crash(Config::default(), Span::secs(60 * minutes));
     assert_eq!(minutes(59), "nil", "`save 3600 1`");
     assert_eq!(minutes(61), "7");
+}
+
+#[test]
+fn shutdown_saves_data_unless_persistence_is_off() {
+    let read_after_shutdown = |config| {
+        read_after(config, |server| {
+            server.shutdown();
+            server.crash(Unsynced::Drop);
+        })
+    };
+    assert_eq!(read_after_shutdown(Config::default()), "7");
+    assert_eq!(read_after_shutdown(Config { append_only: true, ..Config::default() }), "7");
+    assert_eq!(read_after_shutdown(Config { save: Vec::new(), ..Config::default() }), "nil");
+}
+
+#[test]
+fn replicas_continue_from_snapshot_of_restarted_primary() {
+    scenario::<Redis>("steady")
+        .set("config.append_only=false")
+        .set("faults=[{ at = '5s', nodes = 'primary', restart = { down = '100ms' } }]")
+        .set("checks.sometimes=['partial-resync']")
+        .seeds(0..5)
+        .holds();
 }
 
 #[test]

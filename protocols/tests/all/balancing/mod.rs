@@ -19,6 +19,14 @@ fn backend_failure_impact_matches_nginx_and_haproxy() {
 }
 
 #[test]
+fn checks_remove_stalled_backend_even_if_their_timeout_exceeds_their_interval() {
+    let stalled = scenario::<Balancing>("stalled-backend")
+        .set("config.checks={ inter = '200ms', fastinter = '200ms', timeout = '1s' }")
+        .set("checks.sometimes=['backend-down', 'backend-up']");
+    stalled.seeds(0..2).holds();
+}
+
+#[test]
 fn properties_hold_under_all_faults() {
     scenario::<Balancing>("everything").seeds(0..20).holds();
 }

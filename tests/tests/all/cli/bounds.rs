@@ -18,9 +18,9 @@ fn chart_of(output: &str) -> Vec<&str> {
 #[test]
 fn run_charts_measure_with_faults_and_shows_one_p99() {
     let output = output_of(&format!("run {SLOW_START}"));
-    assert!(output.contains("the p99 of latency from 2 s on is 646 ms;"), "{output}");
+    assert!(output.contains("the p99 of latency from 2 s on is 621 ms;"), "{output}");
     assert!(output.contains("latency from 2 s on: p50"), "{output}");
-    assert!(output.contains("p99 646 ms") && !output.contains("p99 638 ms"), "{output}");
+    assert!(output.contains("p99 621 ms") && !output.contains("p99 612 ms"), "{output}");
     let chart = chart_of(&output);
     assert!(chart.iter().all(|line| line.chars().count() <= 80), "{output}");
     for text in ["max 400 ms ┤", "crossed │", "down │", "crash backend1", "checked │"] {
