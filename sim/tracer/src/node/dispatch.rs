@@ -3,7 +3,7 @@
 use super::Node;
 use super::process::{Suspension, Tid};
 use super::run::Turn;
-use super::scheduler::{Deadline, Interruption, Polling, Wait, WaitKey};
+use super::scheduler::{Deadline, Interruption, Polling, ShortWaits, Wait, WaitKey};
 use super::signals::{Dispositions, blocked_signals};
 use super::watch::Token;
 use crate::arch::Call;
@@ -191,6 +191,9 @@ impl Node {
         let is_first = !progress.has_blocked;
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
+        if call.number != libc::SYS_futex {
+            thread.short_waits = ShortWaits::default();
+        }
         thread.progress = Progress { has_blocked: true, ..progress };
         if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
@@ -239,7 +242,15 @@ impl Node {
     }
 
     pub(crate) fn note_progress(&mut self, tid: Tid) {
-        self.thread_mut(tid).polling = Polling::default();
+        let thread = self.thread_mut(tid);
+        (thread.polling, thread.short_waits) = (Polling::default(), ShortWaits::default());
+    }
+
+    /// Returns the deadline of a new futex wait: a later one if the thread polls with such waits.
+    pub(crate) fn futex_deadline(&mut self, tid: Tid, asked: Option<Deadline>) -> Option<Deadline> {
+        let timeout = asked.map(|deadline| deadline.remaining(self.clock));
+        let delay = self.thread_mut(tid).short_waits.count(timeout);
+        asked.map(|deadline| deadline.later_by(delay))
     }
 
     pub(super) fn log_native_result(&mut self, tid: Tid) -> Result<(), Failure> {

@@ -1,7 +1,7 @@
 //! The processes and threads of a node.
 
 use super::descriptors::File;
-use super::scheduler::{Deadline, Polling};
+use super::scheduler::{Deadline, Polling, ShortWaits};
 use crate::arch::Call;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
@@ -46,6 +46,7 @@ pub(crate) struct Thread {
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
     pub(super) polling: Polling,
+    pub(super) short_waits: ShortWaits,
     /// Whether it has been put to sleep for making too many syscalls, and has not blocked since.
     pub(super) is_overworked: bool,
     /// The flags of the `clone` that it is executing.
@@ -67,6 +68,7 @@ impl Thread {
             signalled: false,
             suspension: None,
             polling: Polling::default(),
+            short_waits: ShortWaits::default(),
             is_overworked: false,
             clone_flags: 0,
             unlogged: None,
@@ -122,6 +124,10 @@ impl Process {
     /// Duplicates one of its descriptors. The copy keeps the file open, so it must be dropped
     /// before the syscall returns.
     pub(crate) fn copy(&self, fd: Fd) -> Result<OwnedFd, Errno> {
+        // rustix asserts that descriptors are not negative.
+        if fd.0 < 0 {
+            return Err(Errno::BADF);
+        }
         pidfd_getfd(&self.pidfd, fd.0, PidfdGetfdFlags::empty())
     }
 }

@@ -150,6 +150,27 @@ impl Polling {
     }
 }
 
+/// Counts a thread's consecutive short futex waits that nothing ended early. Some thread pools,
+/// such as Cassandra's, poll their queues this way, which would take most of a run's CPU time.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct ShortWaits(u32);
+
+impl ShortWaits {
+    /// The longest timeout that counts, including the timer slack.
+    const TIMEOUT_MAX: u64 = 150_000;
+    const PUNCTUAL_WAITS: u32 = 4;
+    const DELAY_MIN: u64 = 250_000;
+    const DELAY_MAX: u64 = 1_000_000;
+
+    /// Counts a wait, and returns how late its timeout should expire.
+    pub(super) fn count(&mut self, timeout: Option<u64>) -> u64 {
+        let is_short = timeout.is_some_and(|nanos| (1..=ShortWaits::TIMEOUT_MAX).contains(&nanos));
+        self.0 = if is_short { self.0.saturating_add(1) } else { 0 };
+        let excess = self.0.saturating_sub(ShortWaits::PUNCTUAL_WAITS);
+        (u64::from(excess) * ShortWaits::DELAY_MIN).min(ShortWaits::DELAY_MAX)
+    }
+}
+
 #[derive(Debug)]
 struct Waiter {
     wait: Wait,
@@ -323,6 +344,16 @@ mod tests {
         assert_eq!(scheduler.next_timeout(Clock { monotonic: 10, wall: 1_000 }), Some(40));
         scheduler.expire(Clock { monotonic: 10, wall: 2_000 });
         assert_eq!(run_all(&mut scheduler), [3]);
+    }
+
+    #[test]
+    fn only_consecutive_short_waits_expire_late() {
+        let mut waits = ShortWaits::default();
+        for other in [None, Some(0), Some(150_001)] {
+            let delays = [60_000; 9].map(|nanos| waits.count(Some(nanos)) / 1_000);
+            assert_eq!(delays, [0, 0, 0, 0, 250, 500, 750, 1_000, 1_000]);
+            assert_eq!(waits.count(other), 0);
+        }
     }
 
     #[test]

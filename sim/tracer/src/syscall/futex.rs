@@ -108,13 +108,20 @@ fn wait(
     futex: Futex,
     value: u32,
     bits: u32,
-    deadline: Option<Deadline>,
+    mut deadline: Option<Deadline>,
 ) -> Handled {
     let waiter = match cx.progress.futex.take() {
-        Some(waiter) if waiter.is_woken => return ok(0),
+        Some(waiter) if waiter.is_woken => {
+            cx.made_progress();
+            return ok(0);
+        }
         Some(waiter) => waiter,
         None if cx.tracee.read(futex.word)? != value => return fail(Errno::AGAIN),
-        None => Waiter { futex, value, bits, is_woken: false, location: None },
+        None => {
+            deadline = cx.node.futex_deadline(cx.tid, deadline);
+            cx.progress.deadline = Some(deadline);
+            Waiter { futex, value, bits, is_woken: false, location: None }
+        }
     };
     let interruption =
         if deadline.is_some() { Interruption::Fails } else { Interruption::Restartable };

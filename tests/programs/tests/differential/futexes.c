@@ -36,6 +36,27 @@ static void timeouts_and_errors(void) {
   SHOW(futex(&word, FUTEX_WAIT, 0, NULL, NULL, 0));
 }
 
+static long wait_briefly(void) {
+  return futex(&word, FUTEX_WAIT, 0, &(struct timespec){0, 50000}, NULL, 0);
+}
+
+static void *poll_word(void *unused) {
+  while (wait_briefly()) {}
+  return NULL;
+}
+
+// Repeated short waits may expire late, but never early, and a wake still ends them.
+static void repeated_short_waits(void) {
+  long start = now_ms(), timeouts = 0;
+  for (int i = 0; i < 200; i++) timeouts += wait_briefly() == -1 && errno == ETIMEDOUT;
+  SHOW(timeouts);
+  SHOW(now_ms() - start >= 10);
+  pthread_t thread = spawn(poll_word, 0);
+  do nap(5);
+  while (!wake(&word, 1));
+  SHOW(join(thread));
+}
+
 static void bitsets(void) {
   pthread_t threads[3];
   for (int i = 0; i < 3; i++) {
@@ -138,4 +159,5 @@ static void between_processes(void) {
 }
 
 MAIN(CASE(timeouts_and_errors), CASE(bitsets), CASE(requeue), CASE(wake_op),
-     CASE(priority_inheritance), CASE(robust), CASE(between_processes))
+     CASE(priority_inheritance), CASE(robust), CASE(between_processes),
+     CASE(repeated_short_waits))

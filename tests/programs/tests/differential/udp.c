@@ -72,4 +72,14 @@ static void packet_info(void) {
   SHOW(control.info.ipi_addr.s_addr == there.sin_addr.s_addr);
 }
 
-MAIN(CASE(boundaries), CASE(connected), CASE(batches), CASE(packet_info))
+// Netty finds out this way which syscalls the kernel has.
+static void negative_descriptors(void) {
+  SHOW(sendmmsg(-1, NULL, 0, 0));
+  SHOW(recvmmsg(-1, NULL, 0, 0, NULL));
+  SHOW(read(-1, buf, 1));
+  SHOW(fsync(-1));
+  SHOW(listen(AT_FDCWD, 1));
+}
+
+MAIN(CASE(boundaries), CASE(connected), CASE(batches), CASE(packet_info),
+     CASE(negative_descriptors))
