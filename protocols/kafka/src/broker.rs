@@ -65,6 +65,8 @@ pub struct Broker {
     pub(super) has_refused_record: bool,
     /// Number of records written since the last flush.
     unflushed: u64,
+    /// Whether the broker has asked the controller for a controlled shutdown.
+    is_shutting_down: bool,
     /// Consumer group state, rebuilt from the offsets partition.
     pub(super) group: Coordinator,
 }
@@ -79,6 +81,7 @@ impl Broker {
             truncations: Vec::new(),
             has_refused_record: false,
             unflushed: 0,
+            is_shutting_down: false,
             group: Coordinator::default(),
         }
     }
@@ -115,10 +118,18 @@ impl Broker {
     /// Applies new metadata from the controller to the partitions that this broker hosts.
     fn on_metadata(&mut self, cx: &mut Cx<'_>, metadata: Rc<Metadata>) {
         let is_registered = metadata.live.get(&self.id.node) == Some(&self.id);
+        if self.is_shutting_down && !is_registered {
+            return self.finish_shutdown(cx);
+        }
         if !is_registered || metadata.version <= self.metadata.version {
             return;
         }
-        self.metadata = metadata.clone();
+        let previous = std::mem::replace(&mut self.metadata, metadata.clone());
+        for (node, incarnation) in &previous.live {
+            if metadata.live.get(node) != Some(incarnation) {
+                self.replicas.values_mut().for_each(|replica| replica.forget_follower(*node));
+            }
+        }
         for (partition, state) in (0..).map(Partition).zip(&metadata.partitions) {
             if !state.replicas.contains(&self.id.node) {
                 continue;
@@ -235,12 +246,12 @@ impl Broker {
     /// Handles a produce request.
     fn on_produce(&mut self, cx: &mut Cx<'_>, producer: NodeId, record: ProduceRequest) {
         let ProduceRequest { partition, ticket, sequence, key, value } = record;
-        let (acks, min_isr) = (self.config.acks, self.config.min_insync_replicas.get() as usize);
-        let replica = self.replica(partition);
+        let acks = self.config.acks;
+        let replica = self.replicas.entry(partition).or_insert_with(|| Replica::new(partition));
         let epoch = replica.state.epoch;
         let rejection = match &replica.leader_state {
             None => Some(ProduceResult::NotLeader),
-            Some(_) if acks == Acks::All && replica.state.isr.len() < min_isr => {
+            Some(_) if acks == Acks::All && replica.is_under_min_isr(&self.config) => {
                 Some(ProduceResult::NotEnoughReplicas)
             }
             Some(_) => None,
@@ -298,7 +309,7 @@ impl Broker {
     fn complete_pending_requests(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let now = cx.now();
         let Some(replica) = self.replicas.get_mut(&partition) else { return };
-        replica.advance_high_watermark(&self.config, now);
+        replica.advance_high_watermark(&self.config, &self.metadata, now);
         let (log, high_watermark) = (&replica.log, replica.high_watermark);
         let Some(leading) = &mut replica.leader_state else { return };
         leading.delayed_produces.retain(|&DelayedProduce { offset, producer, ticket }| {
@@ -325,8 +336,8 @@ impl Broker {
 
     /// Sends the controller an `AlterPartition` request if the ISR needs to change.
     fn maybe_alter_isr(&mut self, cx: &mut Cx<'_>, partition: Partition) {
-        let (now, config) = (cx.now(), self.config.clone());
-        if let Some(request) = self.replica(partition).propose_isr_change(&config, now) {
+        let Some(replica) = self.replicas.get_mut(&partition) else { return };
+        if let Some(request) = replica.propose_isr_change(&self.config, &self.metadata, cx.now()) {
             cx.send(cx.members(CONTROLLER)[0], Message::AlterIsr(request));
         }
     }
@@ -346,8 +357,13 @@ impl Broker {
     }
 
     fn send_heartbeat(&mut self, cx: &mut Cx<'_>) {
-        let heartbeat = Message::Heartbeat(self.id, self.metadata.version);
-        cx.send(cx.members(CONTROLLER)[0], heartbeat);
+        let version =
+            if self.is_shutting_down { Message::WANTS_SHUTDOWN } else { self.metadata.version };
+        let controller = cx.members(CONTROLLER)[0];
+        cx.send(controller, Message::Heartbeat(self.id, version));
+        for request in self.replicas.values().filter_map(Replica::pending_isr_change) {
+            cx.send(controller, Message::AlterIsr(request));
+        }
         cx.set_timer(Timer::Beat, self.config.broker_heartbeat);
     }
 
@@ -359,6 +375,13 @@ impl Broker {
         cx.disk().slot(CHECKPOINT).write(&watermarks);
         cx.disk().sync_file(CHECKPOINT);
         cx.set_timer(Timer::Checkpoint, self.config.checkpoint_interval);
+    }
+
+    /// Flushes the logs and exits, once the controller has moved this broker's leaderships.
+    fn finish_shutdown(&mut self, cx: &mut Cx<'_>) {
+        cx.disk().sync_file(LOG);
+        self.checkpoint_high_watermarks(cx);
+        cx.exit();
     }
 
     /// Restores the logs and high watermarks from disk after a restart.
@@ -434,7 +457,6 @@ impl Node for Broker {
             Timer::Rebalance => self.on_rebalance_timeout(cx),
             Timer::Isr => {
                 for partition in self.replicas.keys().copied().collect::<Vec<_>>() {
-                    self.replica(partition).clear_isr_proposal();
                     self.maybe_alter_isr(cx, partition);
                 }
                 cx.set_timer(Timer::Isr, self.config.replica_lag_time_max / 2);
@@ -457,6 +479,12 @@ impl Node for Broker {
                 cx.set_timer(Timer::Fetch(*partition), FETCH_BACKOFF);
             }
         }
+    }
+
+    fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        self.truncations.clear();
+        self.is_shutting_down = true;
+        self.send_heartbeat(cx);
     }
 
     fn view(&self, view: &mut View) {

@@ -17,6 +17,7 @@ pub struct Config {
     #[schemars(range(max = 1000))]
     pub replication_factor: NonZeroU32,
     /// How many replicas must be in sync for a write with `acks = "all"`: `min.insync.replicas`.
+    /// A partition with fewer replicas than this requires all that it has.
     #[schemars(range(max = 1000))]
     pub min_insync_replicas: NonZeroU32,
     /// Whether an out-of-sync replica may become leader when no in-sync replica is alive:
@@ -69,7 +70,7 @@ pub struct Config {
     #[schemars(range(max = 1_000_000_000))]
     pub max_poll_records: NonZeroUsize,
     /// How long the first rebalance of an empty group waits for more members:
-    /// `group.initial.rebalance.delay.ms`.
+    /// `group.initial.rebalance.delay.ms`. May be `0s`.
     pub initial_rebalance_delay: Span,
     /// Whether consumers periodically commit the offsets of earlier polls: `enable.auto.commit`. If
     /// false, consumers commit as soon as they have processed the records of each poll.
@@ -100,7 +101,6 @@ impl Config {
             ("session_timeout", self.session_timeout),
             ("heartbeat", self.heartbeat),
             ("max_poll_interval", self.max_poll_interval),
-            ("initial_rebalance_delay", self.initial_rebalance_delay),
         ];
         if let Some((key, _)) = spans.iter().find(|(_, span)| *span == Span::ZERO) {
             return Err(ConfigError::new(key, "must be longer than 0s"));

@@ -7,7 +7,7 @@
 use super::config::{Bug, Config, Reset};
 use super::log::{Entry, EntryPayload, Incarnation, LogPosition, Partition};
 use super::message::{FetchRequest, FetchResponse, FetchResult, GroupMessage, Message, Metadata};
-use super::producer::request_metadata;
+use super::metadata_cache::MetadataCache;
 use super::{BROKER, Timer};
 use squall::prelude::*;
 use std::collections::{BTreeMap, VecDeque};
@@ -33,7 +33,7 @@ pub(super) struct ConsumedRecord {
 pub struct Consumer {
     config: Config,
     id: Incarnation,
-    metadata: Rc<Metadata>,
+    metadata: MetadataCache,
     membership: Membership,
     /// Read state of each assigned partition.
     assignments: BTreeMap<Partition, AssignedPartition>,
@@ -77,7 +77,7 @@ impl Consumer {
         Consumer {
             config: config.clone(),
             id: Incarnation { node: boot.id, restarts: boot.restarts },
-            metadata: Rc::default(),
+            metadata: MetadataCache::default(),
             membership: Membership::Out(None),
             assignments: BTreeMap::new(),
             unprocessed: VecDeque::new(),
@@ -192,9 +192,9 @@ impl Consumer {
     }
 
     fn send_to_coordinator(&mut self, cx: &mut Cx<'_>, group: GroupMessage) {
-        match self.metadata.leader(self.metadata.offsets_partition()) {
+        match self.metadata.current.leader(self.metadata.current.offsets_partition()) {
             Some(coordinator) => cx.send(coordinator, Message::Group(group)),
-            None => request_metadata(cx),
+            None => self.metadata.refresh(cx),
         }
     }
 
@@ -207,8 +207,9 @@ impl Consumer {
             self.poll(cx);
         }
         if !std::mem::take(&mut self.heartbeat_acked) {
-            request_metadata(cx);
+            self.metadata.refresh(cx);
         }
+        self.metadata.refresh_if_old(cx);
         let is_slow = cx.now().since(self.polled_at) > self.config.max_poll_interval;
         match self.membership {
             Membership::In(_) if is_slow => {
@@ -271,7 +272,7 @@ impl Consumer {
     /// outstanding.
     fn maybe_fetch(&mut self, cx: &mut Cx<'_>, partition: Partition) {
         let Some(assignment) = self.assignments.get_mut(&partition) else { return };
-        let Some(state) = self.metadata.partition_state(partition) else { return };
+        let Some(state) = self.metadata.current.partition_state(partition) else { return };
         if !assignment.fetched.is_empty() || assignment.fetching_from.is_some() {
             return;
         }
@@ -289,20 +290,56 @@ impl Consumer {
         cx.send(leader, message);
     }
 
+    /// Adopts newer metadata, and repeats the fetches whose broker no longer leads the partition.
+    fn on_metadata(&mut self, cx: &mut Cx<'_>, metadata: Rc<Metadata>) {
+        self.metadata.current = metadata;
+        let mut moved = Vec::new();
+        for (partition, assignment) in &mut self.assignments {
+            let leader = self.metadata.current.leader(*partition);
+            if assignment.fetching_from.take_if(|broker| Some(*broker) != leader).is_some() {
+                moved.push(*partition);
+            }
+        }
+        moved.into_iter().for_each(|partition| self.maybe_fetch(cx, partition));
+    }
+
+    /// Handles the end of a backoff, or the timeout of a fetch. A timeout counts as a broken
+    /// connection (`NetworkClient.handleTimedOutRequests`).
+    fn on_fetch_timer(&mut self, cx: &mut Cx<'_>, partition: Partition) {
+        match self.assignments.get(&partition).and_then(|assignment| assignment.fetching_from) {
+            Some(broker) => self.on_disconnect(cx, broker),
+            None => self.maybe_fetch(cx, partition),
+        }
+    }
+
+    /// Retries the fetches that were sent to `broker`.
+    fn on_disconnect(&mut self, cx: &mut Cx<'_>, broker: NodeId) {
+        self.metadata.mark_unreachable(broker);
+        let mut broken = Vec::new();
+        for (partition, assignment) in &mut self.assignments {
+            if assignment.fetching_from.take_if(|to| *to == broker).is_some() {
+                broken.push(*partition);
+            }
+        }
+        broken.into_iter().for_each(|partition| self.retry_fetch_later(cx, partition));
+    }
+
     /// Refreshes the metadata and retries the fetch after a backoff.
     fn retry_fetch_later(&mut self, cx: &mut Cx<'_>, partition: Partition) {
-        request_metadata(cx);
+        self.metadata.refresh(cx);
         cx.set_timer(Timer::Fetch(partition), self.config.retry_backoff);
     }
 
     fn on_fetch_response(
         &mut self,
         cx: &mut Cx<'_>,
+        broker: NodeId,
         FetchResponse { fetch, found }: FetchResponse,
     ) {
         let partition = fetch.partition;
         let Some(assignment) = self.assignments.get_mut(&partition) else { return };
-        if assignment.fetch_position != Some(fetch.from) {
+        if assignment.fetching_from != Some(broker) || assignment.fetch_position != Some(fetch.from)
+        {
             return;
         }
         assignment.fetching_from = None;
@@ -331,16 +368,17 @@ impl Node for Consumer {
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
         self.polled_at = cx.now();
-        request_metadata(cx);
+        self.metadata.refresh(cx);
         cx.set_timer(Timer::Beat, self.config.retry_backoff);
     }
 
-    fn on_message(&mut self, cx: &mut Cx<'_>, _: NodeId, message: Message) {
+    fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
+        self.metadata.mark_reachable(from);
         match message {
-            Message::Metadata(metadata) if metadata.version > self.metadata.version => {
-                self.metadata = metadata;
+            Message::Metadata(metadata) if metadata.version > self.metadata.current.version => {
+                self.on_metadata(cx, metadata);
             }
-            Message::Fetched(fetched) => self.on_fetch_response(cx, fetched),
+            Message::Fetched(fetched) => self.on_fetch_response(cx, from, fetched),
             Message::End(partition, position) => {
                 let assignment = self.assignments.get_mut(&partition);
                 if let Some(assignment) =
@@ -361,27 +399,27 @@ impl Node for Consumer {
         match timer {
             Timer::Work => self.finish_record(cx),
             Timer::Beat => self.send_heartbeat(cx),
-            Timer::Fetch(partition) => {
-                if let Some(assignment) = self.assignments.get_mut(&partition) {
-                    assignment.fetching_from = None;
-                }
-                self.maybe_fetch(cx, partition);
-            }
+            Timer::Fetch(partition) => self.on_fetch_timer(cx, partition),
             _ => {}
         }
     }
 
     fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
-        if session == Session::Up || !cx.members(BROKER).contains(&peer) {
-            return;
+        if session == Session::Down && cx.members(BROKER).contains(&peer) {
+            self.on_disconnect(cx, peer);
         }
-        let broken = self
-            .assignments
-            .iter()
-            .filter(|(_, assignment)| assignment.fetching_from == Some(peer));
-        for partition in broken.map(|(partition, _)| *partition).collect::<Vec<_>>() {
-            self.retry_fetch_later(cx, partition);
+    }
+
+    /// Leaves the group, as `KafkaConsumer.close` does, so that it need not wait for the session to
+    /// expire. Records that are still being processed are left to the next owner of the partition.
+    fn on_shutdown(&mut self, cx: &mut Cx<'_>) {
+        if let Membership::In(generation) | Membership::Out(Some(generation)) = self.membership
+            && self.unprocessed.is_empty()
+        {
+            self.commit_offsets(cx, generation);
         }
+        self.send_to_coordinator(cx, GroupMessage::Leave(self.id));
+        cx.exit();
     }
 
     fn view(&self, view: &mut View) {

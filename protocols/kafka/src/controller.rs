@@ -24,7 +24,7 @@ const OFFSETS_REPLICAS: usize = 3;
 #[derive(Debug)]
 pub struct Controller {
     config: Config,
-    metadata: Metadata,
+    pub(super) metadata: Metadata,
     /// Time of the last heartbeat from each live broker.
     last_heartbeat: BTreeMap<NodeId, LocalTime>,
 }
@@ -76,7 +76,17 @@ impl Controller {
         }
     }
 
-    /// Fences brokers whose session has expired. The last replica in an ISR is never removed.
+    /// Moves a broker's leaderships to other replicas and ends its session, so that its next
+    /// incarnation can register at once. Metadata without the broker permits it to exit.
+    fn on_shutdown_request(&mut self, cx: &mut Cx<'_>, broker: Incarnation) {
+        if self.metadata.live.get(&broker.node) == Some(&broker) {
+            cx.mark("controlled-shutdown");
+            self.fence(cx, &[broker.node]);
+        }
+        cx.send(broker.node, Message::Metadata(Rc::new(self.metadata.clone())));
+    }
+
+    /// Fences brokers whose session has expired.
     fn fence_expired_brokers(&mut self, cx: &mut Cx<'_>) {
         let (now, timeout) = (cx.now(), self.config.broker_session_timeout);
         let expired = self
@@ -88,7 +98,12 @@ impl Controller {
             return;
         }
         cx.mark("broker-fenced");
-        for broker in expired {
+        self.fence(cx, &expired);
+    }
+
+    /// Removes brokers from the cluster and from every ISR of which they are not the last member.
+    fn fence(&mut self, cx: &mut Cx<'_>, brokers: &[NodeId]) {
+        for &broker in brokers {
             self.last_heartbeat.remove(&broker);
             self.metadata.live.remove(&broker);
             for state in &mut self.metadata.partitions {
@@ -135,11 +150,16 @@ impl Controller {
         let Metadata { live, partitions, .. } = &mut self.metadata;
         let Some(state) = partitions.get_mut(partition.0 as usize) else { return };
         let is_current = (state.leader, state.epoch, state.version) == (Some(from), epoch, version);
-        if is_current && isr.iter().all(|replica| live.contains_key(replica)) {
-            cx.mark(if isr.len() < state.isr.len() { "isr-shrunk" } else { "isr-expanded" });
-            (state.isr, state.version) = (isr, version + 1);
-            self.publish_metadata(cx);
+        if !is_current {
+            return;
         }
+        if isr.iter().all(|replica| live.contains_key(replica)) {
+            cx.mark(if isr.len() < state.isr.len() { "isr-shrunk" } else { "isr-expanded" });
+            state.isr = isr;
+        }
+        // A new version with the old ISR tells the leader of a rejection (`INELIGIBLE_REPLICA`).
+        state.version += 1;
+        self.publish_metadata(cx);
     }
 
     /// Persists the metadata and sends it to every live broker.
@@ -167,6 +187,9 @@ impl Node for Controller {
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
         match message {
+            Message::Heartbeat(broker, Message::WANTS_SHUTDOWN) => {
+                self.on_shutdown_request(cx, broker)
+            }
             Message::Heartbeat(broker, version) => self.on_heartbeat(cx, broker, version),
             Message::AlterIsr(request) => self.on_alter_isr(cx, from, request),
             _ => {}

@@ -12,10 +12,12 @@ mod group_timeline;
 mod log;
 mod log_timeline;
 mod message;
+mod metadata_cache;
 mod monitors;
 mod producer;
 mod records;
 mod replica;
+mod send_queue;
 
 pub use broker::Broker;
 pub use config::{Acks, Bug, Config, Reset};
@@ -151,6 +153,10 @@ impl Node for Member {
         each!(self, cx, on_session, peer, session);
     }
 
+    fn on_shutdown(&mut self, cx: &mut Context<'_, Self>) {
+        each!(self, cx, on_shutdown);
+    }
+
     fn view(&self, view: &mut View) {
         match self {
             Member::Controller(node) => node.view(view),
@@ -175,6 +181,7 @@ impl Protocol for Kafka {
         &["controller", "leader", "coordinator", "follower", "producer", "consumer"];
     const MARKS: &'static [&'static str] = &[
         "broker-fenced",
+        "controlled-shutdown",
         "unclean-election",
         "isr-shrunk",
         "isr-expanded",
@@ -211,6 +218,8 @@ impl Protocol for Kafka {
     ];
     const CONSISTENCY: Consistency = Consistency::None;
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
+    const STOP_TIMEOUT: Option<Span> = Some(Span::secs(30));
     const SHRINKABLE: &'static [&'static str] = &["partitions"];
     const ENFORCE_RANGES: bool = true;
 

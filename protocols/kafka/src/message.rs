@@ -30,7 +30,8 @@ pub struct Leadership {
     pub replicas: Vec<NodeId>,
     /// The in-sync replicas.
     pub isr: Vec<NodeId>,
-    /// Version number, incremented whenever the leader or the ISR changes.
+    /// Version number, incremented whenever the leader or the ISR changes, and when the
+    /// controller rejects a change of the ISR.
     pub version: u32,
 }
 
@@ -141,7 +142,7 @@ pub enum Message {
     /// A producer's reply to a client.
     Tell(Reply<Records>),
     /// A broker's heartbeat with its metadata version (`BrokerHeartbeat`). The first heartbeat also
-    /// registers the broker.
+    /// registers the broker. The version [`Message::WANTS_SHUTDOWN`] requests a controlled shutdown.
     Heartbeat(Incarnation, u64),
     /// A leader's request to the controller to change the ISR.
     AlterIsr(AlterIsr),
@@ -187,6 +188,9 @@ impl Metadata {
 }
 
 impl Message {
+    /// The metadata version in the heartbeats of a broker that is shutting down (`WantShutDown`).
+    pub const WANTS_SHUTDOWN: u64 = u64::MAX;
+
     /// Returns the name of the message type.
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -225,6 +229,9 @@ impl fmt::Debug for Message {
                 write!(f, " {}#{} {}", request.process, request.number, request.operation())
             }
             Message::Tell(reply) => write!(f, " {}#{} {reply}", reply.process, reply.number),
+            Message::Heartbeat(broker, Message::WANTS_SHUTDOWN) => {
+                write!(f, " {broker:?}, wants to shut down")
+            }
             Message::Heartbeat(broker, version) => write!(f, " {broker:?}, metadata {version}"),
             Message::AlterIsr(AlterIsr { partition, isr, .. }) => {
                 write!(f, " {partition} in sync {isr:?}")

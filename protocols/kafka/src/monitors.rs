@@ -3,7 +3,7 @@
 
 use super::consumer::{ConsumedRecord, PROCESSED_LOG};
 use super::evidence::{Evidence, SentRecord, Sighting};
-use super::log::{EntryPayload, Epoch, Partition};
+use super::log::{Entry, EntryPayload, Epoch, Partition};
 use super::{
     Broker, DUPLICATE_RECORDS, Kafka, LOST_RECORDS, Member, REPROCESSED_RECORDS, SKIPPED_RECORDS,
 };
@@ -183,13 +183,33 @@ fn brokers_at_rest<'a>(world: Cluster<'a>) -> impl Iterator<Item = &'a Broker> {
     })
 }
 
+/// Returns the latest epoch in which a broker at rest leads `partition`, and the entries that this
+/// broker knows to be committed. A leader that hangs or is cut off does not learn of its successor.
+fn latest_leader_log<'a>(world: Cluster<'a>, partition: Partition) -> Option<(Epoch, &'a [Entry])> {
+    let logs = brokers_at_rest(world).filter_map(|broker| {
+        Some((broker.replicas.get(&partition)?.state.epoch, broker.committed_entries(partition)?))
+    });
+    logs.max_by_key(|(epoch, _)| *epoch)
+}
+
+/// Returns true if a broker or the controller knows of a later epoch of `partition`.
+fn is_superseded(world: Cluster<'_>, partition: Partition, epoch: Epoch) -> bool {
+    at_rest(world).any(|(_, member)| {
+        let state = match member {
+            Member::Controller(controller) => controller.metadata.partition_state(partition),
+            Member::Broker(broker) => broker.metadata.partition_state(partition),
+            Member::Producer(_) | Member::Consumer(_) => None,
+        };
+        state.is_some_and(|state| state.epoch > epoch)
+    })
+}
+
 /// Returns all committed records, as a consumer reading from offset 0 would see them.
 fn read_committed_records(world: Cluster<'_>) -> PollResult {
     let mut read = PollResult::new();
     for partition in (0..world.config().partitions.get()).map(Partition) {
-        let committed =
-            brokers_at_rest(world).find_map(|broker| broker.committed_entries(partition));
-        for (offset, entry) in (0..).zip(committed.unwrap_or_default()) {
+        let (_, committed) = latest_leader_log(world, partition).unwrap_or_default();
+        for (offset, entry) in (0..).zip(committed) {
             if let EntryPayload::Record { key, value } = entry.content {
                 read.entry(key).or_default().push((offset, Datum::from(value)));
             }
@@ -333,8 +353,8 @@ enum Lag {
 /// Returns a partition with a committed record that the group has not processed.
 fn find_group_lag(world: Cluster<'_>) -> Option<(Partition, Lag)> {
     (0..world.config().partitions.get()).map(Partition).find_map(|partition| {
-        let Some(committed) =
-            brokers_at_rest(world).find_map(|broker| broker.committed_entries(partition))
+        let Some((_, committed)) = latest_leader_log(world, partition)
+            .filter(|(epoch, _)| !is_superseded(world, partition, *epoch))
         else {
             return Some((partition, Lag::NoLeader));
         };

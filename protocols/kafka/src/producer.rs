@@ -4,16 +4,17 @@
 //! Invariant: an idempotent producer assigns sequence numbers without gaps, and resets them only
 //! after the leader has rejected the oldest queued record as out of order.
 
+use super::Timer;
 use super::config::{Acks, Config};
 use super::log::{Incarnation, Partition, Sequence};
-use super::message::{Message, Metadata, ProduceRequest, ProduceResult};
+use super::message::{Message, ProduceRequest, ProduceResult};
+use super::metadata_cache::MetadataCache;
 use super::records::Records;
-use super::{BROKER, Timer};
+use super::send_queue::{Attempt, PendingRecord, SendQueue};
 use squall::check_histories::{KafkaAnswer, KafkaStep, KafkaStepResult};
 use squall::prelude::*;
 use squall_shared::requests::{RequestStatus, Requests};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::rc::Rc;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Producer>;
 
@@ -25,35 +26,10 @@ const TIMEOUT_CHECK_INTERVAL: Span = Span::secs(1);
 pub struct Producer {
     config: Config,
     id: Incarnation,
-    metadata: Rc<Metadata>,
+    metadata: MetadataCache,
     requests: Requests<KafkaAnswer>,
-    partitions: BTreeMap<Partition, PartitionQueue>,
+    partitions: BTreeMap<Partition, SendQueue>,
     last_ticket: u64,
-}
-
-/// The producer's send queue and sequence state for one partition.
-#[derive(Debug, Default)]
-struct PartitionQueue {
-    /// The producer epoch, which is incremented whenever sequence numbers are reset.
-    epoch: u32,
-    next_sequence: u32,
-    queue: VecDeque<PendingRecord>,
-    /// Whether sending is paused for a retry backoff.
-    in_backoff: bool,
-}
-
-/// A record that has not been acknowledged yet.
-#[derive(Debug)]
-struct PendingRecord {
-    ticket: u64,
-    client: NodeId,
-    request: Request<Records>,
-    key: u32,
-    value: u64,
-    number: Option<u32>,
-    enqueued_at: LocalTime,
-    /// Destination and time of the last send, or `None` if the record needs to be sent.
-    sent: Option<(NodeId, LocalTime)>,
 }
 
 impl Producer {
@@ -61,7 +37,7 @@ impl Producer {
         Producer {
             config: config.clone(),
             id: Incarnation { node: boot.id, restarts: boot.restarts },
-            metadata: Rc::default(),
+            metadata: MetadataCache::default(),
             requests: Requests::new(boot),
             partitions: BTreeMap::new(),
             // Each incarnation uses its own ticket range, so responses from before a restart never
@@ -74,21 +50,20 @@ impl Producer {
         let Some(KafkaStep::Send { key, value }) = request.operation().0.first() else { return };
         let (Some(key), Some(value)) = (key.number(), value.number()) else { return };
         let partition = Partition(key as u32 % self.config.partitions.get());
-        self.last_ticket += 1;
         let record = PendingRecord {
-            ticket: self.last_ticket,
             client,
             request,
             key: key as u32,
             value,
             number: None,
             enqueued_at: cx.now(),
-            sent: None,
+            attempt: None,
         };
-        if self.partitions.values().all(|state| state.queue.is_empty()) {
+        if self.partitions.values().all(|state| state.records.is_empty()) {
             cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
         }
-        self.partitions.entry(partition).or_default().queue.push_back(record);
+        self.partitions.entry(partition).or_default().records.push_back(record);
+        self.metadata.refresh_if_old(cx);
         self.send_queued(cx, partition);
     }
 
@@ -98,31 +73,22 @@ impl Producer {
         else {
             return;
         };
-        let Some(leader) = self.metadata.leader(partition) else {
+        let Some(leader) = self.metadata.current.leader(partition) else {
             return self.start_backoff(cx, partition);
         };
-        let (now, idempotent) = (cx.now(), self.config.idempotence);
-        for record in state.queue.iter_mut().take(self.config.max_in_flight.get()) {
-            if record.sent.is_some_and(|(to, _)| to == leader) {
-                continue;
-            }
-            record.sent = Some((leader, now));
-            if record.number.is_none() {
-                record.number = Some(state.next_sequence);
-                state.next_sequence += 1;
-            }
-            let number = record.number.filter(|_| idempotent);
-            let (producer, epoch) = (self.id, state.epoch);
+        state.abandon_attempts(|broker| broker != leader);
+        let (producer, epoch) = (self.id, state.epoch);
+        while let Some(record) = state.next_to_send(&self.config) {
+            self.last_ticket += 1;
+            let (ticket, key, value) = (self.last_ticket, record.key, record.value);
+            record.attempt = Some(Attempt { ticket, broker: leader, sent_at: cx.now() });
+            let number = record.number.filter(|_| self.config.idempotence);
             let sequence = number.map(|number| Sequence { producer, epoch, number });
-            let PendingRecord { ticket, key, value, .. } = *record;
-            cx.send(
-                leader,
-                Message::Produce(ProduceRequest { partition, ticket, sequence, key, value }),
-            );
-        }
-        if self.config.acks == Acks::None {
-            while state.queue.front().is_some_and(|record| record.sent.is_some()) {
-                let Some(record) = state.queue.pop_front() else { break };
+            let request = ProduceRequest { partition, ticket, sequence, key, value };
+            cx.send(leader, Message::Produce(request));
+            if self.config.acks == Acks::None
+                && let Some(record) = state.records.pop_front()
+            {
                 reply_to_client(&mut self.requests, cx, &record, Some(None));
             }
         }
@@ -133,7 +99,7 @@ impl Producer {
         let Some(state) = self.partitions.get_mut(&partition) else { return };
         if !state.in_backoff {
             state.in_backoff = true;
-            request_metadata(cx);
+            self.metadata.refresh(cx);
             cx.set_timer(Timer::Retry(partition), self.config.retry_backoff);
         }
     }
@@ -147,23 +113,18 @@ impl Producer {
         produced: ProduceResult,
     ) {
         let Some(state) = self.partitions.get_mut(&partition) else { return };
-        let Some(index) = state.queue.iter().position(|record| record.ticket == ticket) else {
-            return;
-        };
+        let Some(index) = state.find_attempt(ticket) else { return };
         if let ProduceResult::At(offset) = produced {
-            if let Some(record) = state.queue.remove(index) {
+            if let Some(record) = state.acknowledge(index) {
                 reply_to_client(&mut self.requests, cx, &record, Some(Some(offset)));
             }
             return self.send_queued(cx, partition);
         }
-        state.queue[index].sent = None;
-        if produced == ProduceResult::OutOfOrder && index == 0 {
+        if produced == ProduceResult::OutOfOrder && state.reveals_gap(ticket) {
             cx.mark("counts-anew");
-            (state.epoch, state.next_sequence) = (state.epoch + 1, 0);
-            for record in &mut state.queue {
-                (record.number, record.sent) = (None, None);
-            }
+            state.bump_epoch();
         }
+        state.records[index].attempt = None;
         self.start_backoff(cx, partition);
     }
 
@@ -172,23 +133,29 @@ impl Producer {
     fn check_timeouts(&mut self, cx: &mut Cx<'_>) {
         let now = cx.now();
         let Config { delivery_timeout, request_timeout, .. } = self.config;
+        let mut has_expired_in_flight = false;
         for state in self.partitions.values_mut() {
             let is_expired =
                 |record: &PendingRecord| now.since(record.enqueued_at) >= delivery_timeout;
-            while state.queue.front().is_some_and(is_expired) {
-                let Some(record) = state.queue.pop_front() else { break };
+            while state.records.front().is_some_and(is_expired) {
+                let Some(record) = state.records.pop_front() else { break };
+                has_expired_in_flight |= record.attempt.is_some();
                 reply_to_client(&mut self.requests, cx, &record, None);
             }
+        }
+        if has_expired_in_flight {
+            // The request is dropped with its record, so it can no longer time out and cause this.
+            self.metadata.refresh(cx);
         }
         let queued = self
             .partitions
             .values()
-            .flat_map(|state| &state.queue)
-            .filter_map(|record| record.sent);
-        let timed_out = queued.filter(|(_, at)| now.since(*at) >= request_timeout);
-        let timed_out: BTreeSet<NodeId> = timed_out.map(|(broker, _)| broker).collect();
+            .flat_map(|state| &state.records)
+            .filter_map(|record| record.attempt);
+        let timed_out = queued.filter(|attempt| now.since(attempt.sent_at) >= request_timeout);
+        let timed_out: BTreeSet<NodeId> = timed_out.map(|attempt| attempt.broker).collect();
         timed_out.into_iter().for_each(|broker| self.on_disconnect(cx, broker));
-        if self.partitions.values().any(|state| !state.queue.is_empty()) {
+        if self.partitions.values().any(|state| !state.records.is_empty()) {
             cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
         }
     }
@@ -196,13 +163,11 @@ impl Producer {
     /// Schedules all records in flight to `broker` to be resent in order. The broker may already
     /// have written them.
     fn on_disconnect(&mut self, cx: &mut Cx<'_>, broker: NodeId) {
+        self.metadata.mark_unreachable(broker);
         let mut broken = Vec::new();
         for (partition, state) in &mut self.partitions {
-            for record in &mut state.queue {
-                if record.sent.is_some_and(|(to, _)| to == broker) {
-                    record.sent = None;
-                    broken.push(*partition);
-                }
+            if state.abandon_attempts(|to| to == broker) {
+                broken.push(*partition);
             }
         }
         broken.into_iter().for_each(|partition| self.start_backoff(cx, partition));
@@ -225,30 +190,24 @@ fn reply_to_client(
     cx.send(record.client, Message::Tell(reply));
 }
 
-/// Requests the cluster metadata from a random broker.
-pub(super) fn request_metadata<N: Node<Message = Message>>(cx: &mut Context<'_, N>) {
-    let brokers = cx.members(BROKER).len() as u64;
-    let index = cx.random().below(brokers) as usize;
-    cx.send(cx.members(BROKER)[index], Message::AskMetadata);
-}
-
 impl Node for Producer {
     type Message = Message;
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Cx<'_>) {
-        request_metadata(cx);
+        self.metadata.refresh(cx);
     }
 
     fn on_message(&mut self, cx: &mut Cx<'_>, from: NodeId, message: Message) {
+        self.metadata.mark_reachable(from);
         match message {
             Message::Ask(request) => match self.requests.receive(&request) {
                 RequestStatus::New => self.enqueue_record(cx, from, request),
                 RequestStatus::Known => {}
                 RequestStatus::Answered(reply) => cx.send(from, Message::Tell(reply)),
             },
-            Message::Metadata(metadata) if metadata.version > self.metadata.version => {
-                self.metadata = metadata;
+            Message::Metadata(metadata) if metadata.version > self.metadata.current.version => {
+                self.metadata.current = metadata;
                 for partition in self.partitions.keys().copied().collect::<Vec<_>>() {
                     self.send_queued(cx, partition);
                 }
@@ -280,9 +239,9 @@ impl Node for Producer {
     }
 
     fn view(&self, view: &mut View) {
-        let waiting: usize = self.partitions.values().map(|state| state.queue.len()).sum();
+        let waiting: usize = self.partitions.values().map(|state| state.records.len()).sum();
         view.role("producer");
-        view.field("metadata", self.metadata.version);
+        view.field("metadata", self.metadata.current.version);
         view.field("waiting", waiting);
     }
 }

@@ -6,7 +6,7 @@
 
 use super::config::Config;
 use super::log::{Epoch, Log, Partition};
-use super::message::{AlterIsr, FetchRequest, Leadership};
+use super::message::{AlterIsr, FetchRequest, Leadership, Metadata};
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub(super) struct LeaderState {
     /// Log offset at which the current leader epoch starts.
     pub(super) epoch_start_offset: u64,
     followers: BTreeMap<NodeId, FollowerProgress>,
-    /// The ISR that was proposed to the controller and is not confirmed yet.
+    /// The ISR that was proposed to the controller, which has not responded yet.
     proposed_isr: Option<Vec<NodeId>>,
     /// Produce requests that are waiting for their record to be committed.
     pub(super) delayed_produces: Vec<DelayedProduce>,
@@ -94,18 +94,39 @@ impl Replica {
         (follower.end, follower.last_fetch) = (offset, Some((now, end)));
     }
 
+    /// Discards the progress of a follower that was fenced, since it may return with a shorter log.
+    pub(super) fn forget_follower(&mut self, follower: NodeId) {
+        let Some(leader_state) = &mut self.leader_state else { return };
+        if let Some(progress) = leader_state.followers.get_mut(&follower) {
+            *progress = FollowerProgress::default();
+        }
+    }
+
+    /// Returns true if the ISR is smaller than `min_insync_replicas`, which is capped at the number
+    /// of replicas (`effectiveMinIsr`).
+    pub(super) fn is_under_min_isr(&self, config: &Config) -> bool {
+        let configured = config.min_insync_replicas.get() as usize;
+        self.state.isr.len() < configured.min(self.state.replicas.len())
+    }
+
     /// Advances the high watermark to the lowest log end among replicas that are in the ISR,
-    /// proposed for it or recently caught up. Does nothing while the ISR is smaller than
-    /// `min_insync_replicas`.
-    pub(super) fn advance_high_watermark(&mut self, config: &Config, now: LocalTime) {
+    /// proposed for it, or recently caught up and not fenced (`isReplicaIsrEligible`). Does nothing
+    /// while the ISR is too small.
+    pub(super) fn advance_high_watermark(
+        &mut self,
+        config: &Config,
+        metadata: &Metadata,
+        now: LocalTime,
+    ) {
         let Some(leader_state) = &self.leader_state else { return };
-        if self.state.isr.len() < config.min_insync_replicas.get() as usize {
+        if self.is_under_min_isr(config) {
             return;
         }
         let is_required = |(id, follower): &(&NodeId, &FollowerProgress)| {
             let is_proposed =
                 leader_state.proposed_isr.as_ref().is_some_and(|isr| isr.contains(id));
-            self.state.isr.contains(id) || is_proposed || follower.is_caught_up(config, now)
+            let may_join = metadata.live.contains_key(id) && follower.is_caught_up(config, now);
+            self.state.isr.contains(id) || is_proposed || may_join
         };
         let ends =
             leader_state.followers.iter().filter(is_required).map(|(_, follower)| follower.end);
@@ -117,6 +138,7 @@ impl Replica {
     pub(super) fn propose_isr_change(
         &mut self,
         config: &Config,
+        metadata: &Metadata,
         now: LocalTime,
     ) -> Option<AlterIsr> {
         let (high_watermark, state) = (self.high_watermark, &self.state);
@@ -129,7 +151,8 @@ impl Replica {
             None => true,
             Some(follower) if state.isr.contains(id) => follower.is_caught_up(config, now),
             Some(follower) => {
-                follower.last_fetch.is_some()
+                metadata.live.contains_key(id)
+                    && follower.last_fetch.is_some()
                     && follower.end >= high_watermark.max(epoch_start_offset)
             }
         };
@@ -137,13 +160,19 @@ impl Replica {
         if isr.len() == state.isr.len() && isr.iter().all(|id| state.isr.contains(id)) {
             return None;
         }
-        leader_state.proposed_isr = Some(isr.clone());
-        let (partition, epoch, version) = (self.partition, state.epoch, state.version);
+        leader_state.proposed_isr = Some(isr);
+        self.pending_isr_change()
+    }
+
+    /// Returns the request to which the controller has not responded yet. It may still be accepted,
+    /// so the leader repeats it instead of giving up on it.
+    pub(super) fn pending_isr_change(&self) -> Option<AlterIsr> {
+        let isr = self.leader_state.as_ref()?.proposed_isr.clone()?;
+        let (partition, epoch, version) = (self.partition, self.state.epoch, self.state.version);
         Some(AlterIsr { partition, epoch, version, isr })
     }
 
-    /// Clears the pending ISR proposal after the controller has responded or the request has timed
-    /// out.
+    /// Clears the pending ISR proposal after the controller has responded.
     pub(super) fn clear_isr_proposal(&mut self) {
         if let Some(leader_state) = &mut self.leader_state {
             leader_state.proposed_isr = None;
