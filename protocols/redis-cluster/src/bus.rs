@@ -127,6 +127,20 @@ impl Server {
         }
     }
 
+    /// Starts the failure timeout, since Redis reconnects at once and counts that as a ping.
+    pub(super) fn on_link_closed(&mut self, now: LocalTime, node: NodeId) {
+        if let Some(peer) = self.peers.get_mut(&node) {
+            peer.pinged_at.get_or_insert(now);
+        }
+    }
+
+    /// Repeats an unanswered ping, which may have been lost with the previous connection.
+    pub(super) fn on_link_opened(&self, cx: &mut Cx<'_>, node: NodeId) {
+        if self.peers.get(&node).is_some_and(|peer| peer.pinged_at.is_some()) {
+            cx.send(node, Message::Ping(self.build_header()));
+        }
+    }
+
     pub(super) fn on_pong(&mut self, from: NodeId) {
         if let Some(peer) = self.peers.get_mut(&from) {
             peer.pinged_at = None;

@@ -17,7 +17,8 @@ pub struct Config {
     /// How long a node may be unreachable before it is considered failing (`cluster-node-timeout`).
     pub node_timeout: Span,
     /// A replica does not start a failover if it has been disconnected from its master for longer
-    /// than this multiple of `node_timeout` (`cluster-replica-validity-factor`). 0 means no limit.
+    /// than this multiple of `node_timeout` (`cluster-replica-validity-factor`). A replica that has
+    /// not been connected since it started is always too old. 0 means no limit.
     #[schemars(range(max = 1_000_000))]
     pub replica_validity_factor: u32,
     /// Whether all requests are refused while any slot has no owner

@@ -4,6 +4,7 @@
 //! Invariant: a master votes once per epoch, so each epoch has at most one winner.
 
 use super::config::Bug;
+use super::master_link::MasterLink;
 use super::message::{Header, Message};
 use super::node::{Cx, Server};
 use super::slots::Epoch;
@@ -42,9 +43,9 @@ impl Server {
             return;
         }
         let factor = u64::from(self.config.replica_validity_factor);
-        let max_age = self.config.node_timeout * factor + REPL_PING;
-        let age = self.link_down_since.map_or(Span::ZERO, |since| now.since(since));
-        if factor > 0 && age.saturating_sub(self.config.node_timeout) > max_age {
+        // The one `node_timeout` that it takes to detect the failure does not count.
+        let max_age = self.config.node_timeout * (factor + 1) + REPL_PING;
+        if factor > 0 && self.master_link.is_down_for_longer_than(max_age, now) {
             return;
         }
         match &mut self.failover_attempt {
@@ -111,8 +112,8 @@ impl Server {
         let Some(master) = self.conf.master.take() else { return };
         cx.mark("promoted");
         self.failover_attempt = None;
-        self.link_down_since = None;
-        self.last_actions.replaced = Some(master);
+        self.master_link = MasterLink::NeverUp;
+        self.last_actions.promoted = true;
         self.claim_slots(cx, epoch, self.conf.slots.owned_by(master));
         cx.broadcast(Message::Pong(self.build_header()));
     }

@@ -6,6 +6,8 @@ mod compat;
 mod config;
 mod data;
 mod election;
+mod lost_writes;
+mod master_link;
 mod message;
 mod migration;
 mod monitors;
@@ -69,12 +71,13 @@ impl Protocol for RedisCluster {
     ];
     const MEASURES: &'static [Measure] = &[Measure {
         name: LOST_WRITES,
-        about: "How many acknowledged writes a promoted replica did not have, and how many its old \
-                master acknowledged after the promotion.",
+        about: "How many acknowledged writes the master of their shard does not have, after a \
+                failover or a restart.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;
     const LINKS: Links = Links::Stream;
+    const CLOSES_CONNECTIONS: bool = true;
     const ENFORCE_RANGES: bool = true;
 
     type Config = Config;

@@ -1,6 +1,6 @@
 //! Monitors for Redis Cluster's cluster-wide properties, and the measure of lost writes.
 
-use super::data::Offset;
+use super::lost_writes::LostWrites;
 use super::slots::{Epoch, Slot};
 use super::timeline::SlotTimeline;
 use super::{LOST_WRITES, RedisCluster, Server};
@@ -12,7 +12,9 @@ use std::rc::Rc;
 pub(super) type Cluster<'a> = &'a dyn World<RedisCluster>;
 
 pub(super) fn properties() -> Properties<RedisCluster> {
-    let (mut votes, mut writes) = (OneVotePerEpoch::default(), LostWrites::default());
+    let mut votes = OneVotePerEpoch::default();
+    let writes = Rc::new(RefCell::new(LostWrites::default()));
+    let final_writes = Rc::clone(&writes);
     let timeline = Rc::new(RefCell::new(SlotTimeline::default()));
     let [observed, owners] = [(); 2].map(|()| Rc::clone(&timeline));
     Properties::none()
@@ -35,7 +37,12 @@ pub(super) fn properties() -> Properties<RedisCluster> {
         )
         .explain_with_witnesses(move |world| explain_stray_key(world, &timeline.borrow()))
         .measure(move |world, moment, gauge| {
-            gauge.count(LOST_WRITES, writes.observe(world, moment))
+            if let Some((id, server)) = moment.node_at_rest(world) {
+                gauge.count(LOST_WRITES, writes.borrow_mut().observe(id, server));
+            }
+        })
+        .measure_at_end(move |_, _, gauge| {
+            gauge.count(LOST_WRITES, final_writes.borrow_mut().finish());
         })
 }
 
@@ -144,34 +151,4 @@ fn explain_stray_key(world: Cluster<'_>, timeline: &SlotTimeline) -> (String, Ve
         reason += &format!("; {step}");
     }
     (reason, steps.into_iter().map(|(_, event)| event).collect())
-}
-
-/// Counts lost writes. Stores the offsets that each master acknowledged and, for each replaced
-/// master, the offset of its successor at promotion.
-#[derive(Default)]
-struct LostWrites {
-    acknowledged: BTreeMap<NodeId, Vec<Offset>>,
-    replaced: BTreeMap<NodeId, Offset>,
-}
-
-impl LostWrites {
-    /// Returns the number of newly lost acknowledged writes.
-    fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> u64 {
-        let Some((id, server)) = moment.node_at_rest(world) else { return 0 };
-        let mut lost = 0;
-        if let Some(master) = server.last_actions.replaced {
-            let acknowledged = self.acknowledged.remove(&master).unwrap_or_default();
-            lost += acknowledged.iter().filter(|write| **write > server.offset).count() as u64;
-            self.replaced.insert(master, server.offset);
-            self.replaced.remove(&id);
-        }
-        if self.replaced.contains_key(&id) {
-            // Every write that a replaced master acknowledges is lost.
-            return lost + server.last_actions.acknowledged.len() as u64;
-        }
-        if !server.last_actions.acknowledged.is_empty() {
-            self.acknowledged.entry(id).or_default().extend(&server.last_actions.acknowledged);
-        }
-        lost
-    }
 }

@@ -7,6 +7,7 @@ use super::bus::Peer;
 use super::config::{Bug, Config};
 use super::data::{Change, Data, Offset, RecoveredState};
 use super::election::FailoverAttempt;
+use super::master_link::MasterLink;
 use super::message::{Header, Message};
 use super::migration::BlockedSetSlot;
 use super::nodes_conf::{Move, Moves, NodesConf, Shard};
@@ -37,9 +38,7 @@ pub struct Server {
     pub(super) offset: Offset,
     pub(super) peers: BTreeMap<NodeId, Peer>,
     pub(super) failover_attempt: Option<FailoverAttempt>,
-    /// The time at which this replica's link to its master went down, or `None` while the link is
-    /// up.
-    pub(super) link_down_since: Option<LocalTime>,
+    pub(super) master_link: MasterLink,
     /// The replicas that are connected to this master.
     pub(super) replicas: Vec<NodeId>,
     /// The SETSLOT commands that are waiting for acknowledgements from replicas.
@@ -59,8 +58,12 @@ pub(super) struct HandlerActions {
     pub(super) acknowledged: Vec<Offset>,
     /// The candidate and epoch of the vote that was cast.
     pub(super) voted: Option<(NodeId, Epoch)>,
-    /// The master that this node replaced by winning an election.
-    pub(super) replaced: Option<NodeId>,
+    /// Whether the node won an election.
+    pub(super) promoted: bool,
+    /// Whether the node replaced its data with that of its master.
+    pub(super) resynchronised: bool,
+    /// Whether the node became a replica in another shard.
+    pub(super) left_shard: bool,
 }
 
 impl Server {
@@ -74,7 +77,7 @@ impl Server {
             offset: Offset::default(),
             peers,
             failover_attempt: None,
-            link_down_since: None,
+            master_link: MasterLink::NeverUp,
             replicas: Vec::new(),
             blocked: BTreeMap::new(),
             ready_at: LocalTime::ZERO,
@@ -213,11 +216,15 @@ impl Server {
     pub(super) fn become_replica(&mut self, cx: &mut Cx<'_>, master: NodeId) {
         cx.mark("follows");
         self.conf.master = Some(master);
-        self.conf.shard = self.shard_of(master).unwrap_or(self.conf.shard);
+        if let Some(shard) = self.shard_of(master).filter(|shard| *shard != self.conf.shard) {
+            self.conf.shard = shard;
+            self.master_link = MasterLink::NeverUp;
+            self.last_actions.left_shard = true;
+        }
         self.failover_attempt = None;
         self.replicas.clear();
         self.blocked.clear();
-        self.link_down_since = Some(cx.now());
+        self.master_link.disconnect(cx.now());
         self.save_conf(cx);
         cx.send(master, Message::Sync);
     }
@@ -240,7 +247,8 @@ impl Server {
                 cx.mark("full-resync");
                 self.data = (*data).clone();
                 self.offset = offset;
-                self.link_down_since = None;
+                self.master_link = MasterLink::Up;
+                self.last_actions.resynchronised = true;
                 cx.disk().log::<(Offset, Change)>(AOF_FILE).truncate(0);
                 for (key, value) in data.iter() {
                     cx.disk().log(AOF_FILE).append(&(offset, Change::Set(key, value)));
@@ -251,10 +259,10 @@ impl Server {
                 }
             }
             Message::Feed(offset, change) if self.conf.master == Some(from) => {
-                if self.link_down_since.is_none() && offset.0 == self.offset.0 + 1 {
+                if self.master_link == MasterLink::Up && offset.0 == self.offset.0 + 1 {
                     self.apply_change(cx, change);
                 } else {
-                    self.link_down_since.get_or_insert(cx.now());
+                    self.master_link.disconnect(cx.now());
                 }
             }
             _ => {}
@@ -268,7 +276,9 @@ impl Server {
         self.handle_replica_failover(cx);
         if self.cron_count.is_multiple_of(10) {
             cx.disk().begin_sync();
-            if let (Some(master), Some(_)) = (self.conf.master, self.link_down_since) {
+            if let Some(master) = self.conf.master
+                && self.master_link != MasterLink::Up
+            {
                 cx.send(master, Message::Sync);
             }
             self.retry_migrations(cx);
@@ -284,7 +294,11 @@ impl Node for Server {
         let now = cx.now();
         if let Some(conf) = cx.disk().slot(CONF_FILE).read() {
             self.conf = conf;
-            self.ready_at = now + WRITABLE_DELAY;
+            if self.conf.master.is_none() {
+                self.ready_at = now + WRITABLE_DELAY;
+            }
+        } else {
+            self.save_conf(cx);
         }
         let loaded = cx.disk().log(AOF_FILE).replay(RecoveredState::default());
         (self.data, self.offset) = (loaded.data, loaded.offset);
@@ -296,7 +310,6 @@ impl Node for Server {
                 (peer.is_suspected, peer.failed_at) = (true, Some(now));
             }
         }
-        self.link_down_since = self.conf.master.map(|_| now);
         // Every new connection starts with a ping.
         cx.broadcast(Message::Ping(self.build_header()));
         cx.set_timer(Timer::Cron, CRON_INTERVAL);
@@ -351,12 +364,14 @@ impl Node for Server {
 
     fn on_session(&mut self, cx: &mut Cx<'_>, peer: NodeId, session: Session) {
         self.last_actions = HandlerActions::default();
-        if session == Session::Down {
-            self.replicas.retain(|replica| *replica != peer);
-            self.on_set_slot_ack(cx, peer, None);
-            if self.conf.master == Some(peer) {
-                self.link_down_since.get_or_insert(cx.now());
-            }
+        if session == Session::Up {
+            return self.on_link_opened(cx, peer);
+        }
+        self.on_link_closed(cx.now(), peer);
+        self.replicas.retain(|replica| *replica != peer);
+        self.on_set_slot_ack(cx, peer, None);
+        if self.conf.master == Some(peer) {
+            self.master_link.disconnect(cx.now());
         }
     }
 

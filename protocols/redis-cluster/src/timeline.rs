@@ -53,7 +53,7 @@ impl SlotTimeline {
                             epoch: conf.slots.epoch(slot),
                             previous_owner,
                             previous_epoch: slots.epoch(slot),
-                            is_failover: server.last_actions.replaced.is_some(),
+                            is_failover: server.last_actions.promoted,
                             knows_of_migration: conf.moves.contains_key(&slot),
                         })
                     }

@@ -23,6 +23,23 @@ fn partitioned_master_loses_acknowledged_writes() {
 }
 
 #[test]
+fn restarted_replica_takes_over_only_without_validity_limit() {
+    let scenario = scenario::<RedisCluster>("replica-alone");
+    scenario.clone().seeds(0..10).holds();
+    let unlimited = scenario.set("config.replica_validity_factor=0");
+    unlimited.seeds(0..3).finds("lost-acknowledged-writes");
+}
+
+#[test]
+fn writes_are_lost_with_disk_of_master_unless_replica_takes_over() {
+    let scenario = scenario::<RedisCluster>("empty-master");
+    scenario.clone().seeds(0..10).holds();
+    let scenario = scenario.set("measures.lost-acknowledged-writes={ max = 2 }");
+    scenario.clone().seeds(0..3).finds("lost-acknowledged-writes");
+    scenario.set("faults.wipe.wipe.down=8s").seeds(0..10).holds();
+}
+
+#[test]
 fn finds_unreplicated_slot_migration() {
     assert_finds_bug::<RedisCluster>("migration-not-replicated", 50, "slots-whole");
 }
