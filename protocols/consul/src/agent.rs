@@ -245,18 +245,19 @@ impl Agent {
         self.start_request(cx, JobStage::Writing, write);
     }
 
-    /// Sends a renewal, and repeats it until one is answered or the TTL has passed (`RenewPeriodic`
-    /// in api/session.go).
+    /// Sends a renewal, and repeats it until one is answered or the last answer is a TTL old
+    /// (`RenewPeriodic` in api/session.go).
     fn renew_session(&mut self, cx: &mut Cx<'_>) {
         let Some(session) = self.session else { return };
-        if !self.has_session(cx.now()) {
+        let deadline = session.since + session.took + self.config.session_ttl;
+        if self.session_ended || cx.now() >= deadline {
             return;
         }
         if self.renewals.unanswered() > 0 {
             self.server += 1;
             // A blocking query would keep waiting at the server that does not respond.
             if self.stage == JobStage::Looking {
-                self.acquire_lock(cx);
+                self.start_request(cx, JobStage::Looking, Operation::Look(Revision(0)));
             }
         }
         cx.set_timer(Timer::Renew, RENEW_RETRY);

@@ -63,7 +63,8 @@ impl Server {
                 &config.raft_config(),
                 boot,
             )
-            .with_batched_compaction(),
+            .with_batched_compaction()
+            .with_votes_after_own_timeout(),
             gossip: squall_swim::Agent::new(&config.gossip, boot),
             caller: Caller::new(boot),
             deadlines: Deadlines::default(),

@@ -224,7 +224,7 @@ impl Worker {
         let lease = Lease(self.session_counter * 100 + cx.id().index() as u64 + 1);
         (self.session, self.session_ended) = (Some(HeldLease::new(lease, since, cx.now())), false);
         self.renewals = Renewals::default();
-        cx.set_timer(Timer::KeepAlive, self.config.lease_ttl() / 3);
+        cx.set_timer(Timer::KeepAlive, Span::ZERO);
         self.acquire_lock(cx);
     }
 
@@ -299,12 +299,12 @@ impl Worker {
         );
     }
 
-    /// Sends a keep-alive, and repeats it until one is answered or the TTL has passed
+    /// Sends a keep-alive, and repeats it until one is answered or the last answer is a TTL old
     /// (`sendKeepAliveLoop` and `deadlineLoop` in client/v3/lease.go).
     fn keep_alive(&mut self, cx: &mut Cx<'_>) {
-        let Some(HeldLease { key: lease, .. }) = self.session else { return };
+        let Some(HeldLease { key: lease, since, took }) = self.session else { return };
         cx.set_timer(Timer::KeepAlive, KEEP_ALIVE_RETRY);
-        if !self.has_session(cx.now()) {
+        if self.session_ended || cx.now() >= since + took + self.config.lease_ttl() {
             // `Lock` keeps waiting without a session, so it must still notice a broken connection.
             return self.send_to_member(cx, Message::Ping);
         }

@@ -173,7 +173,8 @@ impl<S: Service> Replica<S> {
     /// period.
     fn has_recent_leader(&self, now: LocalTime) -> bool {
         let fresh = now.since(self.last_leader_contact) < self.config.election_timeout.low;
-        (self.is_leader() || fresh) && !self.has_bug(Bug::NoPrevoteNoCheckquorum)
+        let is_following = self.votes_after_own_timeout && self.leader.is_some();
+        (self.is_leader() || fresh || is_following) && !self.has_bug(Bug::NoPrevoteNoCheckquorum)
     }
 
     fn may_vote_for(&self, candidate: NodeId, term: Term) -> bool {

@@ -36,6 +36,8 @@ pub struct Replica<S: Service = Store> {
     /// The time of the last message from a leader. Initialised to the boot time, because a message
     /// may have arrived just before a restart.
     pub(super) last_leader_contact: LocalTime,
+    /// Whether a follower withholds its vote until its own election timeout has expired.
+    pub(super) votes_after_own_timeout: bool,
     /// The acknowledgement to send to the leader once the log is durable.
     pub(super) pending_ack: Option<PendingAck>,
     pub(super) commit: Index,
@@ -105,6 +107,7 @@ impl<S: Service> Replica<S> {
             role: Role::Follower,
             leader: None,
             last_leader_contact: LocalTime::default(),
+            votes_after_own_timeout: false,
             pending_ack: None,
             commit: Index::ZERO,
             applied: Index::ZERO,

@@ -47,6 +47,14 @@ impl<S: Service> Server<S> {
         self
     }
 
+    /// Makes a follower withhold its vote until its own election timeout has expired, as
+    /// hashicorp/raft does. A failover then waits for the timeouts of a majority, not the first.
+    #[must_use]
+    pub fn with_votes_after_own_timeout(mut self) -> Server<S> {
+        self.replica.votes_after_own_timeout = true;
+        self
+    }
+
     /// Makes the server take part when its leader calls [`Server::transfer_leadership`].
     #[must_use]
     pub fn with_leadership_transfer(mut self) -> Server<S> {

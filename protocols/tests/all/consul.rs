@@ -1,7 +1,7 @@
 //! Runs the Consul scenarios: the properties hold, a lock without a sequencer allows lost updates,
 //! and every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
 use squall_protocols::consul::Consul;
 
 #[test]
@@ -37,6 +37,58 @@ fn isolating_servers_blocks_locking_and_discovery() {
     let cut = scenario::<Consul>("steady").set(cut).set("checks.sometimes=[]").seed(0);
     cut.clone().set("checks.eventually=[\"lock-is-acquired\"]").finds("lock-is-acquired");
     cut.set("checks.eventually=[\"consumers-know\"]").finds("consumers-know");
+}
+
+#[test]
+fn job_longer_than_ttl_keeps_its_session() {
+    let long = scenario::<Consul>("holder-cut").set("faults=[]").set("config.session_ttl=15s");
+    // The first election then delays the creation of the sessions by most of their TTL.
+    let long = long.set("config.raft_multiplier=5").seeds(0..3);
+    long.clone().set(r#"checks.sometimes=["written"]"#).holds();
+    let long = long.set(r#"checks.sometimes=["declared-dead","session-ended"]"#);
+    assert_eq!(count_runs_reaching(&long, "declared-dead"), 0);
+    assert_eq!(count_runs_reaching(&long, "session-ended"), 0);
+}
+
+#[test]
+fn holder_that_is_cut_off_loses_an_update_without_sequencer() {
+    let cut = scenario::<Consul>("holder-cut").seeds(0..3);
+    assert_eq!(cut.clone().finds("no-lost-update").len(), 3);
+    cut.set("config.sequencer=true").set(r#"checks.sometimes=["refused"]"#).holds();
+}
+
+/// All three agents request the lock at 20 s, so the third gets it at 24 s unless it sleeps.
+#[test]
+fn waiter_takes_released_lock_at_once() {
+    let queue = scenario::<Consul>("steady").set("config.rest=20s").set("config.work=2s");
+    queue.set("scenario.duration=25s").set("scenario.calm=1s").seeds(0..5).holds();
+}
+
+#[test]
+fn blocking_query_is_repeated_after_leader_stops() {
+    let restart = scenario::<Consul>("leader-restart").seeds(0..5);
+    restart.clone().holds();
+    let power_loss = r#"faults=[{at="10s",nodes="leader",crash={down="2s",unsynced="drop"}},
+        {at="20s",nodes="agent3",crash={for_good=true}}]"#;
+    restart.set(power_loss).holds();
+}
+
+#[test]
+fn stopping_agent_leaves_instead_of_failing() {
+    let restart = r#"faults=[{at="10s",nodes="agent1",restart={down="40s"}}]"#;
+    let restart = scenario::<Consul>("leader-restart").set(restart).seeds(0..5);
+    let restart = restart.set("scenario.calm=10s");
+    restart.clone().set(r#"checks.sometimes=["left"]"#).holds();
+    assert_eq!(count_runs_reaching(&restart, "declared-dead"), 0);
+}
+
+/// An agent resumes and renews its session while the leader's invalidation is being committed.
+#[test]
+fn renewal_that_races_with_invalidation_does_not_extend_session() {
+    let pause = r#"faults=[{at="10s..11s",for="3s..4s",nodes="agent",pause={}}]"#;
+    let race = scenario::<Consul>("lock-after-pause").set(pause).set("config.sequencer=true");
+    let race = race.set("network.latency=100ms").set("scenario.duration=25s");
+    race.set(r#"checks.sometimes=["session-ended"]"#).seeds(0..20).holds();
 }
 
 #[test]

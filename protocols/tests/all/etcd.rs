@@ -1,7 +1,8 @@
 //! Runs the etcd scenarios: the properties hold, a lock without guarded writes allows lost updates,
 //! and every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
+use squall::Check;
 use squall_protocols::etcd::Etcd;
 
 #[test]
@@ -54,6 +55,86 @@ fn lock_cannot_be_acquired_without_quorum() {
     let cut = format!(r#"faults=[{{at="2s",for="13s",through_calm=true,{groups}}}]"#);
     let isolated = scenario::<Etcd>("steady").set(&cut).set("checks.always=[]");
     isolated.seed(0).finds("lock-is-acquired");
+}
+
+#[test]
+fn rolling_restart_expires_no_lease() {
+    let restart = scenario::<Etcd>("rolling-restart").seeds(0..10);
+    restart.clone().holds();
+    assert_eq!(count_runs_reaching(&restart, "lease-expired"), 0);
+}
+
+/// A power loss closes no connection, so only a repeated renewal reaches another member in time.
+#[test]
+fn unanswered_renewal_is_repeated() {
+    let crash = r#"faults=[{at="5s..9s",nodes=["etcd1","etcd2"],crash={unsynced="drop"}}]"#;
+    let crash = scenario::<Etcd>("rolling-restart").set(crash).set("cluster.nodes.etcd=5");
+    let crash = crash.set("config.session_ttl=6s").set("config.work=1m");
+    let crash = crash.set("scenario.duration=25s").set(r#"checks.sometimes=["lease-expired"]"#);
+    assert_eq!(count_runs_reaching(&crash.seeds(0..10), "lease-expired"), 0);
+}
+
+/// Runs workers without clients until 700 ms after `fault`, which is less than an election timeout.
+/// The lock must be acquired in the last 400 ms.
+fn lock_soon_after(fault: &str) -> Check {
+    let workers = scenario::<Etcd>("guarded-lock").set("config.election_timeout=1s");
+    let workers = workers.set(&format!(r#"faults=[{{at="5s",{fault}}}]"#));
+    let workers = workers.set("scenario.duration=5700ms").set("scenario.calm=400ms");
+    workers.set("config.work=20ms").set("checks.sometimes=[]").seeds(0..5)
+}
+
+#[test]
+fn stopping_leader_transfers_leadership() {
+    let restart = lock_soon_after(r#"nodes="leader",restart={down="200ms"}"#);
+    restart.clone().holds();
+    restart.set("cluster.nodes.etcd=5").holds();
+    let kill = lock_soon_after(r#"nodes="leader",crash={down="200ms",unsynced="keep"}"#);
+    assert_eq!(kill.finds("lock-is-acquired").len(), 5);
+}
+
+#[test]
+fn stopping_worker_revokes_its_lease() {
+    lock_soon_after(r#"nodes="holder",within="200ms",restart={down="200ms"}"#).holds();
+    let kill = lock_soon_after(r#"nodes="holder",within="200ms",crash={down="200ms"}"#);
+    kill.finds("lock-is-acquired");
+}
+
+/// The grant waits for the first election, which takes most of the TTL.
+#[test]
+fn slowly_granted_lease_is_renewed() {
+    let slow = scenario::<Etcd>("guarded-lock").set("config.election_timeout=1s").set("faults=[]");
+    let slow = slow.set("scenario.duration=6s").set(r#"checks.sometimes=["lease-expired"]"#);
+    assert_eq!(count_runs_reaching(&slow.seeds(0..5), "lease-expired"), 0);
+}
+
+#[test]
+fn job_longer_than_ttl_keeps_its_lease() {
+    let long = scenario::<Etcd>("lock-after-pause").set("faults=[]").set("config.work=7s");
+    let long = long.set("scenario.duration=30s").set("scenario.calm=10s").seeds(0..5);
+    long.clone().set(r#"checks.sometimes=["written"]"#).holds();
+    let long = long.set(r#"checks.sometimes=["lease-expired"]"#);
+    assert_eq!(count_runs_reaching(&long, "lease-expired"), 0);
+}
+
+#[test]
+fn watch_in_minority_moves_only_with_require_leader() {
+    let cut = scenario::<Etcd>("require-leader").seeds(0..5);
+    cut.clone().holds();
+    assert_eq!(cut.set("config.require_leader=false").finds("watchers-catch-up").len(), 5);
+}
+
+/// Each new leader resets the lease to its full TTL.
+#[test]
+fn lease_of_dead_worker_outlasts_its_ttl_while_leaders_change() {
+    let restart = |at: u32| format!(r#"{{at="{at}s",nodes="leader",restart={{down="1s"}}}}"#);
+    let dies = r#"{at="5s",nodes="holder",within="2s",crash={for_good=true}}"#;
+    let run = |faults: &str| {
+        let run = scenario::<Etcd>("guarded-lock").set(&format!("faults=[{faults}]"));
+        let run = run.set("config.session_ttl=10s").set("config.work=1s");
+        run.set("scenario.duration=32s").set("checks.sometimes=[]").seed(0)
+    };
+    run(dies).holds();
+    run(&format!("{dies},{}", [10, 18, 26].map(restart).join(","))).finds("lock-is-acquired");
 }
 
 #[test]

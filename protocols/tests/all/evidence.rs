@@ -57,7 +57,7 @@ const CASES: &[Case] = &[
     ("etcd/compaction", 3, "scenario.calm=1ms", "watchers-catch-up/never", "etcd2 AppendReply"),
     (
         "etcd/lock-after-pause",
-        5,
+        3,
         "checks.always=[] scenario.duration=12s scenario.calm=50ms",
         "lock-is-acquired/never",
         "etcd1 AppendReply",
