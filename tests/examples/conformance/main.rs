@@ -4,7 +4,8 @@
 
 mod harness;
 
-use harness::{Fault, Observation, Record, RecordedFault, Runner, Side, System, compare};
+use harness::comparison::{RecordedFault, compare};
+use harness::{Fault, Observation, Runner, Side, System};
 use std::path::Path;
 use std::process::{Command, ExitCode};
 
@@ -97,7 +98,7 @@ fn record(options: &Options) -> Result<(), String> {
     for &fault in &options.faults {
         let runs = system.observe(Side::Real, fault, options)?;
         println!("{} {fault}: {}", system.name, Observation::median(&runs));
-        let mut record: Record = system.read_record()?;
+        let mut record = system.read_record()?;
         let conditions = system.conditions(fault);
         record.insert(fault, RecordedFault { version: version.to_string(), conditions, runs });
         let text = serde_json::to_string_pretty(&record).expect("a record is valid JSON") + "\n";

@@ -7,6 +7,7 @@
 
 mod allocations;
 mod cli;
+mod conformance;
 mod dependencies;
 mod determinism;
 mod golden;

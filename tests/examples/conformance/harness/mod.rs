@@ -2,7 +2,7 @@
 //!
 //! The example `conformance` and the test module of the same name share this code.
 
-mod comparison;
+pub(crate) mod comparison;
 mod faults;
 mod history;
 mod loss;
@@ -11,7 +11,6 @@ mod operations;
 mod service;
 mod system;
 
-pub(crate) use comparison::{Record, RecordedFault, compare};
 pub(crate) use faults::Fault;
 pub(crate) use observation::Observation;
 pub(crate) use system::{Runner, Side, System};

@@ -91,6 +91,9 @@ impl Settings {
         if self.restart.is_none() != (self.class == Class::Balancer) {
             return Err("`restart` is set exactly if the class is not `balancer`");
         }
+        if self.version.is_empty() {
+            return Err("`version` must be a command");
+        }
         if self.real_seeds.is_some_and(|seeds| seeds.is_multiple_of(2)) {
             return Err("`real_seeds` must be odd");
         }
