@@ -120,7 +120,8 @@ fn job_longer_than_ttl_keeps_its_lease() {
 fn watch_in_minority_moves_only_with_require_leader() {
     let cut = scenario::<Etcd>("require-leader").seeds(0..5);
     cut.clone().holds();
-    assert_eq!(cut.set("config.require_leader=false").finds("watchers-catch-up").len(), 5);
+    let default = cut.set("config.require_leader=false").set("checks.sometimes=[]");
+    assert_eq!(default.finds("watchers-catch-up").len(), 5);
 }
 
 /// Each new leader resets the lease to its full TTL.
