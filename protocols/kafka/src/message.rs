@@ -142,7 +142,7 @@ pub enum Message {
     /// A producer's reply to a client.
     Tell(Reply<Records>),
     /// A broker's heartbeat with its metadata version (`BrokerHeartbeat`). The first heartbeat also
-    /// registers the broker. The version [`Message::WANTS_SHUTDOWN`] requests a controlled shutdown.
+    /// registers the broker. The version [`Message::WANTS_SHUTDOWN`] requests a shutdown.
     Heartbeat(Incarnation, u64),
     /// A leader's request to the controller to change the ISR.
     AlterIsr(AlterIsr),
