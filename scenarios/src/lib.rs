@@ -2,8 +2,11 @@
 //!
 //! A test checks that the catalogue lists every scenario file in this crate.
 
+mod clients;
+
 use squall::Catalogue;
 use squall_protocols::flood::WORKLOADS;
+use std::sync::LazyLock;
 
 macro_rules! scenarios {
     ($list:ident $($(#[$when:meta])? $name:literal)*) => {
@@ -56,6 +59,7 @@ scenarios! {
     "cassandra/deleted-data-returns"
     "cassandra/everything"
     "cassandra/joining"
+    "cassandra/mixed-writes"
     "cassandra/no-read-repair"
     "cassandra/one-reader"
     "cassandra/stale-read"
@@ -64,6 +68,8 @@ scenarios! {
     "consul/bugs/anti-entropy-replaces-warm-node"
     "consul/bugs/session-timer-not-reset-on-new-leader"
     "consul/everything"
+    "consul/holder-cut"
+    "consul/leader-restart"
     "consul/lock-after-pause"
     "consul/steady"
     "etcd/bugs/lock-skips-lease-check"
@@ -73,6 +79,8 @@ scenarios! {
     "etcd/everything"
     "etcd/guarded-lock"
     "etcd/lock-after-pause"
+    "etcd/require-leader"
+    "etcd/rolling-restart"
     "etcd/serializable-reads"
     "etcd/steady"
     "eureka/bugs/renewal-interval-not-told"
@@ -86,10 +94,14 @@ scenarios! {
     "kafka/bugs/commits-before-work"
     "kafka/bugs/truncate-to-high-watermark"
     "kafka/everything"
+    "kafka/first-records"
+    "kafka/follower-dies"
     "kafka/last-replica"
+    "kafka/leader-hangs"
     "kafka/min-insync"
     "kafka/offset-reset"
     "kafka/retries"
+    "kafka/rolling-restart"
     "kafka/slow-consumer"
     "kafka/steady"
     "kafka/unclean-election"
@@ -144,6 +156,8 @@ scenarios! {
     "raft/partition"
     "raft/slow-follower"
     "raft/steady"
+    "redis-cluster/empty-master"
+    "redis-cluster/replica-alone"
     "redis/bugs/old-primary-left-alone"
     "redis/bugs/resync-past-divergence"
     "redis/bugs/stale-replica-promoted"
@@ -194,14 +208,37 @@ scenarios! {
 // These scenarios run real programs, so their results depend on the binaries installed on the host.
 scenarios! {
     PROGRAMS
+    "programs/cassandra-clock-skew"
+    "programs/cassandra-lwt"
+    "programs/cassandra-periodic-commitlog"
+    "programs/cassandra-stale-read"
+    "programs/consul-configured-node-id"
+    "programs/consul-consistent-reads"
+    "programs/consul-empty-node-id"
+    "programs/consul-lock"
+    "programs/consul-lock-fencing"
+    "programs/consul-stale-reads"
     "programs/etcd"
     "programs/etcd-lock"
+    "programs/eureka-no-self-preservation"
+    "programs/eureka-self-preservation"
     "programs/haproxy"
+    "programs/kafka-acks-all"
+    "programs/kafka-acks-one"
     "programs/nginx"
     "programs/own-client"
+    "programs/postgres-2pc-logged"
+    "programs/postgres-2pc-unlogged"
+    "programs/postgres-serializable"
+    "programs/postgres-write-skew"
     "programs/redis"
+    "programs/redis-cluster-failover"
+    "programs/redis-cluster-short-cut"
     "programs/redis-fsync-always"
     "programs/redis-fsync-everysec"
+    "programs/zookeeper-empty-snapshot"
+    "programs/zookeeper-stale-reads"
+    "programs/zookeeper-sync"
 }
 
 /// Returns the built-in protocols and scenarios, except those that run real programs.
@@ -221,9 +258,11 @@ pub fn catalogue() -> Catalogue {
 /// that uses this catalogue must call [`squall_programs::take_part`] first.
 #[must_use]
 pub fn with_programs() -> Catalogue {
+    static TEXTS: LazyLock<Vec<String>> =
+        LazyLock::new(|| PROGRAMS.iter().map(|(_, text)| clients::embed(text)).collect());
     let catalogue = catalogue()
         .with_protocols([squall_programs::subject(), squall_programs::maelstrom::subject()]);
-    PROGRAMS.iter().fold(catalogue, |all, (name, text)| all.scenario(name, text))
+    PROGRAMS.iter().zip(&*TEXTS).fold(catalogue, |all, ((name, _), text)| all.scenario(name, text))
 }
 
 #[cfg(test)]

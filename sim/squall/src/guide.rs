@@ -56,6 +56,7 @@ pages! {
     tasks "tasks" + service
     hosting "hosting"
     programs "programs"
+    servers "servers"
     workloads "workloads"
     linux "linux"
     maelstrom "maelstrom"

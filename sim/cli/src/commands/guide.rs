@@ -53,6 +53,7 @@ const PAGES: &[GuidePage] = pages! {
     "tasks" + service: "nodes as async tasks"
     "hosting": "an existing Rust library as a node"
     "programs": "every scenario key for real programs"
+    "servers": "shipped scenarios for real servers, and how the models compare"
     "workloads": "client programs and the operations that they get"
     "linux": "what a program experiences: crashes, disks, TCP and limits"
     "maelstrom": "programs written for Maelstrom"

@@ -15,7 +15,19 @@ fn restart_waits_for_exit_and_last_message_precedes_close() {
         r#"n1 shutdown: send n2 draining; set t 20ms
            n1 timer t: send n2 bye; exit
            fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
-        expect![[r#""#]],
+        expect![[r#"
+            10 + restart n1 ("deploy")
+            10 n1 timer Shutdown
+            11 n2 session with n1 is up
+            11 n2 gets draining from n1
+            12 n1 session with n2 is up
+            30 n1 timer "t" · halts: shut down
+            30 n1 crashes
+            31 n2 gets bye from n1
+            31 n2 session with n1 is down
+            80 - restart ends: n1 ("deploy")
+            80 n1 restarts
+        "#]],
     );
 }
 
@@ -24,7 +36,14 @@ fn node_that_does_not_exit_is_killed_after_the_timeout() {
     assert_transcript(
         r#"n1 shutdown: note ignored
            fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
-        expect![[r#""#]],
+        expect![[r#"
+            10 + restart n1 ("deploy")
+            10 n1 timer Shutdown · ignored
+            110 n1 timer StopTimeout · halts: killed, because it did not exit in time
+            110 n1 crashes
+            160 - restart ends: n1 ("deploy")
+            160 n1 restarts
+        "#]],
     );
 }
 
@@ -35,7 +54,18 @@ fn killed_process_closes_and_refuses_connections() {
            n2 timer t: send n1 b
            fault { name = "kill", at = "10ms", nodes = "n1", crash = { down = "50ms",
            + unsynced = "keep" } }"#,
-        expect![[r#""#]],
+        expect![[r#"
+            1 n1 session with n2 is up
+            1 n1 gets a from n2
+            2 n2 session with n1 is up
+            10 + crash n1 ("kill")
+            10 n1 crashes
+            11 n2 session with n1 is down
+            20 n2 timer "t"
+            22 n2 session with n1 is down
+            60 - crash ends: n1 ("kill")
+            60 n1 restarts
+        "#]],
     );
 }
 
@@ -46,7 +76,18 @@ fn power_loss_is_silent() {
            n2 timer t: send n1 b
            fault { name = "power", at = "10ms", nodes = "n1", crash = { down = "50ms",
            + unsynced = "drop" } }"#,
-        expect![[r#""#]],
+        expect![[r#"
+            1 n1 session with n2 is up
+            1 n1 gets a from n2
+            2 n2 session with n1 is up
+            10 + crash n1 ("power")
+            10 n1 crashes
+            20 n2 timer "t"
+            60 - crash ends: n1 ("power")
+            60 n1 restarts
+            220 n2 sends 1 to n1 again
+            222 n2 session with n1 is down
+        "#]],
     );
 }
 
@@ -57,13 +98,32 @@ fn close_is_retransmitted_after_a_partition() {
            n1 shutdown: send n2 bye; exit
            fault { name = "cut", at = "5ms", for = "20ms", partition = { isolate = "n1" } }
            fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
-        expect![[r#""#]],
+        expect![[r#"
+            1 n2 session with n1 is up
+            1 n2 gets a from n1
+            2 n1 session with n2 is up
+            5 + partition n1 | n2, n3 ("cut")
+            10 + restart n1 ("deploy")
+            10 n1 timer Shutdown · halts: shut down
+            10 n1 crashes
+            25 - partition ends: n1 | n2, n3 ("cut")
+            60 - restart ends: n1 ("deploy")
+            60 n1 restarts
+            211 n2 gets bye from n1
+            211 n2 session with n1 is down
+        "#]],
     );
 }
 
 #[test]
 fn background_job_blocks_no_handler() {
-    assert_transcript(r#"n1 start: job done 100ms; set renew 30ms"#, expect![[r#""#]]);
+    assert_transcript(
+        r#"n1 start: job done 100ms; set renew 30ms"#,
+        expect![[r#"
+        30 n1 timer "renew"
+        100 n1 timer "done"
+    "#]],
+    );
 }
 
 #[test]
@@ -71,7 +131,16 @@ fn protocol_that_does_not_opt_in_stops_silently() {
     let script = r#"n1 start: send n2 a
         n1 shutdown: note called
         fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#;
-    expect![[r#""#]].assert_eq(&run_over_streams(plan(script, 1)).transcript);
+    expect![[r#"
+        1 n2 session with n1 is up
+        1 n2 gets a from n1
+        2 n1 session with n2 is up
+        10 + restart n1 ("deploy")
+        10 n1 crashes
+        60 - restart ends: n1 ("deploy")
+        60 n1 restarts
+    "#]]
+    .assert_eq(&run_over_streams(plan(script, 1)).transcript);
 }
 
 proptest! {
