@@ -28,8 +28,10 @@ pub(crate) struct Machine {
     id: NodeId,
     state: State,
     clock: Clock,
-    /// Added to both clocks in requests. All monotonic times outside the tracer exclude it.
-    clock_offset: u64,
+    wall_offset: u64,
+    /// Added to the monotonic clock in requests; times outside the tracer exclude it. Only a
+    /// machine that boots in the prelude has one: a node's own clock starts at a random value.
+    monotonic_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
     /// The length of the prelude, in nanoseconds. The wall clock is ahead by as much.
@@ -66,7 +68,8 @@ impl Machine {
             id,
             state: State::NeverBooted,
             clock: Clock::default(),
-            clock_offset: 0,
+            wall_offset: 0,
+            monotonic_offset: 0,
             run_start: 0,
             prelude: 0,
             uptime: Some(INITIAL_UPTIME),
@@ -86,7 +89,7 @@ impl Machine {
     /// Records a boot. The next request must begin with [`Input::Boot`].
     pub(crate) fn boot(&mut self, now: LocalTime, random: &mut Stream) {
         if self.state == State::NeverBooted {
-            self.clock_offset = random.below(MAX_CLOCK_OFFSET);
+            self.wall_offset = random.below(MAX_CLOCK_OFFSET);
             // A spare boots later than the other nodes.
             let elapsed = squall::current().map_or(0, |current| current.time.as_nanos());
             self.run_start = (INITIAL_UPTIME + now.as_nanos()).saturating_sub(elapsed);
@@ -109,7 +112,8 @@ impl Machine {
 
     /// Like [`Machine::boot`], before time 0.
     pub(super) fn boot_in_prelude(&mut self, random: &mut Stream) {
-        self.clock_offset = random.below(MAX_CLOCK_OFFSET);
+        self.wall_offset = random.below(MAX_CLOCK_OFFSET);
+        self.monotonic_offset = self.wall_offset;
         (self.state, self.run_start) = (State::Booted, u64::MAX);
     }
 
@@ -215,14 +219,14 @@ impl Machine {
     fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = Request::default();
         request.node = self.id.index() as u32;
-        request.clock.monotonic = self.clock.monotonic + self.clock_offset;
-        request.clock.wall = self.clock.wall + self.clock_offset;
+        request.clock.monotonic = self.clock.monotonic + self.monotonic_offset;
+        request.clock.wall = self.clock.wall + self.wall_offset;
         request.run_time = self.clock.monotonic.saturating_sub(self.run_start);
         request.disk_full = self.is_disk_full;
         request.paused = paused;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
         let mut response = run.request(&request);
-        response.wake = response.wake.map(|at| at.saturating_sub(self.clock_offset));
+        response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
         response
     }
 
