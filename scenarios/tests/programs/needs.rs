@@ -65,6 +65,7 @@ pub(crate) fn own_installation_is_used_and_repro_follows_it() {
     let own = |path| [("SQUALL_NEEDS_MY_SERVER", path)];
     let (report, _) = squall(&dir, &own("first"), "run it.toml --seed 1", 1);
     assert!(report.contains("my own"), "{report}");
+    squall(&dir, &own("first"), "run it.toml --seed 1 --check-determinism", 1);
     squall(&dir, &own("first"), "shrink it.toml --seed 1 --out repro.json", 0);
     fs::rename(dir.join("first"), dir.join("second")).expect("cannot rename the directory");
     let (report, _) = squall(&dir, &own("second"), "run repro.json", 1);

@@ -78,7 +78,7 @@ impl Need {
     fn install_command(&self, dir: &Path) -> String {
         let dir = format!("'{}'", dir.to_string_lossy().replace('\'', r"'\''"));
         if let Some(package) = &self.debian {
-            return format!("apt-get install --yes {package}");
+            return format!("apt-get install --yes --no-install-recommends {package}");
         }
         if let Some(package) = &self.conda {
             return format!(
@@ -238,7 +238,10 @@ mod tests {
         expand(&mut value, &needs);
         assert_eq!(value["command"], json!([format!("{root}/src/client/a"), "{needs.absent}/b"]));
         assert_eq!(needs["source"].finding("source").remedy, None);
-        assert_eq!(needs["absent"].finding("absent").remedy.unwrap(), "apt-get install --yes x");
+        assert_eq!(
+            needs["absent"].finding("absent").remedy.unwrap(),
+            "apt-get install --yes --no-install-recommends x"
+        );
     }
 
     #[test]

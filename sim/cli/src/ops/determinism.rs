@@ -125,7 +125,7 @@ fn compare_reruns(
             details,
         ));
     }
-    let there = match observe_in_subprocess(plan, None, handler_timeout) {
+    let there = match observe_in_subprocess(executor.subject(), plan, None, handler_timeout) {
         Ok(there) => there,
         Err(WorkerFailure::Stuck(message)) => {
             return Ok(in_process.unwrap_or(DeterminismResult::Stuck(message)));
@@ -159,6 +159,7 @@ fn describe_difference(
     executor.keep_next_run();
     let here = executor.observe(&transcripts.recording_plan(plan, "here"), Some(event))?;
     let there = observe_in_subprocess(
+        executor.subject(),
         &transcripts.recording_plan(plan, "there"),
         Some(event),
         handler_timeout,
@@ -184,6 +185,7 @@ fn format_both_runs(here: &str, there: &str) -> [String; 2] {
 }
 
 fn observe_in_subprocess(
+    subject: &dyn Subject,
     plan: &Plan,
     describe: Option<EventId>,
     handler_timeout: Duration,
@@ -194,9 +196,11 @@ fn observe_in_subprocess(
         .env("TZ", "Pacific/Chatham")
         .env("LC_ALL", "tr_TR.UTF-8")
         .env("LANG", "tr_TR.UTF-8")
-        .env("SQUALL_ELSEWHERE", "x".repeat(4_099))
-        .env_remove("HOME")
-        .current_dir(std::env::temp_dir());
+        .env("SQUALL_ELSEWHERE", "x".repeat(4_099));
+    // Programs inherit neither of these, and squall needs both to find their installation.
+    if !subject.starts_programs() {
+        command.env_remove("HOME").current_dir(std::env::temp_dir());
+    }
     call_worker(&CompareRequest { plan: plan.clone(), describe, handler_timeout }, &mut command)
 }
 
