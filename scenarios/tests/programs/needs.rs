@@ -33,6 +33,9 @@ pub(crate) fn missing_software_is_exit_2_with_the_command_that_doctor_prints() {
     assert!(report.contains(install), "{report}");
     let (_, error) = squall(&dir, &[], "run programs/consul-lock --seed 1", 2);
     assert!(error.contains("consul is not installed") && error.contains(install), "{error}");
+    fs::create_dir_all(&prefix).expect("cannot create the directory");
+    let (report, _) = squall(&dir, &[], "doctor programs/consul-lock", 1);
+    assert!(report.contains(&format!("{} has no bin/consul", prefix.display())), "{report}");
 }
 
 pub(crate) fn patterns_skip_missing_software_and_all_skips_slow_scenarios() {

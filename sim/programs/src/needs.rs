@@ -68,11 +68,13 @@ impl Need {
             let what = format!("{variable} is {}, which has no {}", dir.display(), self.has);
             return Finding::missing(&what, &format!("unset {variable}"));
         }
-        let what = format!(
-            "{name} is not installed (to use your own, set {variable} to the directory with {})",
-            self.has
-        );
-        Finding::missing(&what, &self.install_command(&cache_dir(name)))
+        let (dir, has) = (cache_dir(name), &self.has);
+        let what = if self.debian.is_none() && dir.is_dir() {
+            format!("{name} is not installed, or `has` is wrong: {} has no {has}", dir.display())
+        } else {
+            format!("{name} is not installed (or set {variable} to your own directory with {has})")
+        };
+        Finding::missing(&what, &self.install_command(&dir))
     }
 
     fn install_command(&self, dir: &Path) -> String {
@@ -135,6 +137,12 @@ impl Need {
         };
         if let Some(it) = self.maven.iter().chain(&self.bom).find(|it| !is_artifact(it)) {
             return invalid(format!("expected `GROUP:ARTIFACT:VERSION`, found `{it}`"));
+        }
+        if self.has.starts_with('/') {
+            return invalid(format!(
+                "`has` must be relative to the directory, found `{}`",
+                self.has
+            ));
         }
         let is_pattern = |it: &str| !it.is_empty() && glob::Pattern::new(it).is_ok();
         match self.dir.iter().chain([&self.has]).find(|it| !is_pattern(it)) {
@@ -262,6 +270,7 @@ mod tests {
             (json!({ "has": "a", "maven": ["a:b:1'"] }), "GROUP:ARTIFACT:VERSION"),
             (json!({ "has": "a", "conda": "a", "dir": "/a" }), "only to `debian`"),
             (json!({ "has": "a", "conda": "a", "bom": "a:b:1" }), "only to `maven`"),
+            (json!({ "has": "/usr/bin/a", "debian": "a" }), "must be relative"),
             (json!({ "has": "", "conda": "a" }), "expected a path"),
         ] {
             let message = validate(&needs(json!({ "a": need })), &Value::Null).unwrap_err().message;

@@ -76,7 +76,7 @@ impl Core {
     /// Emits a node's start event. Returns the boot parameters and the event id.
     fn begin_boot(&mut self, node: usize) -> (Boot, EventId) {
         let state = &mut self.nodes[node];
-        state.booting = false;
+        (state.booting, state.is_restarting) = (false, false);
         state.env.session_peers.clear();
         state.update_fast_path();
         let (id, restarts, cause) = (state.env.id, state.boots, state.booted_by);

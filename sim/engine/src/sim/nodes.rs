@@ -95,6 +95,8 @@ pub(super) struct NodeState {
     pub(super) machine_entry: Option<u64>,
     /// The fault that waits for the node to shut down, and the alarm that notifies it.
     pub(super) stopping_for: Option<(u32, u32)>,
+    /// Whether the node was asked to shut down, and has not booted since.
+    pub(super) is_restarting: bool,
     /// Whether the machine has kept its power since the process last stopped.
     pub(super) refuses_connections: bool,
     pub(super) power_losses: u32,
@@ -131,6 +133,7 @@ impl NodeState {
             deferred_entry: 0,
             machine_entry: None,
             stopping_for: None,
+            is_restarting: false,
             refuses_connections: false,
             power_losses: 0,
             current_event: EventId::BEGINNING,

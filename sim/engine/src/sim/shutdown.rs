@@ -24,7 +24,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             return false;
         }
         if let Some(processes) = P::PROCESSES {
-            state.stopping_for = Some(waiter);
+            (state.stopping_for, state.is_restarting) = (Some(waiter), true);
             self.host.request_stop(id);
             self.arm_timer(id.index(), (processes.wake_timer)(), Span::ZERO, cause);
             return true;

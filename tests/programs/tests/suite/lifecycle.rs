@@ -8,6 +8,7 @@ use std::sync::LazyLock;
 tests![
     restart_lets_program_handle_sigterm,
     restart_kills_program_after_stop_timeout,
+    run_waits_for_a_restart_that_outlasts_it,
     restart_applies_changed_files,
     spares_join_in_any_order,
     readiness_limit_is_configurable,
@@ -40,6 +41,13 @@ fn restart_kills_program_after_stop_timeout() {
     let probe = Probe { program: "stop_timeout = '1500ms'", ..RESTART };
     let expected = ["started", "SIGTERM", "stopping", "started"];
     assert_eq!(run("stop-timeout", probe, "slow-stop").lines("n1"), expected);
+}
+
+fn run_waits_for_a_restart_that_outlasts_it() {
+    let program = "stop_timeout = '5m'\nready = { prints = 'ready' }";
+    let script = "trap '' TERM; echo started; sleep 1; echo ready; sleep 999";
+    let run = Probe { program, ..RESTART }.run("lifecycle-late-restart", &["sh", "-c", script]);
+    assert_eq!(run.lines("n1"), ["started", "ready", "started", "ready"]);
 }
 
 fn restart_applies_changed_files() {

@@ -51,11 +51,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     fn is_starting(&self, node: NodeId) -> bool {
         let Some(processes) = P::PROCESSES else { return false };
         let state = &self.core.nodes[node.index()];
+        if state.is_restarting {
+            // Its shutdown has outlasted the fault. It boots again unless something keeps it down.
+            return state.joined && !state.lost && state.held_by.is_empty();
+        }
         state.up && (state.booting || self.host.node(node).is_some_and(processes.is_starting))
     }
 
     fn boot_number(&self, node: NodeId) -> u32 {
         let state = &self.core.nodes[node.index()];
-        state.boots + u32::from(state.booting)
+        state.boots + u32::from(state.booting || state.is_restarting)
     }
 }
