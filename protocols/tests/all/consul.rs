@@ -11,7 +11,7 @@ fn properties_hold_without_faults() {
 
 #[test]
 fn properties_hold_under_all_faults() {
-    scenario::<Consul>("everything").seeds(0..10).holds();
+    scenario::<Consul>("everything").seeds(0..30).holds();
 }
 
 #[test]

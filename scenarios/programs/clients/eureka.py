@@ -91,7 +91,7 @@ def run_instance(name: str, registries: list[str]) -> None:
         "leaseInfo": {"renewalIntervalInSecs": RENEWAL_INTERVAL, "durationInSecs": LEASE_DURATION},
         "lastDirtyTimestamp": version,
     }
-    renewal = f"{APPLICATION}/{name}?status=UP&lastDirtyTimestamp={version}"
+    renewal = f"{APPLICATION}/{instance['instanceId']}?status=UP&lastDirtyTimestamp={version}"
     while True:
         response = cluster.request("PUT", renewal)
         if response and response[0] == 404:
