@@ -208,7 +208,7 @@ pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetti
     }
 }
 
-/// Replaces `{needs.NAME}` in all strings of `value` by the directory, if the software is installed.
+/// Replaces `{needs.NAME}` in all strings of `value`, if the software is installed.
 pub(crate) fn expand(value: &mut Value, needs: &Needs) {
     for (name, need) in needs {
         if let Some(dir) = need.locate(name) {

@@ -192,7 +192,7 @@ const TABLES: Expect = expect![[r#"
     faults.wipe: backup down
     limits: check effects events in_flight inbox
     measures: after by max min p50 p90 p99 p99.9 report within
-    network: bandwidth corruption duplication latency links loss priorities reordering stream zones
+    network: bandwidth corruption duplication in_flight latency links loss priorities reordering stream zones
     network.bandwidth: queue rate
     network.latency: constant exponential log_normal uniform
     network.latency.log_normal: median p99
