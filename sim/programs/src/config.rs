@@ -14,7 +14,8 @@ use serde::{Deserialize, Serialize};
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::units::{Bytes, NonZeroSpan};
-use squall::prelude::{ConfigError, Span};
+use squall::prelude::{ConfigError, Ratio, Span};
+use squall_tracer::ipc;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::path::Path;
@@ -175,7 +176,7 @@ pub struct Program {
     pub limits: Limits,
 }
 
-/// The resources that a node may use.
+/// The resources that a node may use, and how often its threads lose their CPU.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
@@ -189,6 +190,21 @@ pub struct Limits {
     /// The number of processes and threads. Default: 4096.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub processes: Option<NonZeroU32>,
+    /// The number of CPUs that programs see, at most 64. Threads still run one at a time.
+    /// Default: 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub cpus: Option<NonZeroU32>,
+    /// The probability that the other runnable threads run first, before a syscall and again after
+    /// it. Default: 0%.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preempt: Option<Ratio>,
+    /// The probability that a thread stalls while the others continue, before a syscall and again
+    /// after it. Default: 0%.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall: Option<Ratio>,
+    /// The longest stall. Default: 2ms.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_stall: Option<NonZeroSpan>,
 }
 
 /// When a program is ready: it listens on a port, prints a text, or passes a probe.
@@ -348,6 +364,13 @@ impl Program {
         }
         if let Some(path) = self.copy.keys().find(|path| self.files.contains_key(*path)) {
             return Err(format!("`{path}` is in both `files` and `copy` of `{kind}`"));
+        }
+        let most = ipc::Limits::MAX_CPUS;
+        if self.limits.cpus.is_some_and(|cpus| cpus.get() > most) {
+            return Err(format!("`limits.cpus` of `{kind}` must be at most {most}"));
+        }
+        if self.limits.max_stall.is_some() && self.limits.stall.is_none() {
+            return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
         }
         let problem = self.ready.as_ref().and_then(Ready::find_problem);
         problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))

@@ -21,6 +21,7 @@ mod needs;
 mod placeholders;
 mod preview;
 mod process;
+mod race_reports;
 mod role_names;
 mod server;
 mod subject;

@@ -1,9 +1,14 @@
-//! The property `logs`: no program prints a line with a text from its `fail_on`.
+//! The property `logs`: no program prints a line with a text from its `fail_on`, or a report of
+//! Go's race detector.
 
 use crate::assertions::{FirstFailure, is_property};
 use crate::preview;
+use crate::race_reports::{RaceReports, Report};
 use squall::engine::run::Outcome;
+use squall::engine::scenario::Roster;
 use squall::prelude::*;
+use squall_tracer::ipc::Output;
+use std::cell::RefCell;
 use std::rc::Rc;
 
 const PROPERTY: &str = "logs";
@@ -12,6 +17,7 @@ const MAX_QUOTED_CHARS: usize = 400;
 #[derive(Default)]
 pub(crate) struct LogPatterns {
     failure: FirstFailure,
+    races: RefCell<RaceReports>,
 }
 
 impl LogPatterns {
@@ -19,7 +25,7 @@ impl LogPatterns {
         self: Rc<Self>,
         properties: Properties<P>,
     ) -> Properties<P> {
-        let about = "no program prints a line with a text from its `fail_on`";
+        let about = "no program reports a data race, or prints a text from its `fail_on`";
         properties.always(PROPERTY, about, move |_, _| self.failure.check())
     }
 
@@ -32,8 +38,32 @@ impl LogPatterns {
         }
     }
 
+    /// Collects race reports from the output of any command, even one whose lines are not logged.
+    pub(crate) fn read_output(&self, node: NodeId, output: &[Output]) {
+        self.races.borrow_mut().read(node, output);
+    }
+
+    /// Fails the property if the node has completed a race report. Its lines must be logged first.
+    pub(crate) fn check_races(&self, node: NodeId, name: &str) {
+        let races = self.races.borrow();
+        if let Some(report) = races.iter().find(|it| it.node == node && it.is_complete()) {
+            self.record_race(report, name);
+        }
+    }
+
+    fn record_race(&self, report: &Report, name: &str) {
+        if !self.failure.is_recorded() {
+            let failure = PropertyFailure::new("data-race", report.message(name));
+            self.failure.record(&report.cause(), failure);
+        }
+    }
+
     /// Adds the cause of a violation to the outcome, or omits the property if it is not used.
-    pub(crate) fn complete(&self, outcome: &mut Outcome, has_patterns: bool) {
+    pub(crate) fn complete(&self, outcome: &mut Outcome, has_patterns: bool, roster: &Roster) {
+        // A crash or the end of the run may have cut a report short.
+        if let Some(report) = self.races.borrow().iter().next() {
+            self.record_race(report, &roster.name(report.node));
+        }
         self.failure.complete(PROPERTY, outcome);
         if !has_patterns && !self.failure.is_recorded() {
             outcome.standings.retain(|status| !is_property(status, PROPERTY));

@@ -55,12 +55,31 @@ pub struct Limits {
     pub disk: u64,
     /// Processes and threads.
     pub processes: u32,
+    /// The CPUs that programs see, from 1 to [`Limits::MAX_CPUS`].
+    pub cpus: u32,
+}
+
+impl Limits {
+    /// The most CPUs that a node can have.
+    pub const MAX_CPUS: u32 = 64;
 }
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { memory: 8_000_000_000, disk: 8_000_000_000, processes: 4096 }
+        Limits { memory: 8_000_000_000, disk: 8_000_000_000, processes: 4096, cpus: 1 }
     }
+}
+
+/// How often a thread is delayed before a trapped syscall, and again after it. Default: never.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Preemption {
+    /// The probability that the other runnable threads run first, in parts per million.
+    pub preempt_ppm: u32,
+    /// The probability that the thread stalls, in parts per million.
+    pub stall_ppm: u32,
+    /// The longest stall, in nanoseconds.
+    pub max_stall: u64,
 }
 
 /// The readings of a node's clocks, in nanoseconds.
@@ -163,6 +182,8 @@ pub struct Boot {
     pub referenced: Vec<String>,
     /// The resources that the node may use.
     pub limits: Limits,
+    /// How often its threads are preempted or stalled.
+    pub preemption: Preemption,
 }
 
 impl Boot {
@@ -170,8 +191,8 @@ impl Boot {
     #[must_use]
     pub fn new(name: String, address: Ipv4Addr, seed: u64) -> Boot {
         let (files, executables, referenced) = Default::default();
-        let limits = Limits::default();
-        Boot { name, address, seed, files, executables, user: None, referenced, limits }
+        let (limits, preemption) = Default::default();
+        Boot { name, address, seed, files, executables, user: None, referenced, limits, preemption }
     }
 }
 

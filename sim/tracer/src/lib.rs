@@ -28,6 +28,7 @@
 )]
 
 mod client;
+mod cpus;
 mod disk;
 mod error;
 pub mod ipc;

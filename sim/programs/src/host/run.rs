@@ -149,6 +149,7 @@ impl Run {
         if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
             self.abort(&error);
         }
+        self.log_patterns.read_output(node, &response.output);
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
         }

@@ -6,11 +6,13 @@ use crate::host::Run;
 use crate::{copy, placeholders};
 use squall::engine::scenario::Roster;
 use squall::engine::units::Bytes;
-use squall::prelude::NodeId;
+use squall::prelude::{NodeId, Ratio, Span};
 use squall_tracer::ipc::{Boot, Command};
 use std::num::NonZeroU32;
 use std::path::Path;
 use std::{fs, io};
+
+const DEFAULT_MAX_STALL: Span = Span::millis(2);
 
 /// Returns a command that has the environment of `program`.
 pub(super) fn command(
@@ -46,6 +48,12 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     limits.memory = program.limits.memory.map_or(limits.memory, Bytes::count);
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);
     limits.processes = program.limits.processes.map_or(limits.processes, NonZeroU32::get);
+    limits.cpus = program.limits.cpus.map_or(limits.cpus, NonZeroU32::get);
+    let preemption = &mut boot.preemption;
+    preemption.preempt_ppm = program.limits.preempt.map_or(0, Ratio::as_ppm);
+    preemption.stall_ppm = program.limits.stall.map_or(0, Ratio::as_ppm);
+    preemption.max_stall =
+        program.limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from).as_nanos();
     boot
 }
 

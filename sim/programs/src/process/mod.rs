@@ -240,6 +240,7 @@ impl Process {
             }
         }
         self.report_events(cx);
+        self.run.log_patterns.check_races(self.id, &self.name);
     }
 
     /// Marks a program as ready whose protocol has its own readiness condition.

@@ -135,7 +135,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         }
         run.assertions.complete(&plan, outcome);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
-        run.log_patterns.complete(outcome, has_patterns);
+        run.log_patterns.complete(outcome, has_patterns, &run.roster);
         omit_unused_properties(&plan, &programs, outcome);
         if let Ending::Violated(violation) = &outcome.ending {
             // All Rust code in this run is squall's, even if the panic is located in a library.

@@ -1,6 +1,7 @@
 //! Calls the handler of a trapped syscall, and carries out what it decides.
 
 use super::Node;
+use super::preemption::Delay;
 use super::process::{Suspension, Tid};
 use super::run::Turn;
 use super::scheduler::{Deadline, Interruption, Polling, ShortWaits, Wait, WaitKey};
@@ -62,7 +63,7 @@ impl Node {
         (thread.call, thread.last_syscall) = (Some(call), call.number);
         let restarted = thread.restart.take().filter(|(interrupted, _)| *interrupted == call);
         thread.progress.deadline = restarted.and_then(|(_, deadline)| deadline);
-        if self.preempt(tid) {
+        if self.preempt(tid) || self.inject_delay(tid) == Flow::EndTurn {
             return Ok(Flow::EndTurn);
         }
         self.handle_syscall(tid, turn)
@@ -86,8 +87,28 @@ impl Node {
         preempts
     }
 
+    /// Preempts or stalls the running thread, if the node's settings and the seed say so.
+    pub(super) fn inject_delay(&mut self, tid: Tid) -> Flow {
+        match self.preemptor.draw() {
+            None => return Flow::Continue,
+            Some(Delay::Preempt) => {
+                self.log(tid, format_args!("--- preempted ---"));
+                self.poll_kernel();
+                self.scheduler.enqueue(tid);
+            }
+            Some(Delay::Stall(nanos)) => {
+                self.log(tid, format_args!("--- stalled for {nanos} ns ---"));
+                if self.threads[&tid].call.is_some_and(occupies_go_processor) {
+                    self.scheduler.wake(WaitKey::Blocking(self.threads[&tid].pid));
+                }
+                self.sleep(tid, nanos, Wait::new(Interruption::Never));
+            }
+        }
+        Flow::EndTurn
+    }
+
     fn sleep(&mut self, tid: Tid, nanos: u64, wait: Wait) {
-        let deadline = Deadline::Monotonic(self.clock.monotonic + nanos);
+        let deadline = Deadline::Monotonic(self.clock.monotonic).later_by(nanos);
         self.scheduler.block(tid, wait.until(Some(deadline)));
     }
 
@@ -110,7 +131,11 @@ impl Node {
             Err(failure) => return Err(failure),
         };
         match action {
-            Action::Return(result) => self.finish(tid, result),
+            Action::Return(result) => {
+                self.finish(tid, result)?;
+                turn.was_active = true;
+                Ok(self.inject_delay(tid))
+            }
             Action::PassThrough if self.threads[&tid].tracee.is_at_entry() => Ok(Flow::Continue),
             Action::PassThrough => {
                 let result = self.thread_mut(tid).tracee.execute_raw(call)?;
@@ -119,7 +144,7 @@ impl Node {
             Action::Block(wait) => self.block(tid, call, progress, wait),
             Action::Polled { result, polls } => {
                 self.finish(tid, result)?;
-                self.count_polls(tid, polls, false, turn)
+                self.count_polls(tid, polls, self.cpus().count() > 1, turn)
             }
             Action::Yield => {
                 self.finish(tid, 0)?;
@@ -209,7 +234,7 @@ impl Node {
     }
 
     /// Lets a thread that polls in vain continue, yield, or sleep until something happens.
-    fn count_polls(
+    pub(super) fn count_polls(
         &mut self,
         tid: Tid,
         polls: u32,

@@ -2,10 +2,12 @@
 
 use super::Node;
 use super::dispatch::Flow;
+use super::go_sweeper;
 use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status};
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
 use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID};
+use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
 use crate::ptrace::{Failure, Ptr, Tracee, reap};
@@ -24,9 +26,9 @@ impl Node {
         id.map(|id| Tid(*id)).during("read the id of a thread")
     }
 
-    fn add_thread(&mut self, tid: Tid, pid: Tid, tracee: Tracee) {
+    fn add_thread(&mut self, tid: Tid, pid: Tid, tracee: Tracee, affinity: CpuSet) {
         self.process_mut(pid).threads.insert(tid);
-        self.threads.insert(tid, Thread::new(tracee, pid));
+        self.threads.insert(tid, Thread::new(tracee, pid, affinity));
         self.scheduler.enqueue(tid);
     }
 
@@ -34,7 +36,7 @@ impl Node {
     pub(super) fn add_first_process(&mut self, host_pid: i32, job: JobId) -> Result<Tid, Error> {
         let (pid, space) = (self.read_tid(host_pid)?, self.new_address_space());
         self.processes.insert(pid, Process::new(host_pid, job, space, self.clock.monotonic)?);
-        self.add_thread(pid, pid, Tracee::new(host_pid));
+        self.add_thread(pid, pid, Tracee::new(host_pid), self.cpus());
         match self.prepare_program(pid) {
             Ok(()) => Ok(pid),
             Err(Failure::Fatal(error)) => Err(error),
@@ -42,26 +44,28 @@ impl Node {
         }
     }
 
-    /// Adds the thread or process that `tid` has just created. It runs after its creator.
+    /// Adds the thread or process that `tid` has just created. Its creator runs first, unless
+    /// that is preempted or stalled.
     pub(super) fn add_child(&mut self, tid: Tid, is_vfork: bool) -> Result<Flow, Failure> {
-        let Thread { ref tracee, pid, clone_flags, .. } = self.threads[&tid];
+        let Thread { ref tracee, pid, clone_flags, affinity, .. } = self.threads[&tid];
         let tracee = Tracee::new(tracee.event_message()? as i32);
         tracee.wait()?;
         let child = self.read_tid(tracee.host_tid)?;
         let has = |flag: i32| clone_flags & flag as u64 != 0;
         if has(libc::CLONE_THREAD) {
-            self.add_thread(child, pid, tracee);
-            return Ok(Flow::Continue);
+            self.add_thread(child, pid, tracee, affinity);
+            return Ok(self.inject_delay(tid));
         }
         self.shares_descriptor_tables |= has(libc::CLONE_FILES);
-        let Process { job, address_space, .. } = self.processes[&pid];
+        let Process { job, address_space, sweeper_trap, .. } = self.processes[&pid];
         let space = if has(libc::CLONE_VM) { address_space } else { self.new_address_space() };
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
+        process.sweeper_trap = sweeper_trap;
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);
-        self.add_thread(child, child, tracee);
+        self.add_thread(child, child, tracee, affinity);
         if !is_vfork {
-            return Ok(Flow::Continue);
+            return Ok(self.inject_delay(tid));
         }
         self.thread_mut(tid).suspension = Some(Suspension::Vfork);
         Ok(Flow::EndTurn)
@@ -81,6 +85,7 @@ impl Node {
     pub(super) fn handle_exec(&mut self, tid: Tid) -> Result<Tid, Failure> {
         self.log_outcome(tid, 0);
         let (pid, space) = (self.threads[&tid].pid, self.new_address_space());
+        let affinity = self.affinity(tid);
         for old in std::mem::take(&mut self.process_mut(pid).threads) {
             self.remove_thread(old);
         }
@@ -89,7 +94,8 @@ impl Node {
         process.threads.insert(pid);
         process.address_space = space;
         let tracee = Tracee::new(process.host_pid);
-        self.threads.insert(pid, Thread::new(tracee, pid));
+        self.threads.insert(pid, Thread::new(tracee, pid, affinity));
+        self.publish_cpu(pid);
         self.timers.0.retain(|key, _| !matches!(key, TimerKey::Posix(owner, _) if *owner == pid));
         self.note_closed_descriptors();
         self.release_vfork_parent(pid);
@@ -100,6 +106,7 @@ impl Node {
     /// Replaces a new program's sources of time and randomness.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
+        let (overlaps, mut sweeper_trap) = (self.overlaps_threads(), None);
         self.thread_mut(pid).tracee.before_first_instruction(|tracee, registers| {
             if !registers.is_64_bit() {
                 let reason = "only 64-bit programs are supported";
@@ -109,6 +116,9 @@ impl Node {
                 tracee.write_array(Ptr::new(address), &random)?;
             }
             tracee.execute_raw(TRAP_CPUID)?;
+            if overlaps && let Some(entry) = auxiliary_value(tracee, registers, libc::AT_ENTRY)? {
+                sweeper_trap = go_sweeper::set_trap(tracee, entry)?;
+            }
             let Some(vdso) = auxiliary_value(tracee, registers, libc::AT_SYSINFO_EHDR)? else {
                 return Ok(());
             };
@@ -121,7 +131,9 @@ impl Node {
                 tracee.write_code(address, &code)?;
             }
             Ok(())
-        })
+        })?;
+        self.process_mut(pid).sweeper_trap = sweeper_trap;
+        Ok(())
     }
 
     /// Lets the kernel execute a syscall that ends a thread or its process.

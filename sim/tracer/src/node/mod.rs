@@ -3,8 +3,10 @@
 mod descriptors;
 mod dispatch;
 mod epoll;
+mod go_sweeper;
 mod jobs;
 mod lifecycle;
+mod preemption;
 mod process;
 mod run;
 mod scheduler;
@@ -24,8 +26,9 @@ pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
 pub(crate) use watch::{Token, poll_now};
 
 use crate::arch::{ClockPage, Vdso};
+use crate::cpus::CpuSet;
 use crate::error::Error;
-use crate::ipc::{Boot, Clock, Input, JobId, Request, Response, Settings, Warning};
+use crate::ipc::{Boot, Clock, Input, JobId, Preemption, Request, Response, Settings, Warning};
 use crate::net::Stack;
 use crate::ptrace::interrupts;
 use crate::random::Random;
@@ -75,6 +78,7 @@ pub(crate) struct Node {
     pub(crate) processes: BTreeMap<Tid, process::Process>,
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
+    preemptor: preemption::Preemptor,
     pub(crate) descriptions: descriptors::Descriptions,
     pub(crate) timers: timers::Timers,
     pub(crate) watch: watch::Watch,
@@ -123,6 +127,7 @@ impl Node {
             processes: BTreeMap::new(),
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
+            preemptor: preemption::Preemptor::new(boot),
             descriptions: descriptors::Descriptions::default(),
             timers: timers::Timers::default(),
             watch: watch::Watch::new()?,
@@ -214,6 +219,7 @@ impl Node {
         self.set_disk_full(false)?;
         let shared = self.shared.clone();
         self.random = Random::new(boot.seed);
+        self.preemptor = preemption::Preemptor::new(&boot);
         if !std::mem::replace(&mut self.has_power, true) {
             self.boot_id = [self.random.next(), self.random.next()];
             self.network = Stack::new(boot.address, shared.settings.tcp, self.random.next());
@@ -252,6 +258,33 @@ impl Node {
     pub(crate) fn warn(&mut self, warning: Warning) {
         if self.warnings.insert(warning.clone()) {
             self.response.warnings.push(warning);
+        }
+    }
+
+    pub(crate) fn cpus(&self) -> CpuSet {
+        CpuSet::all(&self.boot.limits)
+    }
+
+    /// Returns true if the node has several CPUs, preemption or stalls. A thread is then likely to
+    /// spin while the one that it waits for is not running.
+    fn overlaps_threads(&self) -> bool {
+        let Preemption { preempt_ppm, stall_ppm, .. } = self.boot.preemption;
+        self.boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0
+    }
+
+    /// Returns the CPUs that a thread may run on. Init and zombies may run on all.
+    pub(crate) fn affinity(&self, tid: Tid) -> CpuSet {
+        self.threads.get(&tid).map_or_else(|| self.cpus(), |thread| thread.affinity)
+    }
+
+    pub(crate) fn cpu_of(&self, tid: Tid) -> u32 {
+        self.affinity(tid).place(tid.0)
+    }
+
+    /// Makes the vDSO's `getcpu` answer for this thread.
+    pub(crate) fn publish_cpu(&self, running: Tid) {
+        if let Some(page) = &self.clock_page {
+            page.set_cpu(self.cpu_of(running));
         }
     }
 

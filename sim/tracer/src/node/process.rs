@@ -3,6 +3,7 @@
 use super::descriptors::File;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use crate::arch::Call;
+use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
 use crate::ptrace::Tracee;
@@ -45,6 +46,7 @@ pub(crate) struct Thread {
     /// Whether a signal may be pending that interrupts its syscall.
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
+    pub(crate) affinity: CpuSet,
     pub(super) polling: Polling,
     pub(super) short_waits: ShortWaits,
     /// Whether it has been put to sleep for making too many syscalls, and has not blocked since.
@@ -58,7 +60,7 @@ pub(crate) struct Thread {
 }
 
 impl Thread {
-    pub(super) fn new(tracee: Tracee, pid: Tid) -> Thread {
+    pub(super) fn new(tracee: Tracee, pid: Tid, affinity: CpuSet) -> Thread {
         Thread {
             tracee,
             pid,
@@ -67,6 +69,7 @@ impl Thread {
             restart: None,
             signalled: false,
             suspension: None,
+            affinity,
             polling: Polling::default(),
             short_waits: ShortWaits::default(),
             is_overworked: false,
@@ -96,6 +99,8 @@ pub(crate) struct Process {
     /// The thread that waits for this process to execute a program or to end.
     pub(super) vfork_parent: Option<Tid>,
     pub(crate) next_timer_id: i32,
+    /// The address of the trap that [`super::go_sweeper`] has set in its code.
+    pub(super) sweeper_trap: Option<u64>,
 }
 
 impl Process {
@@ -118,6 +123,7 @@ impl Process {
             stopped: false,
             vfork_parent: None,
             next_timer_id: 0,
+            sweeper_trap: None,
         })
     }
 

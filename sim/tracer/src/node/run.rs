@@ -2,6 +2,7 @@
 
 use super::Node;
 use super::dispatch::Flow;
+use super::go_sweeper;
 use super::process::Tid;
 use super::scheduler::WaitKey;
 use super::signals::Dispositions;
@@ -50,8 +51,11 @@ impl Node {
         self.watch.remove(wait);
         let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
         interrupts::set_last_syscall(self.threads[&tid].last_syscall);
+        self.publish_cpu(tid);
+        let polling = self.threads[&tid].polling;
         if let Some(page) = &self.clock_page
-            && self.threads[&tid].polling.is_endless(self.clock.monotonic)
+            && (polling.is_endless(self.clock.monotonic)
+                || polling.has_slept() && self.overlaps_threads())
         {
             page.reduce_budget();
         }
@@ -101,10 +105,7 @@ impl Node {
                     turn.has_seen_signals = true;
                     Flow::Continue
                 }
-                Stop::Signal(signal) => {
-                    self.handle_signal_stop(tid, signal, turn)?;
-                    Flow::Continue
-                }
+                Stop::Signal(signal) => self.handle_signal_stop(tid, signal, turn)?,
                 Stop::Exited(status) => return Err(Failure::Gone(Some(status))),
             };
             if flow == Flow::EndTurn {
@@ -146,26 +147,32 @@ impl Node {
         tid: Tid,
         signal: i32,
         turn: &mut Turn,
-    ) -> Result<(), Failure> {
+    ) -> Result<Flow, Failure> {
         let tracee = &self.threads[&tid].tracee;
         if signal == libc::SIGSEGV && tracee.signal_info()?.code == libc::SI_KERNEL {
             let registers = tracee.registers()?;
             let address = Address::new(registers.instruction_pointer());
+            if self.processes[&self.threads[&tid].pid].sweeper_trap == Some(address.raw()) {
+                go_sweeper::step_over_trap(tracee)?;
+                return self.count_polls(tid, 1, true, turn);
+            }
             let code = tracee.read_array(address, 3).unwrap_or_default();
             if let Some(instruction) = Instruction::decode(&code) {
                 let cache = &mut self.shared.cpuid.borrow_mut();
-                return tracee.set_registers(&instruction.emulate(
+                tracee.set_registers(&instruction.emulate(
                     registers,
                     self.clock.monotonic,
+                    self.cpu_of(tid),
                     cache,
-                ));
+                ))?;
+                return Ok(Flow::Continue);
             }
         }
         let info = self.correct_signal(self.threads[&tid].pid, tracee.signal_info()?);
         tracee.set_signal_info(&info)?;
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
         (turn.signal, turn.has_seen_signals) = (signal, true);
-        Ok(())
+        Ok(Flow::Continue)
     }
 
     /// Stops the run if it was cancelled, or if the node uses too much of the host's memory.

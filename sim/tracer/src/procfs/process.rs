@@ -1,6 +1,7 @@
 //! The files of `/proc` that describe a process or a thread.
 
 use super::{Contents, TICK, maps, mounts};
+use crate::cpus::CpuSet;
 use crate::node::{Node, Suspension, Tid};
 use procfs_core::FromRead;
 use procfs_core::process::{Stat, StatM};
@@ -103,8 +104,9 @@ fn stat(node: &mut Node, real: &str) -> Option<String> {
     Some(format!(
         "{pid} ({comm}) {state} {ppid} {pgrp} {session} {tty_nr} {tpgid} 0 0 0 0 0 {user_time} \
          0 0 0 20 0 {num_threads} 0 {start_time} {size} {resident} {unlimited} {code} 0 0 {signal} \
-         {blocked} {sigignore} {sigcatch} 0 0 0 {exit_signal} 0 0 0 0 0 0 {data} {strings} \
+         {blocked} {sigignore} {sigcatch} 0 0 0 {exit_signal} {cpu} 0 0 0 0 0 {data} {strings} \
          {exit_code}\n",
+        cpu = node.cpu_of(Tid(*pid)),
         unlimited = u64::MAX,
         exit_signal = stat.exit_signal?,
     ))
@@ -117,7 +119,13 @@ fn statm(real: &str) -> Option<String> {
 
 fn status(node: &mut Node, real: &str) -> Option<String> {
     let tid = number(real, "Pid")? as i32;
-    Some(rewrite_status(real, state_of_any(node, tid), tid == 1))
+    Some(rewrite_status(
+        real,
+        state_of_any(node, tid),
+        tid == 1,
+        node.affinity(Tid(tid)),
+        node.cpus(),
+    ))
 }
 
 /// The number in the line of a status file that has this key.
@@ -127,7 +135,13 @@ fn number(status: &str, key: &str) -> Option<u64> {
 }
 
 /// Lines with unknown keys are dropped, since a newer kernel may add counters.
-fn rewrite_status(real: &str, state: char, is_init: bool) -> String {
+fn rewrite_status(
+    real: &str,
+    state: char,
+    is_init: bool,
+    affinity: CpuSet,
+    cpus: CpuSet,
+) -> String {
     let size = if is_init { INIT_KIB } else { number(real, "VmSize").unwrap_or(0) };
     let kib = |value: u64| format!("{value:8} kB");
     let mut text = String::new();
@@ -140,10 +154,10 @@ fn rewrite_status(real: &str, state: char, is_init: bool) -> String {
             "VmPin" | "RssFile" | "RssShmem" | "VmPTE" | "VmSwap" | "HugetlbPages" => kib(0),
             "FDSize" => "256".into(),
             "SigQ" => "0/16384".into(),
-            "Cpus_allowed" | "Mems_allowed" => "1".into(),
-            "Cpus_allowed_list" | "Mems_allowed_list" | "Ngid" | "TracerPid" | "Seccomp" => {
-                "0".into()
-            }
+            "Cpus_allowed" => affinity.format_mask(cpus),
+            "Cpus_allowed_list" => affinity.format_list(),
+            "Mems_allowed" => "1".into(),
+            "Mems_allowed_list" | "Ngid" | "TracerPid" | "Seccomp" => "0".into(),
             "voluntary_ctxt_switches" | "nonvoluntary_ctxt_switches" => "0".into(),
             "Name" | "Umask" | "Tgid" | "Pid" | "PPid" | "Uid" | "Gid" | "Groups" | "Threads"
             | "VmLck" | "VmData" | "VmStk" | "VmExe" | "VmLib" | "ShdPnd" | "NoNewPrivs" => {
@@ -182,7 +196,9 @@ mod tests {
     fn status_keeps_capabilities_and_hides_the_host() {
         let real = std::fs::read_to_string("/proc/self/status").unwrap();
         let before = Status::from_read(real.as_bytes()).unwrap();
-        let after = Status::from_read(rewrite_status(&real, 'T', false).as_bytes()).unwrap();
+        let cpus = CpuSet::single(0);
+        let after =
+            Status::from_read(rewrite_status(&real, 'T', false, cpus, cpus).as_bytes()).unwrap();
         assert_eq!((after.pid, after.capbnd), (before.pid, before.capbnd));
         assert_eq!(after.state, "T (stopped)");
         assert_eq!(after.vmrss, before.vmsize.map(|size| size.min(RESIDENT_KIB)));

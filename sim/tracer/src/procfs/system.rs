@@ -2,6 +2,7 @@
 
 use super::process::{cpu_ticks, state};
 use super::{Contents, TICK};
+use crate::cpus::CpuSet;
 use crate::node::Node;
 
 /// Files that are the same on every host, or that belong to the node's namespaces.
@@ -67,8 +68,10 @@ const CONSTANTS: [(&str, &str); 39] = [
 ];
 
 /// The flags are those of x86-64-v2. Programs that want more use `cpuid`.
-const CPUINFO: &str = "\
-processor\t: 0
+fn describe_cpu(cpu: u32, count: u32) -> String {
+    format!(
+        "\
+processor\t: {cpu}
 vendor_id\t: GenuineIntel
 cpu family\t: 6
 model\t\t: 85
@@ -77,10 +80,10 @@ stepping\t: 4
 cpu MHz\t\t: 2000.000
 cache size\t: 16384 KB
 physical id\t: 0
-siblings\t: 1
-core id\t\t: 0
-cpu cores\t: 1
-apicid\t\t: 0
+siblings\t: {count}
+core id\t\t: {cpu}
+cpu cores\t: {count}
+apicid\t\t: {cpu}
 fpu\t\t: yes
 flags\t\t: fpu tsc cx8 cmov clflush mmx fxsr sse sse2 syscall nx lm constant_tsc nonstop_tsc pni \
 ssse3 cx16 sse4_1 sse4_2 popcnt lahf_lm
@@ -89,7 +92,13 @@ clflush size\t: 64
 cache_alignment\t: 64
 address sizes\t: 46 bits physical, 48 bits virtual
 
-";
+"
+    )
+}
+
+fn cpuinfo(cpus: CpuSet) -> String {
+    cpus.iter().map(|cpu| describe_cpu(cpu, cpus.count())).collect()
+}
 
 /// `name` is relative to `/proc`.
 pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
@@ -97,7 +106,7 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
         return Contents::Generated(format!("{line}\n"));
     }
     Contents::Generated(match name {
-        "cpuinfo" => CPUINFO.into(),
+        "cpuinfo" => cpuinfo(node.cpus()),
         "loadavg" => loadavg(node),
         "meminfo" => meminfo(node.boot.limits.memory),
         "stat" => stat(node),
@@ -166,7 +175,7 @@ fn loadavg(node: &Node) -> String {
     format!("0.00 0.00 0.00 {running}/{all} {}\n", last_pid(node))
 }
 
-/// The busy and the idle ticks of the CPU.
+/// The busy and the idle ticks of each CPU.
 fn cpu_times(node: &Node) -> (u64, u64) {
     let busy = cpu_ticks(node.clock.monotonic);
     (busy, node.clock.monotonic / TICK - busy)
@@ -174,10 +183,14 @@ fn cpu_times(node: &Node) -> (u64, u64) {
 
 fn stat(node: &Node) -> String {
     let (busy, idle) = cpu_times(node);
-    let times = format!("{busy} 0 0 {idle} 0 0 0 0 0 0");
+    let times = |cpus: u64| format!("{} 0 0 {} 0 0 0 0 0 0\n", busy * cpus, idle * cpus);
+    let mut cpu_lines = format!("cpu  {}", times(node.cpus().count().into()));
+    for cpu in node.cpus().iter() {
+        cpu_lines += &format!("cpu{cpu} {}", times(1));
+    }
     let boot_time = node.clock.wall.saturating_sub(node.clock.monotonic) / 1_000_000_000;
     format!(
-        "cpu  {times}\ncpu0 {times}\nintr 0\nctxt 0\nbtime {boot_time}\nprocesses {}\n\
+        "{cpu_lines}intr 0\nctxt 0\nbtime {boot_time}\nprocesses {}\n\
          procs_running {}\nprocs_blocked 0\nsoftirq 0 0 0 0 0 0 0 0 0 0 0\n",
         last_pid(node),
         running_threads(node),
@@ -187,7 +200,7 @@ fn stat(node: &Node) -> String {
 fn uptime(node: &Node) -> String {
     let (busy, idle) = cpu_times(node);
     let seconds = |ticks: u64| format!("{}.{:02}", ticks / 100, ticks % 100);
-    format!("{} {}\n", seconds(busy + idle), seconds(idle))
+    format!("{} {}\n", seconds(busy + idle), seconds(idle * u64::from(node.cpus().count())))
 }
 
 /// Formats random bits as a version 4 UUID (RFC 9562).
@@ -200,13 +213,17 @@ fn uuid([high, low]: [u64; 2]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ipc::Limits;
     use procfs_core::{CpuInfo, FromRead, Meminfo};
 
     #[test]
     fn generated_files_parse_like_the_kernels() {
         let memory = Meminfo::from_read(meminfo(1 << 30).as_bytes()).unwrap();
         assert_eq!((memory.mem_total, memory.mem_available), (1 << 30, Some(768 << 20)));
-        assert_eq!(CpuInfo::from_read(CPUINFO.as_bytes()).unwrap().num_cores(), 1);
+        for cpus in [1, 6] {
+            let text = cpuinfo(CpuSet::all(&Limits { cpus, ..Limits::default() }));
+            assert_eq!(CpuInfo::from_read(text.as_bytes()).unwrap().num_cores(), cpus as usize);
+        }
     }
 
     #[test]

@@ -4,14 +4,15 @@ use super::imports::TreeCache;
 use super::skeleton::Skeleton;
 use super::tree::sorted_entries;
 use super::user::Identity;
-use super::{CLOCK_PATH, mounts, sys};
+use super::{CLOCK_PATH, mounts, sys, sysfs};
+use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Reply, Response, Settings};
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{self, Resource, Rlimit, Signal};
 use std::cell::Cell;
 use std::fs;
-use std::io::{self, Read, Write};
+use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -29,42 +30,6 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("stderr", "/proc/self/fd/2"),
     ("stdin", "/proc/self/fd/0"),
     ("stdout", "/proc/self/fd/1"),
-];
-
-/// The files of `/sys`: a directory, and the names and contents of its files.
-const SYSFS: [(&str, &[(&str, &str)]); 9] = [
-    ("class/net/eth0", &[("ifindex", "2"), ("mtu", "1500"), ("operstate", "up"), ("type", "1")]),
-    (
-        "class/net/lo",
-        &[("ifindex", "1"), ("mtu", "65536"), ("operstate", "unknown"), ("type", "772")],
-    ),
-    (
-        "devices/system/cpu",
-        &[("kernel_max", "63"), ("online", "0"), ("possible", "0"), ("present", "0")],
-    ),
-    (
-        "devices/system/cpu/cpu0/topology",
-        &[
-            ("core_id", "0"),
-            ("core_siblings", "1"),
-            ("core_siblings_list", "0"),
-            ("physical_package_id", "0"),
-            ("thread_siblings", "1"),
-            ("thread_siblings_list", "0"),
-        ],
-    ),
-    ("devices/system/node", &[("online", "0"), ("possible", "0")]),
-    ("devices/system/node/node0", &[("cpulist", "0"), ("cpumap", "1"), ("distance", "10")]),
-    ("block", &[]),
-    ("fs/cgroup", &[]),
-    (
-        "kernel/mm/transparent_hugepage",
-        &[
-            ("defrag", "always defer defer+madvise madvise [never]"),
-            ("enabled", "always madvise [never]"),
-            ("hpage_pmd_size", "2097152"),
-        ],
-    ),
 ];
 
 /// What the nodes of a run share.
@@ -125,7 +90,7 @@ impl Host {
             create_directory(&root.join(name))?;
         }
         host.replace_etc_files(&settings.hosts)?;
-        write_sysfs(&root.join("sys")).during("create /sys")?;
+        sysfs::write_all(&root.join("sys"), CpuSet::single(0)).during("create /sys")?;
         mounts::restrict(&root)?;
         mount_dev(&root)?;
         Ok(host)
@@ -196,17 +161,6 @@ fn mirror(source: &Path, target: &Path, except: &[&str]) -> Result<(), Error> {
         // An entry that the user cannot examine, such as a stale network mount, stays empty.
         if from.metadata().is_ok() {
             mounts::bind(&from, &to)?;
-        }
-    }
-    Ok(())
-}
-
-fn write_sysfs(sys: &Path) -> io::Result<()> {
-    for (directory, files) in SYSFS {
-        let directory = sys.join(directory);
-        fs::create_dir_all(&directory)?;
-        for (name, value) in files {
-            fs::write(directory.join(name), format!("{value}\n"))?;
         }
     }
     Ok(())

@@ -4,7 +4,8 @@ use super::command::Launcher;
 use super::host::Host;
 use super::tree::sorted_entries;
 use super::volumes::Volumes;
-use super::{CLOCK_PATH, mounts, sys};
+use super::{CLOCK_PATH, mounts, sys, sysfs};
+use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc;
 use rustix::mount::{MountFlags, UnmountFlags};
@@ -19,6 +20,7 @@ pub(super) struct Init<'a> {
     pub(super) host: &'a Host,
     pub(super) volumes: &'a Volumes,
     pub(super) name: &'a str,
+    pub(super) cpus: CpuSet,
     pub(super) launcher: Launcher<'a>,
 }
 
@@ -55,6 +57,7 @@ impl Init<'_> {
 
         let root = self.host.root();
         self.mount_volumes(&root)?;
+        self.mount_cpus(&root)?;
         mount_proc(&root.join("proc"))?;
         let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
         mounts::mount("devpts", &root.join("dev/pts"), flags, "newinstance,ptmxmode=666,mode=620")?;
@@ -63,6 +66,17 @@ impl Init<'_> {
             .and_then(|()| rustix::mount::unmount(".", UnmountFlags::DETACH))
             .and_then(|()| process::chdir("/"))
             .map_err(|error| mounts::classify("pivot_root", error))
+    }
+
+    /// Covers the part of `/sys` that describes a single CPU, if the node has more.
+    fn mount_cpus(&self, root: &Path) -> Result<(), Error> {
+        if self.cpus.count() == 1 {
+            return Ok(());
+        }
+        let system = root.join("sys").join(sysfs::SYSTEM);
+        mounts::tmpfs(&system, 16 << 20)?;
+        sysfs::write_system(&system, self.cpus).during("describe the CPUs in /sys")?;
+        mounts::restrict(&system)
     }
 
     fn mount_volumes(&self, root: &Path) -> Result<(), Error> {

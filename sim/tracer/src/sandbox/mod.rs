@@ -11,6 +11,7 @@ mod mounts;
 mod node;
 mod skeleton;
 mod sys;
+mod sysfs;
 mod tree;
 mod user;
 mod volumes;

@@ -6,6 +6,7 @@ use super::init::Init;
 use super::user::User;
 use super::volumes::Volumes;
 use super::{mounts, sys};
+use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Boot, Command};
 use rustix::fs::{Mode, OFlags};
@@ -62,7 +63,8 @@ impl Sandbox {
         filter: &BpfProgram,
     ) -> Result<Sandbox, Error> {
         let launcher = Launcher { user: User::find(host.identity, boot.user.as_deref())?, filter };
-        let init = Init { host, volumes, name: &boot.name, launcher };
+        let cpus = CpuSet::all(&boot.limits);
+        let init = Init { host, volumes, name: &boot.name, cpus, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
         host::write(&volumes.directory.join("hostname"), &format!("{}\n", boot.name))?;
         let (control, remote) = UnixStream::pair().during("create a socket pair")?;

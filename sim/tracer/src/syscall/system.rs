@@ -1,11 +1,9 @@
-//! Syscalls that describe the machine. It has one CPU, and the memory that its limit allows.
+//! Syscalls that describe the machine. It has the CPUs and the memory that its limits allow.
 
 use super::{Action, Context, Handled, fail, io, ok};
+use crate::node::Tid;
 use crate::ptrace::{Address, Buffers, Ptr};
 use rustix::io::Errno;
-
-/// The CPUs of a node, as an affinity mask.
-const CPUS: u64 = 1;
 
 pub(super) fn getrandom(
     cx: &mut Context<'_>,
@@ -27,34 +25,45 @@ pub(super) fn sysinfo(cx: &mut Context<'_>, into: Ptr<[u64; 14]>) -> Handled {
     ok(0)
 }
 
+/// Returns the thread that an affinity syscall names.
+fn affinity_target(cx: &Context<'_>, id: i32) -> Tid {
+    if id == 0 { cx.tid } else { Tid(id) }
+}
+
 pub(super) fn sched_getaffinity(
     cx: &mut Context<'_>,
-    _: i32,
+    id: i32,
     size: usize,
     into: Ptr<u64>,
 ) -> Handled {
     if size == 0 || !size.is_multiple_of(size_of::<u64>()) {
         return fail(Errno::INVAL);
     }
-    cx.tracee.write(into, &CPUS)?;
+    cx.tracee.write(into, &cx.node.affinity(affinity_target(cx, id)).mask())?;
     ok(size_of::<u64>())
 }
 
 pub(super) fn sched_setaffinity(
     cx: &mut Context<'_>,
-    _: i32,
+    id: i32,
     size: usize,
     mask: Address,
 ) -> Handled {
-    if size == 0 || u64::from(cx.tracee.read(mask)?) & CPUS == 0 {
-        fail(Errno::INVAL)
-    } else {
-        ok(0)
+    let (cpus, target) = (cx.node.cpus(), affinity_target(cx, id));
+    let mut wanted = 0;
+    for index in 0..size.min(cpus.count().div_ceil(8) as usize) {
+        wanted |= u64::from(cx.tracee.read(mask.at(index))?) << (8 * index);
     }
+    let affinity = cpus.intersect(wanted).ok_or(Errno::INVAL)?;
+    if let Some(thread) = cx.node.threads.get_mut(&target) {
+        thread.affinity = affinity;
+    }
+    cx.node.publish_cpu(cx.tid);
+    ok(0)
 }
 
 pub(super) fn getcpu(cx: &mut Context<'_>, cpu: Ptr<u32>, numa_node: Ptr<u32>) -> Handled {
-    cx.tracee.write_optional(cpu, &0)?;
+    cx.tracee.write_optional(cpu, &cx.node.cpu_of(cx.tid))?;
     cx.tracee.write_optional(numa_node, &0)?;
     ok(0)
 }

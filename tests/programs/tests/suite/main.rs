@@ -26,6 +26,7 @@ mod lifecycle;
 mod maelstrom;
 mod network;
 mod probe;
+mod races;
 mod startup;
 mod workloads;
 
@@ -49,6 +50,7 @@ const MODULES: &[&[Test]] = &[
     lifecycle::TESTS,
     maelstrom::TESTS,
     network::TESTS,
+    races::TESTS,
     startup::TESTS,
     workloads::TESTS,
 ];

@@ -34,6 +34,7 @@ impl Instruction {
         self,
         mut registers: Registers,
         monotonic: u64,
+        cpu: u32,
         cache: &mut BTreeMap<(u32, u32), [u32; 4]>,
     ) -> Registers {
         if let Instruction::Cpuid = self {
@@ -51,7 +52,7 @@ impl Instruction {
         if let Instruction::Rdtsc = self {
             return registers.advanced(2);
         }
-        registers.set(libc::RCX, 0);
+        registers.set(libc::RCX, cpu.into());
         registers.advanced(3)
     }
 }

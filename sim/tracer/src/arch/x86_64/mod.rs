@@ -93,6 +93,12 @@ impl Registers {
         self.replacing(call).skipping().returning(call.number).advanced(-length)
     }
 
+    /// Returns the registers after `push rbp`, and the word that it stores on the stack.
+    pub(crate) fn pushing_frame_pointer(mut self) -> (Registers, u64) {
+        self.set(libc::RSP, self.stack_pointer().wrapping_sub(8));
+        (self.advanced(1), self.get(libc::RBP))
+    }
+
     pub(crate) fn advanced(mut self, bytes: i64) -> Registers {
         self.set(libc::RIP, self.instruction_pointer().wrapping_add_signed(bytes));
         self

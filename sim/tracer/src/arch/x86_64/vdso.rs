@@ -36,6 +36,8 @@ const WALL: usize = 0;
 const MONOTONIC: usize = 2;
 const MICROSECONDS: usize = 4;
 const BUDGET: usize = 5;
+const CPU: usize = 6;
+const WORDS: usize = 7;
 
 std::arch::global_asm!(
     include_str!("vdso.s"),
@@ -44,6 +46,7 @@ std::arch::global_asm!(
     monotonic = const MONOTONIC * 8,
     microseconds = const MICROSECONDS * 8,
     budget = const BUDGET * 8,
+    cpu = const CPU * 8,
     wall_clocks = const 1 << libc::CLOCK_REALTIME | 1 << libc::CLOCK_REALTIME_COARSE
         | 1 << libc::CLOCK_TAI,
     monotonic_clocks = const 1 << libc::CLOCK_MONOTONIC | 1 << libc::CLOCK_MONOTONIC_RAW
@@ -60,7 +63,7 @@ unsafe extern "C" {
 
 /// The tracer's mapping of a node's clock page.
 #[derive(Debug)]
-pub(crate) struct ClockPage(NonNull<[AtomicI64; BUDGET + 1]>);
+pub(crate) struct ClockPage(NonNull<[AtomicI64; WORDS]>);
 
 impl ClockPage {
     /// The size of the file that programs map: the clock page and the code.
@@ -75,7 +78,7 @@ impl ClockPage {
         Ok(ClockPage(page.expect("mmap does not return null")))
     }
 
-    fn words(&self) -> &[AtomicI64; BUDGET + 1] {
+    fn words(&self) -> &[AtomicI64; WORDS] {
         // SAFETY: The page is mapped until `drop`, and is accessed only through atomics.
         unsafe { self.0.as_ref() }
     }
@@ -89,6 +92,10 @@ impl ClockPage {
         }
         words[MICROSECONDS].store((wall % SECOND / 1000) as i64, Relaxed);
         words[BUDGET].store(READ_BUDGET, Relaxed);
+    }
+
+    pub(crate) fn set_cpu(&self, cpu: u32) {
+        self.words()[CPU].store(cpu.into(), Relaxed);
     }
 
     pub(crate) fn reduce_budget(&self) {

@@ -64,12 +64,13 @@ squall_vdso_code:
     syscall
     ret
 
-// getcpu: always CPU 0 of NUMA node 0.
+// getcpu: the running thread's CPU, and NUMA node 0.
 .org .Lstart + 3 * {slot}
     xor eax, eax
     test rdi, rdi
     jz 2f
-    mov [rdi], eax
+    mov ecx, [rip + .Lclock + {cpu}]
+    mov [rdi], ecx
 2:  test rsi, rsi
     jz 3f
     mov [rsi], eax

@@ -1,0 +1,110 @@
+//! Finds the reports of Go's race detector in the output of all commands.
+//!
+//! The detector prints a report in many writes, between which time can pass. A report is therefore
+//! held back until it is complete, so that the run does not end before its stack traces are logged.
+
+use crate::preview;
+use squall::prelude::NodeId;
+use squall_tracer::ipc::{JobId, Output, Stream};
+use std::collections::BTreeMap;
+
+const HEADER: &str = "WARNING: DATA RACE\n";
+const FOOTER: &str = "==================\n";
+/// A report that has no footer after this many bytes counts as complete.
+const MAX_REPORT: usize = 64 << 10;
+const MAX_FRAME_CHARS: usize = 200;
+
+/// The first report in each output stream of a run.
+#[derive(Default)]
+pub(crate) struct RaceReports {
+    /// The end of each stream without a report, in which a header may have begun.
+    tails: BTreeMap<(JobId, Stream), Vec<u8>>,
+    reports: BTreeMap<(JobId, Stream), Report>,
+}
+
+pub(crate) struct Report {
+    pub(crate) node: NodeId,
+    /// What followed the header.
+    text: String,
+}
+
+/// One of the two memory accesses that race.
+struct Access<'r> {
+    /// Such as `previous write`.
+    kind: String,
+    function: &'r str,
+    location: &'r str,
+}
+
+impl RaceReports {
+    pub(crate) fn read(&mut self, node: NodeId, output: &[Output]) {
+        for chunk in output {
+            let key = (chunk.job, chunk.stream);
+            if let Some(report) = self.reports.get_mut(&key) {
+                if !report.is_complete() {
+                    report.text += &String::from_utf8_lossy(&chunk.bytes);
+                }
+                continue;
+            }
+            let tail = self.tails.entry(key).or_default();
+            tail.extend_from_slice(&chunk.bytes);
+            if let Some((_, text)) = String::from_utf8_lossy(tail).split_once(HEADER) {
+                self.reports.insert(key, Report { node, text: text.to_string() });
+            }
+            tail.drain(..tail.len().saturating_sub(HEADER.len()));
+        }
+    }
+
+    /// Iterates over the reports, including those that are cut short so far.
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Report> {
+        self.reports.values()
+    }
+}
+
+impl Report {
+    pub(crate) fn is_complete(&self) -> bool {
+        self.text.len() > MAX_REPORT || self.text.contains(FOOTER)
+    }
+
+    /// Names the racing functions in sorted order, so that a sweep groups the runs of one race.
+    pub(crate) fn cause(&self) -> String {
+        let mut functions: Vec<&str> = self.accesses().iter().map(|it| it.function).collect();
+        functions.sort();
+        functions.dedup();
+        if functions.is_empty() {
+            return "data race".to_string();
+        }
+        format!("data race in {}", functions.join(" and "))
+    }
+
+    pub(crate) fn message(&self, node_name: &str) -> String {
+        let describe = |Access { kind, function, location }: &Access<'_>| {
+            preview::truncate(&format!("{kind} in {function} at {location}"), MAX_FRAME_CHARS)
+        };
+        let accesses: Vec<String> = self.accesses().iter().map(describe).collect();
+        let separator = if accesses.is_empty() { "" } else { ": " };
+        format!("{node_name} reported a data race{separator}{}", accesses.join("; "))
+    }
+
+    /// Returns each access with its innermost frame outside the runtime, which implements maps.
+    fn accesses(&self) -> Vec<Access<'_>> {
+        let body = self.text.split(FOOTER).next().unwrap_or_default();
+        let mut accesses = Vec::new();
+        for paragraph in body.split("\n\n").take(2) {
+            let lines: Vec<&str> = paragraph.lines().map(str::trim).collect();
+            let Some((title, stack)) = lines.split_first() else { continue };
+            let Some((kind, _)) = title.split_once(" at 0x") else { continue };
+            let is_own = |frame: &&[&str]| {
+                !["runtime.", "internal/", "sync/atomic."].iter().any(|it| frame[0].starts_with(it))
+            };
+            let Some(frame) = stack.chunks_exact(2).find(is_own) else { continue };
+            let path = frame[1].split(" +0x").next().unwrap_or_default();
+            accesses.push(Access {
+                kind: kind.to_lowercase(),
+                function: frame[0].trim_end_matches("()"),
+                location: path.rsplit('/').next().unwrap_or_default(),
+            });
+        }
+        accesses
+    }
+}

@@ -1,0 +1,82 @@
+//! Keeps the background sweeper of Go's runtime from spinning forever.
+//!
+//! While any processor is idle, the sweeper waits for other threads in a loop that neither makes a
+//! syscall nor reads a clock. Each round calls `runtime.goschedIfBusy`, so a trap replaces that
+//! function's first instruction, and the tracer treats it like `sched_yield`.
+
+use crate::ptrace::{Address, Failure, Ptr, Tracee};
+use elf::ElfBytes;
+use elf::endian::LittleEndian;
+
+/// `push rbp; mov rbp, rsp`, with which functions begin since Go 1.21.
+const PROLOGUE: [u8; 4] = [0x55, 0x48, 0x89, 0xe5];
+/// `hlt`, which raises SIGSEGV.
+const TRAP: u8 = 0xf4;
+/// The code of `runtime.osyield`. It locates Go's code, which an external linker puts after C code.
+const OSYIELD: [u8; 8] = [0xb8, 0x18, 0, 0, 0, 0x0f, 0x05, 0xc3];
+/// How the function table (`pclntab`) of a 64-bit program begins since Go 1.20.
+const TABLE_MAGIC: [u8; 8] = [0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8];
+/// The sections that can contain the table, depending on the linker and the build mode.
+const TABLE_SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
+
+/// Sets the trap if a new program has the function, and returns its address. `entry` is the address
+/// of the program's entry point.
+pub(super) fn set_trap(tracee: &Tracee, entry: u64) -> Result<Option<u64>, Failure> {
+    let executable = std::fs::read(format!("/proc/{}/exe", tracee.host_tid)).unwrap_or_default();
+    let Some(distance) = distance_from_entry(&executable) else {
+        return Ok(None);
+    };
+    let address = entry.wrapping_add(distance);
+    if tracee.read_array(Address::new(address), PROLOGUE.len()).unwrap_or_default() != PROLOGUE {
+        return Ok(None);
+    }
+    tracee.write_code(address, &[TRAP])?;
+    Ok(Some(address))
+}
+
+/// Executes the `push rbp` that the trap has replaced.
+pub(super) fn step_over_trap(tracee: &Tracee) -> Result<(), Failure> {
+    let (registers, pushed) = tracee.registers()?.pushing_frame_pointer();
+    tracee.write(Ptr::new(registers.stack_pointer()), &pushed)?;
+    tracee.set_registers(&registers)
+}
+
+fn distance_from_entry(executable: &[u8]) -> Option<u64> {
+    let elf = ElfBytes::<LittleEndian>::minimal_parse(executable).ok()?;
+    let section = |name: &str| elf.section_header_by_name(name).ok().flatten();
+    section(".go.buildinfo")?;
+    let (data, _) = elf.section_data(&TABLE_SECTIONS.into_iter().find_map(section)?).ok()?;
+    let table = &data[find(data, &TABLE_MAGIC)?..];
+    let target = function_offset(table, b"runtime.goschedIfBusy\0", false)?;
+    let osyield = function_offset(table, b"runtime.osyield\0", true)?;
+    let text = section(".text")?;
+    let (code, _) = elf.section_data(&text).ok()?;
+    let go_start = find(code.get(osyield..)?, &OSYIELD)?;
+    Some(text.sh_addr.wrapping_add((go_start + target) as u64).wrapping_sub(elf.ehdr.e_entry))
+}
+
+fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
+    haystack.windows(needle.len()).position(|window| window == needle)
+}
+
+/// Returns the offset of a function from the start of Go's code. An assembly function can have a
+/// wrapper with the same name. The layouts are `pcHeader`, `functab` and `_func` of Go's runtime.
+fn function_offset(table: &[u8], name: &[u8], is_assembly: bool) -> Option<usize> {
+    const COUNT: usize = 8;
+    const NAMES: usize = 32;
+    const FUNCTIONS: usize = 64;
+    const NAME: usize = 4;
+    const FLAGS: usize = 41;
+    const ASSEMBLY: u8 = 4;
+    let word = |at: usize| Some(u32::from_le_bytes(*table.get(at..)?.first_chunk()?) as usize);
+    let (names, functions) = (word(NAMES)?, word(FUNCTIONS)?);
+    for index in 0..word(COUNT)? {
+        let function = functions + word(functions + 8 * index + 4)?;
+        if table.get(names + word(function + NAME)?..)?.starts_with(name)
+            && (table.get(function + FLAGS)? & ASSEMBLY != 0) == is_assembly
+        {
+            return word(function);
+        }
+    }
+    None
+}

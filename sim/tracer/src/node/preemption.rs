@@ -1,0 +1,69 @@
+//! Decides where a thread is preempted or stalled, so that other threads can overtake it.
+
+use crate::ipc::{Boot, Preemption};
+use crate::random::Random;
+
+const MILLION: u64 = 1_000_000;
+/// Separates this stream from the random numbers that programs read.
+const STREAM: u64 = u64::from_be_bytes(*b"preempts");
+/// The longest stall is halved fewer than this many times, so that each scale is equally likely.
+const STALL_SCALES: u64 = 6;
+
+/// What happens to a thread immediately before or after a syscall.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Delay {
+    /// The other runnable threads run first. No time passes.
+    Preempt,
+    /// It does not run for this many nanoseconds.
+    Stall(u64),
+}
+
+#[derive(Debug)]
+pub(super) struct Preemptor {
+    settings: Preemption,
+    random: Random,
+}
+
+impl Preemptor {
+    pub(super) fn new(boot: &Boot) -> Preemptor {
+        Preemptor { settings: boot.preemption, random: Random::new(boot.seed ^ STREAM) }
+    }
+
+    pub(super) fn draw(&mut self) -> Option<Delay> {
+        if self.happens(self.settings.stall_ppm) {
+            let longest = self.settings.max_stall >> self.random.below(STALL_SCALES);
+            return Some(Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1)));
+        }
+        self.happens(self.settings.preempt_ppm).then_some(Delay::Preempt)
+    }
+
+    fn happens(&mut self, ppm: u32) -> bool {
+        ppm > 0 && self.random.below(MILLION) < u64::from(ppm)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn draws(settings: Preemption) -> Vec<Delay> {
+        let mut preemptor = Preemptor { settings, random: Random::new(1) };
+        (0..10_000).filter_map(|_| preemptor.draw()).collect()
+    }
+
+    #[test]
+    fn delays_follow_their_probabilities_and_bounds() {
+        assert_eq!(draws(Preemption::default()), []);
+        let delays = draws(Preemption { preempt_ppm: 500_000, stall_ppm: 100_000, max_stall: 640 });
+        let mut stalls = Vec::new();
+        for delay in &delays {
+            if let Delay::Stall(nanos) = delay {
+                stalls.push(*nanos);
+            }
+        }
+        assert!((900..1_100).contains(&stalls.len()), "{}", stalls.len());
+        assert!((4_300..4_700).contains(&(delays.len() - stalls.len())), "{}", delays.len());
+        assert_eq!(stalls.iter().min(), Some(&10));
+        assert!((600..=640).contains(stalls.iter().max().unwrap()));
+    }
+}

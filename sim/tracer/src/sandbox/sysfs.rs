@@ -1,0 +1,52 @@
+//! The files of `/sys`, which describe the simulated machine.
+
+use crate::cpus::CpuSet;
+use std::path::Path;
+use std::{fs, io};
+
+/// The directory, relative to `/sys`, whose contents depend on the number of CPUs.
+pub(super) const SYSTEM: &str = "devices/system";
+
+/// Writes all files, for a machine with these CPUs.
+pub(super) fn write_all(sys: &Path, cpus: CpuSet) -> io::Result<()> {
+    let ethernet = [("ifindex", "2"), ("mtu", "1500"), ("operstate", "up"), ("type", "1")];
+    write_directory(&sys.join("class/net/eth0"), &ethernet)?;
+    let loopback = [("ifindex", "1"), ("mtu", "65536"), ("operstate", "unknown"), ("type", "772")];
+    write_directory(&sys.join("class/net/lo"), &loopback)?;
+    write_system(&sys.join(SYSTEM), cpus)?;
+    write_directory(&sys.join("block"), &[])?;
+    write_directory(&sys.join("fs/cgroup"), &[])?;
+    let huge_pages = [
+        ("defrag", "always defer defer+madvise madvise [never]"),
+        ("enabled", "always madvise [never]"),
+        ("hpage_pmd_size", "2097152"),
+    ];
+    write_directory(&sys.join("kernel/mm/transparent_hugepage"), &huge_pages)
+}
+
+/// Writes the contents of [`SYSTEM`]: one package and one NUMA node, with one thread per core.
+pub(super) fn write_system(system: &Path, cpus: CpuSet) -> io::Result<()> {
+    let (list, mask) = (&*cpus.format_list(), &*cpus.format_mask(cpus));
+    let states = [("kernel_max", "63"), ("online", list), ("possible", list), ("present", list)];
+    write_directory(&system.join("cpu"), &states)?;
+    for cpu in cpus.iter() {
+        let (id, own_mask) = (&*cpu.to_string(), &*CpuSet::single(cpu).format_mask(cpus));
+        let topology = [
+            ("core_id", id),
+            ("core_siblings", mask),
+            ("core_siblings_list", list),
+            ("physical_package_id", "0"),
+            ("thread_siblings", own_mask),
+            ("thread_siblings_list", id),
+        ];
+        write_directory(&system.join(format!("cpu/cpu{cpu}/topology")), &topology)?;
+    }
+    write_directory(&system.join("node"), &[("online", "0"), ("possible", "0")])?;
+    let numa_node = [("cpulist", list), ("cpumap", mask), ("distance", "10")];
+    write_directory(&system.join("node/node0"), &numa_node)
+}
+
+fn write_directory(directory: &Path, files: &[(&str, &str)]) -> io::Result<()> {
+    fs::create_dir_all(directory)?;
+    files.iter().try_for_each(|(name, value)| fs::write(directory.join(name), format!("{value}\n")))
+}
