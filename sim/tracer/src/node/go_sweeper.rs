@@ -1,21 +1,24 @@
 //! Keeps the background sweeper of Go's runtime from spinning forever.
 //!
-//! While any processor is idle, the sweeper waits for other threads in a loop that neither makes a
-//! syscall nor reads a clock. Each round calls `runtime.goschedIfBusy`, so a trap replaces that
+//! With several processors, the sweeper waits for other threads in a loop that neither makes a
+//! syscall nor reads a clock. Each round calls `runtime.freeSomeWbufs`, so a trap replaces that
 //! function's first instruction, and the tracer treats it like `sched_yield`.
 
 use crate::ptrace::{Address, Failure, Ptr, Tracee};
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
 
-/// `push rbp; mov rbp, rsp`, with which functions begin since Go 1.21.
-const PROLOGUE: [u8; 4] = [0x55, 0x48, 0x89, 0xe5];
+/// `cmp rsp, [r14 + 16]`, the check of the goroutine's stack limit. A `jbe` follows it.
+const PROLOGUE: [u8; 4] = [0x49, 0x3b, 0x66, 0x10];
+const STACK_LIMIT_OFFSET: u64 = 16;
 /// `hlt`, which raises SIGSEGV.
 const TRAP: u8 = 0xf4;
 /// The code of `runtime.osyield`. It locates Go's code, which an external linker puts after C code.
 const OSYIELD: [u8; 8] = [0xb8, 0x18, 0, 0, 0, 0x0f, 0x05, 0xc3];
-/// How the function table (`pclntab`) of a 64-bit program begins since Go 1.20.
-const TABLE_MAGIC: [u8; 8] = [0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8];
+/// How the function table (`pclntab`) of a 64-bit program begins, and the offset of a function's
+/// flags: since Go 1.20, and in Go 1.18 and 1.19.
+const TABLE_FORMATS: [([u8; 8], usize); 2] =
+    [([0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8], 41), ([0xf0, 0xff, 0xff, 0xff, 0, 0, 1, 8], 37)];
 /// The sections that can contain the table, depending on the linker and the build mode.
 const TABLE_SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
 
@@ -34,11 +37,12 @@ pub(super) fn set_trap(tracee: &Tracee, entry: u64) -> Result<Option<u64>, Failu
     Ok(Some(address))
 }
 
-/// Executes the `push rbp` that the trap has replaced.
+/// Executes the comparison that the trap has replaced.
 pub(super) fn step_over_trap(tracee: &Tracee) -> Result<(), Failure> {
-    let (registers, pushed) = tracee.registers()?.pushing_frame_pointer();
-    tracee.write(Ptr::new(registers.stack_pointer()), &pushed)?;
-    tracee.set_registers(&registers)
+    let registers = tracee.registers()?;
+    let limit = tracee.read(Ptr::new(registers.goroutine().wrapping_add(STACK_LIMIT_OFFSET)))?;
+    let compared = registers.comparing_unsigned(registers.stack_pointer(), limit);
+    tracee.set_registers(&compared.advanced(PROLOGUE.len() as i64))
 }
 
 fn distance_from_entry(executable: &[u8]) -> Option<u64> {
@@ -46,9 +50,10 @@ fn distance_from_entry(executable: &[u8]) -> Option<u64> {
     let section = |name: &str| elf.section_header_by_name(name).ok().flatten();
     section(".go.buildinfo")?;
     let (data, _) = elf.section_data(&TABLE_SECTIONS.into_iter().find_map(section)?).ok()?;
-    let table = &data[find(data, &TABLE_MAGIC)?..];
-    let target = function_offset(table, b"runtime.goschedIfBusy\0", false)?;
-    let osyield = function_offset(table, b"runtime.osyield\0", true)?;
+    let locate = |(magic, flags): ([u8; 8], usize)| Some((&data[find(data, &magic)?..], flags));
+    let (table, flags) = TABLE_FORMATS.into_iter().find_map(locate)?;
+    let target = function_offset(table, flags, b"runtime.freeSomeWbufs\0", false)?;
+    let osyield = function_offset(table, flags, b"runtime.osyield\0", true)?;
     let text = section(".text")?;
     let (code, _) = elf.section_data(&text).ok()?;
     let go_start = find(code.get(osyield..)?, &OSYIELD)?;
@@ -61,19 +66,18 @@ fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
 
 /// Returns the offset of a function from the start of Go's code. An assembly function can have a
 /// wrapper with the same name. The layouts are `pcHeader`, `functab` and `_func` of Go's runtime.
-fn function_offset(table: &[u8], name: &[u8], is_assembly: bool) -> Option<usize> {
+fn function_offset(table: &[u8], flags: usize, name: &[u8], is_assembly: bool) -> Option<usize> {
     const COUNT: usize = 8;
     const NAMES: usize = 32;
     const FUNCTIONS: usize = 64;
     const NAME: usize = 4;
-    const FLAGS: usize = 41;
     const ASSEMBLY: u8 = 4;
     let word = |at: usize| Some(u32::from_le_bytes(*table.get(at..)?.first_chunk()?) as usize);
     let (names, functions) = (word(NAMES)?, word(FUNCTIONS)?);
     for index in 0..word(COUNT)? {
         let function = functions + word(functions + 8 * index + 4)?;
         if table.get(names + word(function + NAME)?..)?.starts_with(name)
-            && (table.get(function + FLAGS)? & ASSEMBLY != 0) == is_assembly
+            && (table.get(function + flags)? & ASSEMBLY != 0) == is_assembly
         {
             return word(function);
         }

@@ -93,10 +93,22 @@ impl Registers {
         self.replacing(call).skipping().returning(call.number).advanced(-length)
     }
 
-    /// Returns the registers after `push rbp`, and the word that it stores on the stack.
-    pub(crate) fn pushing_frame_pointer(mut self) -> (Registers, u64) {
-        self.set(libc::RSP, self.stack_pointer().wrapping_sub(8));
-        (self.advanced(1), self.get(libc::RBP))
+    /// The address of the running goroutine, in Go's calling convention.
+    pub(crate) fn goroutine(&self) -> u64 {
+        self.get(libc::R14)
+    }
+
+    /// Sets the flags that unsigned jumps read, as `cmp left, right` does.
+    pub(crate) fn comparing_unsigned(mut self, left: u64, right: u64) -> Registers {
+        const CARRY: u64 = 1;
+        const ZERO: u64 = 1 << 6;
+        let flags = match left.cmp(&right) {
+            std::cmp::Ordering::Less => CARRY,
+            std::cmp::Ordering::Equal => ZERO,
+            std::cmp::Ordering::Greater => 0,
+        };
+        self.set(libc::EFLAGS, self.get(libc::EFLAGS) & !(CARRY | ZERO) | flags);
+        self
     }
 
     pub(crate) fn advanced(mut self, bytes: i64) -> Registers {
