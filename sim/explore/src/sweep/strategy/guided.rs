@@ -3,7 +3,9 @@
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
+use super::states::outcome_features;
 use super::{GENERATION_SIZE, RunFeedback, Strategy, Task};
+use crate::FinishedRun;
 use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
@@ -18,6 +20,9 @@ const CORPUS_MAX: usize = 256;
 const SEEN_MAX: usize = 1_000_000;
 /// On average, one in this many runs uses a fresh plan instead of a mutated plan.
 const FRESH_PLAN_INTERVAL: u64 = 4;
+/// On average, roles are collected in one in this many runs. Any trace reader disables the kernel's
+/// fast path.
+const WATCHED_RUN_INTERVAL: u64 = 4;
 
 /// The coverage-guided strategy, with one corpus per scenario variant.
 pub(super) struct GuidedStrategy(Vec<Corpus>);
@@ -56,8 +61,13 @@ impl Strategy for GuidedStrategy {
         Some(GENERATION_SIZE)
     }
 
-    fn watches(&self, _: Task) -> bool {
-        true
+    fn watches(&self, task: Task) -> bool {
+        Stream::named(task.seed, StreamKind::Chaos, "guided roles").below(WATCHED_RUN_INTERVAL) == 0
+    }
+
+    fn lesson(&self, task: Task, run: &FinishedRun, mut states: Vec<u64>) -> RunFeedback {
+        states.extend(outcome_features(&run.report.outcome));
+        RunFeedback { task, plan: run.plan.clone(), states, point: None }
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {

@@ -3,6 +3,7 @@
 use super::{
     GuidedStrategy, PctStrategy, RunFeedback, Strategy, SwarmStrategy, Task, UniformStrategy,
 };
+use crate::FinishedRun;
 use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
@@ -40,7 +41,11 @@ impl Strategy for PortfolioStrategy<'_> {
     }
 
     fn watches(&self, task: Task) -> bool {
-        self.unguided_strategy_for(task).is_none()
+        self.unguided_strategy_for(task).unwrap_or(&self.guided).watches(task)
+    }
+
+    fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
+        self.unguided_strategy_for(task).unwrap_or(&self.guided).lesson(task, run, states)
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {

@@ -1,30 +1,105 @@
-//! Records the abstract states that a run visits. An abstract state consists of each node's view
-//! once its last handler's effects are complete. It omits node names and exact field values.
+//! Computes the coverage of a run as a set of hashed features.
 //!
-//! Invariant: two clusters are in the same abstract state if their nodes have the same roles and
-//! their field values have the same relative order. Node identity and exact values do not matter.
+//! Most features come from the run's outcome, which costs nothing per event. Roles are only visible
+//! in views, which are slow to format, so they are read at a sample of the events.
+//!
+//! Invariant: no feature depends on the identity of a node or on the fields of a view.
 
 use squall_engine::digest::FixedHasher;
-use squall_engine::event::Event;
+use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::NodeId;
+use squall_engine::run::Outcome;
+use squall_engine::sim::Progress;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
 use std::collections::BTreeSet;
 use std::hash::{Hash, Hasher};
 
-/// Maximum number of states recorded per run.
+/// Maximum number of features that are collected from the events of a run.
 const STATES_MAX: usize = 10_000;
+/// The average number of ordinary events per view that is read.
+const EVENTS_PER_VIEW: usize = 32;
 
-/// A trace reader that collects the abstract states of a run.
+/// Returns the features of an outcome: the marks and assertions that were reached, their order, the
+/// fault that preceded each, and the magnitude of each counter.
+pub(super) fn outcome_features(outcome: &Outcome) -> Vec<u64> {
+    let mut reached = Vec::new();
+    for status in &outcome.standings {
+        if let Progress::Reached(event) = status.progress {
+            reached.push((event, status.name.as_str()));
+        }
+    }
+    reached.sort();
+    let mut features = Vec::new();
+    let mut previous = None;
+    for (event, name) in reached {
+        let injected = outcome.strikes.iter().filter(|fault| fault.skipped.is_none());
+        let latest = injected.filter(|fault| fault.event <= event).max_by_key(|fault| fault.event);
+        features.push(stable_hash(&("after mark", name, previous)));
+        features.push(stable_hash(&("after fault", name, latest.map(|fault| &fault.kind))));
+        previous = Some(name);
+    }
+    let mut add_count = |group: &str, name: &str, count: u64| {
+        features.push(stable_hash(&(group, name, count.checked_ilog2())));
+    };
+    for point in &outcome.chances {
+        add_count("point reached", &point.name, point.reached);
+        add_count("point taken", &point.name, point.taken);
+    }
+    let stats = &outcome.stats;
+    for measure in &stats.measures {
+        add_count("measure", &measure.name, measure.count);
+    }
+    add_count("operations", "ok", stats.ok);
+    add_count("operations", "failed", stats.failed);
+    add_count("operations", "unknown", stats.unknown);
+    add_count("disk", "writes lost", stats.writes_lost);
+    features
+}
+
+/// A trace reader that collects the combinations of roles in a run, and the kinds of event that
+/// each role sees in them.
 #[derive(Default)]
 pub(crate) struct StateCollector {
-    views: Vec<Option<View>>,
+    /// The hash of each node's role when it was last read, or `None` while the node is down.
+    roles: Vec<Option<u64>>,
+    events_until_sample: usize,
+    view: View,
     seen: BTreeSet<u64>,
 }
 
 impl StateCollector {
-    /// Returns the hashes of the visited states in sorted order.
+    /// Returns the collected features in sorted order.
     pub(crate) fn into_states(self) -> Vec<u64> {
         self.seen.into_iter().collect()
+    }
+
+    fn role(&self, node: NodeId) -> Option<u64> {
+        if node.is_client() { None } else { self.roles.get(node.index()).copied().flatten() }
+    }
+
+    fn sample(&mut self, node: NodeId, kind: EventKind, state: &dyn RunState) {
+        for other in state.everybody().into_iter().filter(|other| !other.is_client()) {
+            if self.roles.len() <= other.index() {
+                self.roles.resize(other.index() + 1, None);
+            }
+            // A busy node has no view, and keeps its previous role.
+            if state.show(other, &mut self.view) {
+                self.roles[other.index()] = Some(stable_hash(&self.view.shown_role()));
+            }
+        }
+        self.events_until_sample = EVENTS_PER_VIEW * self.roles.len();
+        let mut cluster = self.roles.clone();
+        cluster.sort();
+        let sender = match kind {
+            EventKind::Deliver { from, .. } | EventKind::Lost { from, .. } => self.role(from),
+            _ => None,
+        };
+        self.seen.insert(stable_hash(&cluster));
+        self.seen.insert(stable_hash(&(std::mem::discriminant(&kind), self.role(node), sender)));
+        if is_node_fault(kind) {
+            self.seen.insert(stable_hash(&(cluster, self.role(node))));
+        }
     }
 }
 
@@ -37,51 +112,23 @@ impl Reader for StateCollector {
         false
     }
 
-    fn event(&mut self, event: &Event, scene: &dyn RunState) {
+    fn event(&mut self, event: &Event, state: &dyn RunState) {
         let Some(node) = event.place.filter(|participant| !participant.is_client()) else { return };
-        if self.views.len() <= node.index() {
-            self.views.resize(node.index() + 1, None);
+        self.events_until_sample = self.events_until_sample.saturating_sub(1);
+        let is_due = self.events_until_sample == 0 || is_node_fault(event.kind);
+        if is_due && self.seen.len() < STATES_MAX {
+            self.sample(node, event.kind, state);
         }
-        let view = scene.view(node);
-        // A busy node keeps its previous view, and a crashed node has no view.
-        if view == self.views[node.index()] || self.seen.len() >= STATES_MAX {
-            return;
+        if event.kind == EventKind::Crash
+            && let Some(role) = self.roles.get_mut(node.index())
+        {
+            *role = None;
         }
-        self.views[node.index()] = view;
-        self.seen.insert(hash_abstract_state(&self.views));
     }
 }
 
-/// Hashes each node's role and the rank of each of its field values among all nodes, ignoring the
-/// order of the nodes.
-fn hash_abstract_state(views: &[Option<View>]) -> u64 {
-    let mut nodes: Vec<u64> =
-        views.iter().map(|view| hash_node_view(view.as_ref(), views)).collect();
-    nodes.sort();
-    stable_hash(&nodes)
-}
-
-fn hash_node_view(view: Option<&View>, views: &[Option<View>]) -> u64 {
-    let Some(view) = view else { return 0 };
-    let ranks: Vec<(&str, usize)> =
-        view.fields().map(|(name, value)| (name, field_rank(name, value, views))).collect();
-    stable_hash(&(view.shown_role(), ranks))
-}
-
-/// Returns the number of distinct values of field `name` that are less than `value`.
-fn field_rank(name: &str, value: &str, views: &[Option<View>]) -> usize {
-    let order =
-        |value: &str| (value.parse::<f64>().map_or(u64::MAX, f64_sort_key), value.to_string());
-    let own_key = order(value);
-    let others = views.iter().flatten().flat_map(View::fields).filter(|(other, _)| *other == name);
-    let below: BTreeSet<_> =
-        others.map(|(_, value)| order(value)).filter(|other| *other < own_key).collect();
-    below.len()
-}
-
-/// Maps a float to an integer with the same ordering. Negative numbers are treated as zero.
-fn f64_sort_key(number: f64) -> u64 {
-    number.max(0.0).to_bits()
+fn is_node_fault(kind: EventKind) -> bool {
+    matches!(kind, EventKind::Crash | EventKind::Pause)
 }
 
 fn stable_hash(value: &impl Hash) -> u64 {
@@ -93,38 +140,89 @@ fn stable_hash(value: &impl Hash) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::FinishedRun;
+    use crate::sweep::example_plan;
+    use squall_engine::digest::Digest;
+    use squall_engine::ids::{EventId, Time};
+    use squall_engine::run::Ending;
+    use squall_engine::scenario::protocol_info::PropertyKind;
+    use squall_engine::sim::PropertyStatus;
+    use std::cell::Cell;
 
-    fn view_with_role(role: &'static str, term: u64) -> Option<View> {
-        let mut view = View::default();
-        view.role(role);
-        view.field("term", term);
-        Some(view)
+    /// Nodes with fixed roles and terms. Counts how many views are read.
+    struct Cluster {
+        nodes: Vec<(&'static str, u64)>,
+        views_read: Cell<usize>,
     }
 
-    #[test]
-    fn state_ignores_node_order_and_exact_values() {
-        let base = [
-            view_with_role("leader", 3),
-            view_with_role("follower", 3),
-            view_with_role("follower", 2),
-        ];
-        let other = [
-            view_with_role("follower", 7),
-            view_with_role("follower", 11),
-            view_with_role("leader", 11),
-        ];
-        assert_eq!(hash_abstract_state(&base), hash_abstract_state(&other));
-    }
-
-    #[test]
-    fn abstract_state_depends_on_roles_value_order_and_crashes() {
-        let base = [view_with_role("leader", 3), view_with_role("follower", 3)];
-        for other in [
-            [view_with_role("leader", 3), view_with_role("leader", 3)],
-            [view_with_role("leader", 3), view_with_role("follower", 4)],
-            [view_with_role("leader", 3), None],
-        ] {
-            assert_ne!(hash_abstract_state(&base), hash_abstract_state(&other), "{other:?}");
+    impl RunState for Cluster {
+        fn name(&self, id: NodeId) -> String {
+            id.to_string()
         }
+
+        fn show(&self, node: NodeId, view: &mut View) -> bool {
+            let (role, term) = self.nodes[node.index()];
+            *view = View::from_fields(role, [("term", term.to_string().as_str())]);
+            self.views_read.set(self.views_read.get() + 1);
+            true
+        }
+
+        fn sides(&self, _: NodeId) -> String {
+            String::new()
+        }
+
+        fn everybody(&self) -> Vec<NodeId> {
+            (0..self.nodes.len() as u32).map(NodeId::node).collect()
+        }
+
+        fn digest(&self) -> Digest {
+            Digest::default()
+        }
+    }
+
+    /// Returns the features of `kinds` of events at one node, and the number of views read.
+    fn collect(nodes: &[(&'static str, u64)], at: u32, kinds: &[EventKind]) -> (Vec<u64>, usize) {
+        let cluster = Cluster { nodes: nodes.to_vec(), views_read: Cell::new(0) };
+        let mut collector = StateCollector::default();
+        for &kind in kinds {
+            let (id, place) = (EventId::BEGINNING, Some(NodeId::node(at)));
+            let event = Event { id, at: Time::ZERO, place, kind, cause: id, text: None };
+            collector.event(&event, &cluster);
+        }
+        (collector.into_states(), cluster.views_read.get())
+    }
+
+    #[test]
+    fn features_depend_on_roles_but_not_on_node_order_or_fields() {
+        let crash = |nodes: &[_], at| collect(nodes, at, &[EventKind::Timer, EventKind::Crash]).0;
+        let base = crash(&[("leader", 3), ("follower", 2)], 0);
+        assert_eq!(base, crash(&[("follower", 7), ("leader", 7)], 1));
+        assert_ne!(base, crash(&[("leader", 3), ("follower", 2)], 1));
+        assert_ne!(base, crash(&[("leader", 3), ("leader", 2)], 0));
+    }
+
+    #[test]
+    fn views_are_read_for_a_small_share_of_events() {
+        let (_, views_read) = collect(&[("follower", 1); 5], 0, &[EventKind::Timer; 3_200]);
+        assert_eq!(views_read, 100);
+    }
+
+    fn features_of(marks: &[(&str, u64)], operations: u64) -> Vec<u64> {
+        let mut outcome = FinishedRun::from_ending(example_plan(), Ending::Passed).report.outcome;
+        outcome.stats.ok = operations;
+        for &(name, event) in marks {
+            let (form, progress) = (PropertyKind::Sometimes, Progress::Reached(EventId(event)));
+            outcome.standings.push(PropertyStatus { name: name.to_string(), form, progress });
+        }
+        outcome_features(&outcome)
+    }
+
+    #[test]
+    fn outcome_features_depend_on_order_of_marks_and_magnitude_of_counts() {
+        let base = features_of(&[("elected", 5), ("truncated", 9)], 40);
+        assert_eq!(base, features_of(&[("elected", 70), ("truncated", 80)], 60));
+        assert_ne!(base, features_of(&[("elected", 9), ("truncated", 5)], 40));
+        assert_ne!(base, features_of(&[("elected", 5)], 40));
+        assert_ne!(base, features_of(&[("elected", 5), ("truncated", 9)], 4));
     }
 }
