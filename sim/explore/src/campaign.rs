@@ -4,13 +4,18 @@
 //! at its first hit. Campaigns share no feedback, so results depend only on the seeds and not on
 //! the number of threads.
 
-use crate::RunVerdict;
 use crate::exec::threads::parallel_map;
 use crate::exec::watchdog::Watchdog;
 use crate::sweep::{
-    StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task, Variant,
+    RunFeedback, StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task,
+    Variant,
 };
+use crate::{FinishedRun, RunVerdict};
+use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
 use squall_engine::trace::Reader;
+use std::mem::take;
+use std::time::Duration;
 
 #[doc(hidden)]
 pub use crate::compat::campaign::*;
@@ -107,7 +112,7 @@ fn measure_without_learning(
             }
             campaign.record_run(hit);
             if hit || campaign.runs == config.cap {
-                let ended = std::mem::take(&mut campaign);
+                let ended = take(&mut campaign);
                 if (measured.campaigns.len() as u64) < config.campaigns {
                     measured.campaigns.push(ended);
                 }
@@ -133,6 +138,10 @@ fn run_hits_expected_violation(
 }
 
 impl HitCounts {
+    fn is_open(&self, cap: u64) -> bool {
+        self.first.is_none() && self.runs < cap
+    }
+
     fn record_run(&mut self, hit: bool) {
         self.runs += 1;
         self.hits += u64::from(hit);
@@ -148,65 +157,155 @@ fn measure_with_learning(
     env: &dyn SweepEnvironment,
 ) -> Result<CampaignResults, SweepError> {
     let run_nth_campaign = |index: usize| {
-        let index = index as u64;
-        let (runs, first_seed) = match index {
-            0 => (config.seeds.max(config.cap), 0),
-            index => (config.cap, config.seeds.max(config.cap).saturating_add(index * config.cap)),
+        let (min_runs, first_seed) = match index as u64 {
+            0 => (config.seeds, 0),
+            index => {
+                (0, config.seeds.max(config.cap).saturating_add(index.saturating_mul(config.cap)))
+            }
         };
-        let min_runs = if index == 0 { config.seeds } else { 0 };
-        run_campaign((config.strategy, first_seed), (min_runs, runs), variant, env)
+        let mut runner = CampaignRunner::new(config.strategy, first_seed, variant, env)?;
+        let (mut share, mut campaign) = (HitCounts::default(), HitCounts::default());
+        while share.runs < min_runs || campaign.is_open(config.cap) {
+            let Some(run) = runner.run_next()? else { break };
+            let hit = run.judgement == RunVerdict::AsExpected;
+            if share.runs < min_runs {
+                share.record_run(hit);
+            }
+            if campaign.is_open(config.cap) {
+                campaign.record_run(hit);
+            }
+        }
+        Ok((share, campaign))
     };
     let done = parallel_map(config.jobs, config.campaigns.max(1) as usize, &run_nth_campaign);
-    let mut all = done.into_iter().collect::<Result<Vec<(HitCounts, HitCounts)>, _>>()?;
-    all.truncate(config.campaigns as usize);
+    let all = done.into_iter().collect::<Result<Vec<(HitCounts, HitCounts)>, SweepError>>()?;
     let share = all.first().map(|(share, _)| *share).unwrap_or_default();
-    Ok(CampaignResults {
-        share,
-        campaigns: all.into_iter().map(|(_, until_hit)| until_hit).collect(),
-    })
+    let campaigns = all.into_iter().map(|(_, campaign)| campaign).take(config.campaigns as usize);
+    Ok(CampaignResults { share, campaigns: campaigns.collect() })
 }
 
-/// Runs a campaign until it has both a hit and at least `min_runs` runs, but never for more than
-/// `max_runs` runs. Returns two sets of counts: one for the first `min_runs` runs, and one for the
-/// runs up to the first hit.
-fn run_campaign(
-    (kind, first_seed): (StrategyKind, u64),
-    (min_runs, max_runs): (u64, u64),
+/// Executes the runs of a fresh strategy one by one, with the same feedback as in a sweep.
+struct CampaignRunner<'a> {
+    strategy: Box<dyn Strategy + 'a>,
+    variant: &'a Variant<'a>,
+    env: &'a dyn SweepEnvironment,
+    watchdog: Watchdog,
+    first_seed: u64,
+    runs: u64,
+    feedback: Vec<RunFeedback>,
+}
+
+impl<'a> CampaignRunner<'a> {
+    fn new(
+        kind: StrategyKind,
+        first_seed: u64,
+        variant: &'a Variant<'a>,
+        env: &'a dyn SweepEnvironment,
+    ) -> Result<CampaignRunner<'a>, SweepError> {
+        let lanes = std::slice::from_ref(variant);
+        let strategy = kind.build_strategy(lanes).map_err(SweepError::Scenario)?;
+        let watchdog = env.watchdog(0);
+        Ok(CampaignRunner {
+            strategy,
+            variant,
+            env,
+            watchdog,
+            first_seed,
+            runs: 0,
+            feedback: Vec::new(),
+        })
+    }
+
+    /// Returns `None` if the strategy has no more runs or the environment requests a stop.
+    fn run_next(&mut self) -> Result<Option<FinishedRun>, SweepError> {
+        let generation = self.strategy.generation();
+        let is_full = generation == Some(self.feedback.len() as u64);
+        if self.env.enough() || (is_full && !self.strategy.learn(take(&mut self.feedback))) {
+            return Ok(None);
+        }
+        let seed = self.first_seed.wrapping_add(self.runs);
+        let task = Task { number: self.runs, lane: 0, seed };
+        let plan = self.strategy.plan(self.variant, task).map_err(SweepError::Scenario)?;
+        let Some(plan) = plan else { return Ok(None) };
+        let mut states = self.strategy.watches(task).then(StateCollector::default);
+        let run = self.run_plan(plan, states.as_mut().map(|states| states as &mut dyn Reader))?;
+        if generation.is_some() {
+            let states = states.map(StateCollector::into_states).unwrap_or_default();
+            self.feedback.push(self.strategy.lesson(task, &run, states));
+        }
+        self.runs += 1;
+        Ok(Some(run))
+    }
+
+    fn run_plan(
+        &mut self,
+        plan: Plan,
+        reader: Option<&mut dyn Reader>,
+    ) -> Result<FinishedRun, SweepError> {
+        let run = self.env.run(self.variant.planner.subject(), plan, reader, &mut self.watchdog);
+        run.map_err(|error| SweepError::Words(error.to_string()))
+    }
+}
+
+/// A campaign that ends at the first failure that a planted bug causes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct TimedCampaign {
+    /// The runs up to that failure, or up to the cap.
+    pub counts: HitCounts,
+    /// The time spent on planning, executing and learning from these runs.
+    pub time: Duration,
+    /// The signature of that failure.
+    pub signature: Option<String>,
+    /// Number of failures that did not count, because their plans do not pass without the bug.
+    pub unrelated_failures: u64,
+}
+
+/// The distance between the first seeds of timed campaigns. It is independent of the cap, so a
+/// higher cap extends the same campaigns.
+const CAMPAIGN_SEED_STRIDE: u64 = 1 << 32;
+
+/// Times campaigns on a scenario that has a planted bug but expects no violation. No hit rate is
+/// measured, so `config.seeds` must be 0.
+///
+/// A failure is a hit only if its plan passes after `remove_bug`. These control runs are not timed.
+/// Each campaign stays on one thread, so `clock` may measure the CPU time of the calling thread.
+///
+/// # Errors
+/// Returns an error if a plan cannot be generated from the scenario or cannot be run.
+///
+/// # Panics
+/// Panics if `config.seeds` is not 0.
+pub fn time_campaigns(
+    config: CampaignConfig,
     variant: &Variant<'_>,
     env: &dyn SweepEnvironment,
-) -> Result<(HitCounts, HitCounts), SweepError> {
-    let lanes = std::slice::from_ref(variant);
-    let mut strategy = kind.build_strategy(lanes).map_err(SweepError::Scenario)?;
-    let mut watchdog = env.watchdog(0);
-    let (mut share, mut campaign, mut feedback) =
-        (HitCounts::default(), HitCounts::default(), Vec::new());
-    for number in 0..max_runs {
-        if env.enough() || (share.runs >= min_runs && campaign.first.is_some()) {
-            break;
+    clock: &(dyn Fn() -> Duration + Sync),
+    remove_bug: &(dyn Fn(&mut Plan) + Sync),
+) -> Result<Vec<TimedCampaign>, SweepError> {
+    assert_eq!(config.seeds, 0, "timed campaigns measure no hit rate");
+    let run_nth_campaign = |index: usize| {
+        let first_seed = (index as u64).wrapping_mul(CAMPAIGN_SEED_STRIDE);
+        let mut runner = CampaignRunner::new(config.strategy, first_seed, variant, env)?;
+        let mut campaign = TimedCampaign::default();
+        while campaign.counts.is_open(config.cap) {
+            let start = clock();
+            let Some(run) = runner.run_next()? else { break };
+            campaign.time += clock().saturating_sub(start);
+            if matches!(run.report.outcome.ending, Ending::Violated(_) | Ending::OutOfSteps(_)) {
+                let mut control = run.plan.clone();
+                remove_bug(&mut control);
+                if runner.run_plan(control, None)?.report.outcome.ending == Ending::Passed {
+                    campaign.signature = run.signature();
+                } else {
+                    campaign.unrelated_failures += 1;
+                }
+            }
+            campaign.counts.record_run(campaign.signature.is_some());
         }
-        let task = Task { number, lane: 0, seed: first_seed.wrapping_add(number) };
-        let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
-        let Some(plan) = plan else { break };
-        let mut states = strategy.watches(task).then(StateCollector::default);
-        let reader = states.as_mut().map(|states| states as &mut dyn Reader);
-        let run = env.run(variant.planner.subject(), plan, reader, &mut watchdog);
-        let run = run.map_err(|error| SweepError::Words(error.to_string()))?;
-        let hit = run.judgement == RunVerdict::AsExpected;
-        if share.runs < min_runs {
-            share.record_run(hit);
-        }
-        if campaign.first.is_none() {
-            campaign.record_run(hit);
-        }
-        if let Some(states) = states {
-            feedback.push(strategy.lesson(task, &run, states.into_states()));
-        }
-        let full = strategy.generation().is_some_and(|size| (number + 1).is_multiple_of(size));
-        if full && !strategy.learn(std::mem::take(&mut feedback)) {
-            break;
-        }
-    }
-    Ok((share, campaign))
+        Ok(campaign)
+    };
+    parallel_map(config.jobs, config.campaigns as usize, &run_nth_campaign).into_iter().collect()
 }
 
 /// Returns the 95% confidence interval for the hit rate, given `hits` hits in `runs` runs (Wilson,

@@ -1,7 +1,10 @@
 //! `squall bench`: benchmarks of the simulation kernel and of the search strategies.
 
+mod cpu_clock;
+mod general;
 mod kernel;
 mod search;
+mod summary;
 
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;

@@ -1,5 +1,7 @@
 //! `squall bench search`: measures how quickly each search strategy finds known bugs.
 
+use super::general::{measure_bugs, plant_bugs};
+use super::summary::{HARD_RUNS, Half, print_summary, read_measurements};
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
@@ -15,6 +17,7 @@ use squall_explore::campaign::{
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, StrategyKind, SweepEnvironment, Variant};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
+use std::path::PathBuf;
 use std::time::Duration;
 
 /// Arguments of `squall bench search`.
@@ -27,27 +30,76 @@ pub(super) struct SearchArgs {
     /// Measure only this strategy; may be repeated.
     #[arg(long, value_name = "NAME")]
     strategy: Vec<StrategyName>,
-    /// The number of runs used to estimate the hit rate.
-    #[arg(long, value_name = "N", default_value_t = 1_000)]
-    seeds: u64,
-    /// The number of campaigns, each of which runs until its first hit.
-    #[arg(long, value_name = "N", default_value_t = 30)]
-    campaigns: u64,
-    /// The maximum number of runs per campaign.
-    #[arg(long, value_name = "N", default_value_t = 2_000)]
-    cap: u64,
+    /// Run each bug only in its own scenario, or only in its protocol's general scenario.
+    #[arg(long, value_name = "SCENARIO")]
+    only: Option<Part>,
+    /// Measure only the bugs of this half.
+    #[arg(long, value_name = "HALF")]
+    half: Option<Half>,
+    /// The number of runs used to estimate the hit rate in a bug's own scenario [default: 1000].
+    #[arg(long, value_name = "N")]
+    seeds: Option<u64>,
+    /// The number of campaigns, each of which runs until its first hit [default: 30 in a bug's own
+    /// scenario, 5 in the general one].
+    #[arg(long, value_name = "N")]
+    campaigns: Option<u64>,
+    /// The maximum number of runs per campaign [default: 2000 in a bug's own scenario, 20000 in the
+    /// general one].
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    cap: Option<u64>,
     /// The number of parallel runs; by default one per core.
     #[arg(long, value_name = "N")]
     jobs: Option<usize>,
-    /// Print JSON: one object per line for each scenario and strategy.
+    /// Run nothing, and summarise the --json output of earlier measurements.
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = MEASUREMENT_OPTIONS)]
+    merge: Vec<PathBuf>,
+    /// Print JSON: one object per line.
     #[arg(long)]
     json: bool,
 }
 
+const MEASUREMENT_OPTIONS: [&str; 8] =
+    ["scenarios", "strategy", "only", "half", "seeds", "campaigns", "cap", "jobs"];
+
+/// The scenario in which a bug is searched for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+enum Part {
+    Own,
+    General,
+}
+
+impl SearchArgs {
+    /// Returns the settings of each selected strategy.
+    fn configs(&self, part: Part) -> Vec<CampaignConfig> {
+        let (seeds, campaigns, cap) = match part {
+            Part::Own => (self.seeds.unwrap_or(1_000), 30, 2_000),
+            Part::General => (0, 5, *HARD_RUNS.end()),
+        };
+        let mut strategies = Vec::new();
+        for name in &self.strategy {
+            if !strategies.contains(&name.0) {
+                strategies.push(name.0);
+            }
+        }
+        if strategies.is_empty() {
+            strategies = StrategyKind::ALL.to_vec();
+        }
+        let (campaigns, cap) = (self.campaigns.unwrap_or(campaigns), self.cap.unwrap_or(cap));
+        let jobs = self.jobs.unwrap_or_else(available_cores).max(1);
+        let config = |strategy| CampaignConfig { strategy, seeds, campaigns, cap, jobs };
+        strategies.into_iter().map(config).collect()
+    }
+}
+
 const AFTER: &str = "\
-A hit is a run with the violation that the scenario expects. The hit rate is shown with its 95 %
-confidence interval (Wilson). \"first hit\" is the median, over all campaigns, of the number of runs
-until the first hit; a campaign without a hit is censored.
+In a bug's own scenario, a hit is a run with the violation that the scenario expects. The hit rate
+is shown with its 95 % confidence interval (Wilson). \"first hit\" is the median, over all campaigns,
+of the number of runs until the first hit; a campaign without a hit is censored.
+
+The general scenario is PROTOCOL/everything with the bug's `config.bug` and none of its other
+settings. There, a hit is a failure whose plan passes without the bug. A bug is hard if uniform
+needs a median of 200 to 20,000 runs. A full measurement takes many CPU hours: select bugs and
+strategies, save each part with --json, and combine the parts with --merge.
 
 The first 256 runs of guided and portfolio are planned without feedback, so hits within those runs
 do not show how well the feedback works.";
@@ -83,49 +135,81 @@ struct ResultRow {
     measured: CampaignResults,
 }
 
-/// Measures each selected strategy on each selected scenario and prints one row per pair.
+/// Measures each selected strategy on each selected bug, in its own and in the general scenario.
 pub(super) fn bench_search(
     catalogue: &Catalogue,
     options: &SearchArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let variants = scenarios_with_known_bugs(catalogue, options, console)?;
-    let named: Vec<StrategyKind> = options.strategy.iter().map(|name| name.0).collect();
-    let strategies = if named.is_empty() { StrategyKind::ALL.to_vec() } else { named };
-    let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
+    if !options.merge.is_empty() {
+        print_summary(&read_measurements(&options.merge)?, options.json, console)?;
+        return Ok(Exit::Fine);
+    }
+    let only_general = options.only == Some(Part::General);
+    let reject = |message: &str| Err(CliError::Usage(message.to_string()));
+    if only_general && options.seeds.is_some() {
+        return reject("--only general measures no hit rate, so it does not support --seeds");
+    }
+    if only_general && options.campaigns == Some(0) {
+        return reject("--only general needs at least one campaign");
+    }
+    let mut variants = scenarios_with_known_bugs(catalogue, options, console)?;
+    variants.retain(|variant| options.half.is_none_or(|half| half == Half::of(&variant.called)));
+    if variants.is_empty() {
+        return reject("none of the selected bugs is in that half");
+    }
     let host = BenchHost { clock: console.clock, interrupted: console.interrupted };
+    if !only_general {
+        let exit = measure_own_scenarios(&variants, options, &host, console)?;
+        if exit != Exit::Fine || options.only == Some(Part::Own) || options.campaigns == Some(0) {
+            return Ok(exit);
+        }
+    }
+    let bugs = plant_bugs(catalogue, &variants, console)?;
+    if bugs.is_empty() && only_general {
+        return reject("none of the selected bugs can run in a general scenario");
+    }
+    if bugs.is_empty() {
+        return Ok(Exit::Fine);
+    }
+    if !only_general && !options.json {
+        console.print_line("")?;
+    }
+    measure_bugs(&bugs, &options.configs(Part::General), &host, options.json, console)
+}
+
+/// Prints one row for each scenario and strategy.
+fn measure_own_scenarios(
+    variants: &[Variant<'_>],
+    options: &SearchArgs,
+    host: &BenchHost<'_>,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
+    let configs = options.configs(Part::Own);
+    let CampaignConfig { seeds, campaigns, cap, .. } = configs[0];
     let width = variants.iter().map(|variant| variant.called.chars().count()).max().unwrap_or(0);
     if !options.json {
-        let cap = format_number(options.cap);
         let header = format!(
-            "{:<width$}  {:<9}  {:>24}  first hit, median of {} of {cap}",
+            "{:<width$}  {:<9}  {:>24}  first hit, median of {} of {}",
             "scenario",
             "strategy",
-            format!("hits in {}", format_count(options.seeds, "run")),
-            format_count(options.campaigns, "campaign")
+            format!("hits in {}", format_count(seeds, "run")),
+            format_count(campaigns, "campaign"),
+            format_number(cap)
         );
         console.print_line(&header)?;
         console.flush()?;
     }
-    for variant in &variants {
-        for strategy in &strategies {
-            let search = CampaignConfig {
-                strategy: *strategy,
-                seeds: options.seeds,
-                campaigns: options.campaigns,
-                cap: options.cap,
-                jobs,
-            };
-            let measured = measure_strategy(search, variant, &host)?;
-            let row = ResultRow { scenario: variant.called.clone(), strategy: *strategy, measured };
+    for variant in variants {
+        for config in &configs {
+            let measured = measure_strategy(*config, variant, host)?;
+            let row =
+                ResultRow { scenario: variant.called.clone(), strategy: config.strategy, measured };
             if (console.interrupted)() {
                 return Ok(Exit::Interrupted);
             }
-            let line = if options.json {
-                row.to_json().to_string()
-            } else {
-                row.format_line(width, options)
-            };
+            let line =
+                if options.json { row.to_json().to_string() } else { row.format_line(width, cap) };
             console.print_line(&line)?;
             console.flush()?;
         }
@@ -170,7 +254,7 @@ impl ResultRow {
         self.measured.campaigns.iter().filter(|hits| hits.first.is_none()).count()
     }
 
-    fn format_line(&self, width: usize, options: &SearchArgs) -> String {
+    fn format_line(&self, width: usize, cap: u64) -> String {
         let (scenario, strategy) = (&self.scenario, self.strategy.name());
         let HitCounts { runs, hits, .. } = self.measured.share;
         let (low, high) = wilson_interval(hits, runs);
@@ -179,7 +263,7 @@ impl ResultRow {
         let share = format!("{share} % ({} to {})", percent(low), percent(high));
         let first = match median_first_hit(&self.measured.campaigns) {
             Some(first) => format_number(first),
-            None => format!("over {}", format_number(options.cap)),
+            None => format!("over {}", format_number(cap)),
         };
         let censored = match self.count_campaigns_without_hit() {
             0 => String::new(),
