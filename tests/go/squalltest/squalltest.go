@@ -10,9 +10,10 @@ import (
 )
 
 // Build compiles the package under test to the path that its scenario names.
-func Build(t *testing.T, path string) {
+func Build(t *testing.T, path string, flags ...string) {
 	t.Helper()
-	if output, err := exec.Command("go", "build", "-o", path, ".").CombinedOutput(); err != nil {
+	arguments := append([]string{"build", "-o", path}, flags...)
+	if output, err := exec.Command("go", arguments...).CombinedOutput(); err != nil {
 		t.Fatalf("go build: %v\n%s", err, output)
 	}
 }
@@ -29,6 +30,13 @@ func Holds(t *testing.T, arguments ...string) {
 // Violates fails the test unless a run violates the assertion with this id.
 func Violates(t *testing.T, assertion string, arguments ...string) {
 	t.Helper()
+	Fails(t, "assertions", assertion, arguments...)
+}
+
+// Fails fails the test unless a run violates the property with this cause. It returns the digest
+// of the first such run.
+func Fails(t *testing.T, property, cause string, arguments ...string) string {
+	t.Helper()
 	command := exec.Command("squall", append([]string{"run", "--json"}, arguments...)...)
 	var stderr bytes.Buffer
 	command.Stderr = &stderr
@@ -39,14 +47,16 @@ func Violates(t *testing.T, assertion string, arguments ...string) {
 	}
 	for line := range bytes.Lines(output) {
 		var run struct {
+			Digest    string
 			Violation struct{ Property, Cause string }
 		}
 		if err := json.Unmarshal(line, &run); err != nil {
 			t.Fatalf("%v: %v\n%s", command, err, line)
 		}
-		if run.Violation.Property == "assertions" && run.Violation.Cause == assertion {
-			return
+		if run.Violation.Property == property && run.Violation.Cause == cause {
+			return run.Digest
 		}
 	}
-	t.Fatalf("%v: no run violated %q\n%s", command, assertion, output)
+	t.Fatalf("%v: no run violated %s with %q\n%s", command, property, cause, output)
+	return ""
 }
