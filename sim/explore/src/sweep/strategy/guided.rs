@@ -22,7 +22,7 @@ const SEEN_MAX: usize = 1_000_000;
 const FRESH_PLAN_INTERVAL: u64 = 4;
 /// On average, roles are collected in one in this many runs. Any trace reader disables the kernel's
 /// fast path.
-const WATCHED_RUN_INTERVAL: u64 = 4;
+const WATCHED_RUN_INTERVAL: u64 = 16;
 
 /// The coverage-guided strategy, with one corpus per scenario variant.
 pub(super) struct GuidedStrategy(Vec<Corpus>);
