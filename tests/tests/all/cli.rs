@@ -3,6 +3,7 @@
 //!
 //! Snapshots contain no digests or wall-clock times. Set `UPDATE_EXPECT=1` to regenerate them.
 
+mod bench;
 mod bounds;
 mod check;
 mod check_screen;

@@ -93,8 +93,8 @@ impl SearchArgs {
 
 const AFTER: &str = "\
 In a bug's own scenario, a hit is a run with the violation that the scenario expects. The hit rate
-is shown with its 95 % confidence interval (Wilson). \"first hit\" is the median, over all campaigns,
-of the number of runs until the first hit; a campaign without a hit is censored.
+is shown with its 95 % confidence interval (Wilson). \"first hit\" is the median, over all
+campaigns, of the number of runs until the first hit; a campaign without a hit is censored.
 
 The general scenario is PROTOCOL/everything with the bug's `config.bug` and none of its other
 settings. There, a hit is a failure whose plan passes without the bug. A bug is hard if uniform
