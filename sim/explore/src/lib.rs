@@ -20,6 +20,7 @@ pub use exec::log_filter;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, worker};
 pub use results::bound_chart;
+pub use results::bounded::BoundedCoverage;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::symptom::Symptom;
 pub use results::tally::{Failures, Tally};

@@ -40,6 +40,7 @@ pages! {
     scenarios "scenarios"
     faults "faults"
     sweeping "sweeping"
+    exhaustive "exhaustive"
     ci "ci"
     shrinking "shrinking"
     replay "replay"

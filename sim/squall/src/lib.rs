@@ -62,7 +62,8 @@ mod scenario_macro;
 mod tasks;
 
 pub use by_debug::ByDebug;
-pub use check::{Check, check};
+pub use check::{Check, ExhaustiveCheck, check};
+pub use squall_explore::BoundedCoverage;
 pub use programs::{Programs, programs};
 pub use schemars;
 pub use serde;

@@ -6,6 +6,7 @@ use super::checks::progress::ProgressCheck;
 use super::checks::roles::RoleCheck;
 use super::checks::service::ServiceCheck;
 use super::checks::warnings::Warnings;
+use super::choice_points::ChoicePoint;
 use super::clients::Clients;
 use super::extension::Extension;
 use super::nodes::{NodeState, Nodes};
@@ -50,6 +51,8 @@ pub(super) struct Core {
     pub(super) sent_by_operator: u64,
     pub(super) network: Network,
     pub(super) sends: Option<Box<SendTracker>>,
+    /// The choice points so far, if they are recorded.
+    pub(super) choice_points: Option<Vec<ChoicePoint>>,
     pub(super) now: Time,
     /// Simulation time of the previous step.
     pub(super) previous_step_time: Time,
@@ -103,6 +106,7 @@ impl Core {
             sent_by_operator: 0,
             network: Network::new(&plan.network, &roster),
             sends: SendTracker::from_plan(&plan, &roster).map(Box::new),
+            choice_points: None,
             now: Time::ZERO,
             previous_step_time: Time::ZERO,
             sequence: 0,

@@ -5,6 +5,7 @@
 //! every node at the same simulated time. A run is a loop over [`Sim::step`].
 
 mod checks;
+mod choice_points;
 mod clients;
 mod core;
 mod effects;
@@ -33,6 +34,7 @@ mod transmit;
 pub use crate::faults::storm::Injection;
 pub use checks::monitors::{Progress, PropertyStatus, Violation};
 pub use checks::warnings::ProtocolWarning;
+pub use choice_points::ChoicePoint;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;

@@ -76,6 +76,10 @@ impl SendTracker {
         self.recorded.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
+    pub(super) fn last_recorded(&self) -> Option<&SentMessage> {
+        self.recorded.as_ref()?.last()
+    }
+
     /// Discards the overrides for messages that have not been sent yet.
     pub(super) fn clear_overrides(&mut self) {
         self.overrides.clear();

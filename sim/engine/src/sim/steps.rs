@@ -26,6 +26,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         node: usize,
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
     ) -> bool {
+        self.core.record_step(node);
         self.begin_faults_at(node, 2 * (self.core.nodes[node].steps + 1));
         if let Some(step) = self.step_for_triggers(effect) {
             self.check_step_triggers(node, &step, false);

@@ -152,6 +152,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 replace: None,
             };
         }
+        let is_segment = Self::HAS_SESSIONS && from != to && !self.host.is_datagram(message);
+        self.core.record_last_send(is_segment);
     }
 
     #[inline(always)]

@@ -67,10 +67,14 @@ impl<P: Protocol> ProtocolSubject<P> {
         if options.decisions {
             sim.record_sends();
         }
+        if options.choice_points {
+            sim.record_choice_points();
+        }
         let outcome = run_to_end(&mut sim, options.reader);
         let decisions = options
             .decisions
             .then(|| Decisions { operations: sim.issued_operations(), sends: sim.take_sends() });
+        let choice_points = sim.take_choice_points();
         let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
         // A destructor's panic must not hide the violation, which probably caused it.
         let mut teardown = Teardown::after_run(outcome.violation().is_some());
@@ -83,7 +87,11 @@ impl<P: Protocol> ProtocolSubject<P> {
             let operations = sim.into_history().operations;
             history = operations.iter().map(|it| to_operation_record::<P>(it, &names)).collect();
         }
-        Ok(RunOutput { report: Report { outcome, history, faults, unapplied }, decisions })
+        Ok(RunOutput {
+            report: Report { outcome, history, faults, unapplied },
+            decisions,
+            choice_points,
+        })
     }
 }
 

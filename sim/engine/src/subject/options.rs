@@ -5,7 +5,7 @@ use crate::base::handler_tracker::HandlerTracker;
 use crate::config::plan::PlannedOperation;
 use crate::config::scenario::fault::Fault;
 use crate::run::Outcome;
-use crate::sim::SentMessage;
+use crate::sim::{ChoicePoint, SentMessage};
 use crate::trace::{OperationRecord, Reader};
 use serde::{Deserialize, Serialize};
 use std::rc::Rc;
@@ -47,6 +47,8 @@ pub struct RunOptions<'a> {
     pub history: bool,
     /// Whether to record the run's [`Decisions`].
     pub decisions: bool,
+    /// Whether to record the run's [`ChoicePoint`]s.
+    pub choice_points: bool,
     /// Selects the log records that the reader receives. `None` selects the protocol's
     /// [`LOG_FILTER`](crate::protocol::Protocol::LOG_FILTER).
     pub log_filter: Option<LogFilter>,
@@ -60,6 +62,7 @@ impl Default for RunOptions<'_> {
             tracker: None,
             history: true,
             decisions: false,
+            choice_points: false,
             log_filter: None,
         }
     }
@@ -75,6 +78,7 @@ impl RunOptions<'_> {
             tracker: self.tracker,
             history: self.history,
             decisions: self.decisions,
+            choice_points: self.choice_points,
             log_filter: self.log_filter,
         }
     }
@@ -112,12 +116,14 @@ pub struct RunOutput {
     pub report: Report,
     /// The run's decisions. Present if [`RunOptions::decisions`] was set.
     pub decisions: Option<Decisions>,
+    /// The run's choice points, in order. Present if [`RunOptions::choice_points`] was set.
+    pub choice_points: Option<Vec<ChoicePoint>>,
 }
 
 impl RunOutput {
     /// Creates a run output from a report and, if they were recorded, the decisions.
     #[must_use]
     pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
-        RunOutput { report, decisions }
+        RunOutput { report, decisions, choice_points: None }
     }
 }

@@ -13,6 +13,7 @@ use squall_engine::event::Event;
 use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
+use squall_engine::sim::ChoicePoint;
 use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
 use squall_engine::trace::{Reader, RunState};
 use std::borrow::BorrowMut;
@@ -24,6 +25,13 @@ use std::time::Duration;
 
 /// A function that runs a plan, with an optional reader. See [`Executor::runner`].
 pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedRun, PlanError> + 'a;
+
+/// What a run recorded besides its report, as its options requested.
+#[derive(Default)]
+pub(crate) struct Recording {
+    pub(crate) decisions: Option<Decisions>,
+    pub(crate) choice_points: Option<Vec<ChoicePoint>>,
+}
 
 /// Runs plans of one protocol on the calling thread.
 ///
@@ -95,7 +103,7 @@ impl<'a> Executor<'a> {
         if !std::mem::take(&mut self.keep_next) {
             remove_keep_setting(self.subject, &mut plan);
         }
-        let (mut run, decisions) = self.run_with(plan, options)?;
+        let (mut run, Recording { decisions, .. }) = self.run_with(plan, options)?;
         remove_keep_setting(self.subject, &mut run.plan);
         Ok((run, decisions))
     }
@@ -183,7 +191,7 @@ impl<'a> Executor<'a> {
         &mut self,
         plan: Plan,
         mut options: RunOptions<'_>,
-    ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
+    ) -> Result<(FinishedRun, Recording), PlanError> {
         let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
         let name = format!("{}, seed {}", plan.name, plan.seed);
         let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
@@ -214,14 +222,14 @@ impl<'a> Executor<'a> {
             let description = format!("the protocol panicked outside its handlers: {message}");
             let run = FinishedRun::aborted(plan, "panic", "panicked", description);
             let panicked_at = panicked.map(|panicked| panicked.place);
-            return Ok((FinishedRun { wall_ns, panicked_at, ..run }, None));
+            return Ok((FinishedRun { wall_ns, panicked_at, ..run }, Recording::default()));
         };
         let output = output?;
         let verdict = RunVerdict::from_outcome(&output.report.outcome, &plan);
         let panicked_at = panicked.map(|panicked| panicked.place);
         let run =
             FinishedRun { plan, report: output.report, wall_ns, judgement: verdict, panicked_at };
-        Ok((run, output.decisions))
+        Ok((run, Recording { decisions: output.decisions, choice_points: output.choice_points }))
     }
 }
 

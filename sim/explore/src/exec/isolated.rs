@@ -51,6 +51,7 @@ pub struct RunRequest {
     log_filter: Option<LogFilter>,
     history: bool,
     decisions: bool,
+    choice_points: bool,
 }
 
 /// A worker process's reply to a [`RunRequest`].
@@ -120,8 +121,10 @@ fn run_requested_plan(
     options.log_filter = request.log_filter;
     options.history = request.history;
     options.decisions = request.decisions;
-    let (run, decisions) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
-    let output = RunOutput::new(run.report, decisions);
+    options.choice_points = request.choice_points;
+    let (run, recording) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
+    let mut output = RunOutput::new(run.report, recording.decisions);
+    output.choice_points = recording.choice_points;
     Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture })
 }
 
@@ -169,6 +172,7 @@ impl Subject for Isolated {
             log_filter: if wants_logs { options.log_filter } else { Some(LogFilter::OFF) },
             history: options.history,
             decisions: options.decisions,
+            choice_points: options.choice_points,
         };
         let incomplete_output = |run: FinishedRun| {
             Ok(RunOutput::new(run.report, request.decisions.then(Default::default)))

@@ -2,6 +2,7 @@
 //! violation.
 
 pub mod bound_chart;
+pub(crate) mod bounded;
 pub mod causal_history;
 pub mod coverage;
 pub mod fingerprint;

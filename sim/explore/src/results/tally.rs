@@ -3,7 +3,7 @@
 //! Invariant: the totals do not depend on the order in which runs are added or tallies are merged.
 
 use crate::results::vacuity::IntentCoverage;
-use crate::{Coverage, FinishedRun, Gap, MissingCoverage, RunVerdict};
+use crate::{BoundedCoverage, Coverage, FinishedRun, Gap, MissingCoverage, RunVerdict};
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
 use squall_engine::plan::Intent;
@@ -120,12 +120,25 @@ impl Tally {
         }
     }
 
+    /// Returns what the runs covered, if they come from a bounded exhaustive search.
+    #[must_use]
+    pub fn bounded(&self) -> Option<&BoundedCoverage> {
+        self.coverage.exercised.as_ref()?.bounded.as_ref()
+    }
+
+    /// Returns true if a bounded exhaustive search was stopped before it reached its bound or a
+    /// violation.
+    #[must_use]
+    pub fn is_cut_short(&self) -> bool {
+        self.bounded().is_some_and(BoundedCoverage::is_cut_short)
+    }
+
     /// Returns the coverage gaps of the runs; see [`Coverage::gaps`]. If the scenario expects a
     /// violation, only that violation is required. The gaps are then warnings that may explain why
     /// it did not occur.
     #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
-        if self.runs == 0 || self.as_expected > 0 {
+        if self.runs == 0 || self.as_expected > 0 || self.is_cut_short() {
             return Vec::new();
         }
         let mut gaps = self.coverage.gaps(self.passed == self.runs);

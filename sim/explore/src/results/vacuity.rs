@@ -4,6 +4,7 @@
 mod assertion_hints;
 
 use crate::exec::finished_run::FinishedRun;
+use crate::results::bounded::BoundedCoverage;
 use crate::results::coverage::{Coverage, MissingCoverage, record_skip_reason};
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::Time;
@@ -99,6 +100,9 @@ pub struct IntentCoverage {
     due: BTreeMap<String, bool>,
     /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
+    /// What a bounded exhaustive search covered, if the runs come from one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) bounded: Option<BoundedCoverage>,
 }
 
 impl IntentCoverage {
@@ -166,6 +170,11 @@ impl IntentCoverage {
         }
         for (reason, message) in &other.warnings {
             record_skip_reason(&mut self.warnings, reason, message);
+        }
+        match (&mut self.bounded, &other.bounded) {
+            (Some(own), Some(more)) => own.merge(more),
+            (None, more) => self.bounded.clone_from(more),
+            (Some(_), None) => {}
         }
         self.add_operations(&other.operations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;

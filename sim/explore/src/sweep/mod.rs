@@ -4,6 +4,7 @@
 //! scheduling. Memory grows with the number of findings, not with the number of runs.
 
 mod baseline;
+mod exhaustive;
 mod findings;
 mod output_dir;
 mod sample;
@@ -15,6 +16,7 @@ mod validate;
 mod workers;
 
 pub use baseline::{KnownFailures, KnownGroup};
+pub use exhaustive::{BOUND_MAX, estimate_exhaustive_runs, sweep_exhaustively};
 pub use findings::{Finding, Findings, Sample, ShrinkSummary};
 pub use output_dir::{
     EARLIER_SUFFIX, OutputDir, OutputDirError, RecoveredSweep, StoredSweep, read_output_dir,

@@ -51,8 +51,7 @@ pub(super) fn collect_diagnostics(
     panics::with_context(&run.plan, || shrink_and_write_diagnostics(subject, run, origin, true))
 }
 
-/// Like [`collect_diagnostics`], for a proptest case, whose seed does not determine its run.
-#[cfg(feature = "proptest")]
+/// Like [`collect_diagnostics`], for a run that its seed alone does not determine.
 pub(super) fn collect_case_diagnostics(
     subject: &dyn Subject,
     run: &FinishedRun,

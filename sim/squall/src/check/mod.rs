@@ -2,6 +2,7 @@
 
 mod diagnostics;
 mod environment;
+mod exhaustive;
 mod failure;
 mod isolated;
 mod once;
@@ -12,6 +13,8 @@ mod runs;
 pub mod strategies;
 mod vacuity;
 mod verdict;
+
+pub use exhaustive::ExhaustiveCheck;
 
 use failure::{Failure, SearchStats};
 use once::SingleRun;
@@ -523,16 +526,16 @@ impl PreparedCheck {
 
     /// Adds the shrunk run, the failure excerpt and the paths of the saved files to a failure.
     fn attach_diagnostics(&self, run: &FinishedRun, failure: Failure) -> Failure {
-        let origin = Origin {
+        let (subject, origin) = (self.planner.subject(), self.origin(run.plan.seed));
+        failure.with_diagnostics(diagnostics::collect_diagnostics(subject, run, origin))
+    }
+
+    fn origin(&self, seed: u64) -> Origin {
+        Origin {
             scenario: self.scenario_name().to_string(),
-            seed: run.plan.seed.to_string(),
+            seed: seed.to_string(),
             sets: self.settings.clone(),
             text: self.planner.document().text().to_string(),
-        };
-        failure.with_diagnostics(diagnostics::collect_diagnostics(
-            self.planner.subject(),
-            run,
-            origin,
-        ))
+        }
     }
 }

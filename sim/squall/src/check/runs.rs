@@ -60,7 +60,7 @@ pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {
 
 /// Creates a watchdog that aborts the process, which is the only way to stop a handler that never
 /// returns.
-fn create_abort_on_hang_watchdog() -> Watchdog {
+pub(super) fn create_abort_on_hang_watchdog() -> Watchdog {
     Watchdog::new(DEFAULT_TIMEOUT, |stuck| {
         eprintln!("squall: {stuck}");
         squall_explore::watchdog::cleanup::run();

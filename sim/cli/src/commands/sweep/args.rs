@@ -2,9 +2,11 @@
 
 use crate::host::exit::CliError;
 use crate::ops::inputs;
-use crate::options::{LimitArgs, StrategyName};
+use crate::options::LimitArgs;
 use crate::output::formatting::shell_quote;
-use squall_explore::sweep::StrategyKind;
+use clap::ValueEnum;
+use clap::builder::PossibleValue;
+use squall_explore::sweep::{BOUND_MAX, StrategyKind};
 use std::time::Duration;
 
 /// Arguments of `squall sweep`.
@@ -15,7 +17,7 @@ pub(crate) struct SweepArgs {
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
     pub(super) scenarios: Vec<String>,
     /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
-    /// with --for.
+    /// with --for, or only seed 0 with --strategy exhaustive.
     #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
     pub(super) seeds: Option<String>,
     /// Stop starting runs after this long, such as 10m.
@@ -43,8 +45,14 @@ pub(crate) struct SweepArgs {
     /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
     /// faults. pct: links get random priorities, some of which change at a random message. guided:
     /// plans that reached new states are mutated and rerun. portfolio: all of these in rotation.
+    /// exhaustive: every run within --bound deviations of each seed's run.
     #[arg(long, value_name = "NAME", default_value = "uniform")]
-    pub(super) strategy: StrategyName,
+    pub(super) strategy: SweepStrategy,
+    /// With --strategy exhaustive: the largest number of deviations in a run. A deviation is a
+    /// dropped, duplicated or delayed message, a partition or a crash.
+    #[arg(long, value_name = "K", conflicts_with = "crash_points")]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)))]
+    pub(super) bound: Option<u32>,
     /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
     /// with one run per crash point.
     #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"])]
@@ -65,6 +73,41 @@ pub(crate) struct SweepArgs {
     /// Print JSON: one object per line for each group of failures, and a summary.
     #[arg(long)]
     pub(super) json: bool,
+}
+
+/// A value of `--strategy`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum SweepStrategy {
+    Random(StrategyKind),
+    Exhaustive,
+}
+
+impl SweepStrategy {
+    pub(super) fn name(self) -> &'static str {
+        match self {
+            SweepStrategy::Random(kind) => kind.name(),
+            SweepStrategy::Exhaustive => "exhaustive",
+        }
+    }
+}
+
+impl ValueEnum for SweepStrategy {
+    fn value_variants<'a>() -> &'a [SweepStrategy] {
+        const ALL: [SweepStrategy; StrategyKind::ALL.len() + 1] = {
+            let mut all = [SweepStrategy::Exhaustive; StrategyKind::ALL.len() + 1];
+            let mut index = 0;
+            while index < StrategyKind::ALL.len() {
+                all[index] = SweepStrategy::Random(StrategyKind::ALL[index]);
+                index += 1;
+            }
+            all
+        };
+        &ALL
+    }
+
+    fn to_possible_value(&self) -> Option<PossibleValue> {
+        Some(PossibleValue::new(self.name()))
+    }
 }
 
 /// Options that control the shrinking of failing runs.
@@ -111,7 +154,9 @@ scenario, signature, expected, known, runs, seed, varied, events, sentence, shru
 before, after, alike, of, complete), file, again. The next line has \"kind\": \"sweep\" and state,
 first_seed, last_seed, runs, passed, as_expected, groups, unshrunk, events, simulated_ns, out, exit.
 For each crash point there is a line with \"kind\": \"crash_point\" and node, step, at_ns, outcome,
-signature, skipped.";
+signature, skipped. With --strategy exhaustive, there is a line for each scenario with \"kind\":
+\"exhaustive\" and scenario, cell, all_shards, covered (bound, runs, failed, complete_below,
+found_violation, excluded).";
 
 impl SweepArgs {
     /// Formats the command that repeats this sweep.
@@ -131,8 +176,9 @@ impl SweepArgs {
         add("--stop-after", self.stop_after.map(|limit| limit.to_string()));
         add("--out", non_default(&self.out, DEFAULT_OUT_DIR));
         add("--shard", self.shard.clone());
-        let strategy = (self.strategy.0 != StrategyKind::Uniform).then(|| self.strategy.0.name());
-        add("--strategy", strategy.map(str::to_string));
+        let strategy = self.strategy.name().to_string();
+        add("--strategy", non_default(&strategy, StrategyKind::Uniform.name()));
+        add("--bound", self.bound.map(|bound| bound.to_string()));
         add("--crash-points", self.crash_points.clone());
         add("--baseline", self.baseline.clone());
         self.sets.iter().for_each(|set| add("--set", Some(set.clone())));

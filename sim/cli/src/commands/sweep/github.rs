@@ -1,5 +1,6 @@
 //! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
+use super::exhaustive::describe_coverage;
 use super::report::{ReportOptions, format_rerun_command, plan_file_path};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
@@ -62,7 +63,8 @@ fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
 
 /// Returns the scenarios whose expected violation did not occur.
 fn missing(summary: &Summary) -> impl Iterator<Item = &VariantSummary> {
-    summary.lanes.iter().filter(|variant| variant.tally.lacks_expected_violation())
+    let decided = summary.lanes.iter().filter(|variant| !variant.tally.is_cut_short());
+    decided.filter(|variant| variant.tally.lacks_expected_violation())
 }
 
 fn format_step_summary(
@@ -100,6 +102,12 @@ fn format_step_summary(
         let (name, runs) =
             (escape_markdown(&variant.scenario), format_count(variant.tally.runs, "run"));
         text.push_str(&format!("\n{name}: the expected violation did not occur in {runs}.\n"));
+    }
+    for variant in &summary.lanes {
+        for line in describe_coverage(summary, variant) {
+            let (name, line) = (escape_markdown(&variant.scenario), escape_markdown(&line));
+            text.push_str(&format!("\n{name}: {line}.\n"));
+        }
     }
     for (variant, gap) in gaps(summary).filter(|(_, gap)| gap.is_vacuous) {
         text.push_str(&format!(

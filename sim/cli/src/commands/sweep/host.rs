@@ -1,7 +1,8 @@
 //! Provides the host services that a sweep needs: a clock, a stop condition, watchdogs and an
 //! output directory.
 
-use crate::host::console::create_hang_watchdog;
+use super::SweepSettings;
+use crate::host::console::{Console, create_hang_watchdog};
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, OutputDir, SweepEnvironment};
 use squall_explore::watchdog::Watchdog;
@@ -16,6 +17,19 @@ pub(super) struct SweepHost<'a> {
     /// The value of `clock` after which no new run starts.
     pub(super) deadline: Option<Duration>,
     pub(super) handler_timeout: Duration,
+}
+
+impl<'a> SweepHost<'a> {
+    /// Creates the host of a sweep that starts now.
+    pub(super) fn new<'c: 'a>(
+        dir: &'a OutputDir,
+        settings: &SweepSettings,
+        console: &Console<'c>,
+    ) -> SweepHost<'a> {
+        let (clock, interrupted) = (console.clock, console.interrupted);
+        let deadline = settings.time_limit.map(|time_limit| clock() + time_limit);
+        SweepHost { dir, clock, interrupted, deadline, handler_timeout: settings.handler_timeout }
+    }
 }
 
 impl SweepEnvironment for SweepHost<'_> {

@@ -3,6 +3,7 @@
 //! Each failure gets its own test case, because most CI systems show only one failure per case. The
 //! element's body repeats the message, because some systems ignore the `message` attribute.
 
+use super::exhaustive::describe_coverage;
 use super::output::has_unmet_expectations;
 use squall_check::markup::escape_markup;
 use squall_explore::sweep::{Finding, Summary, VariantSummary};
@@ -97,6 +98,12 @@ fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCa
             status: CaseStatus::Failure,
             failure_text,
         });
+    }
+    if variant.tally.is_cut_short() {
+        let covered = describe_coverage(summary, variant).join("; ");
+        let failure_text = ["undecided".to_string(), covered, run_count(variant.tally.runs)];
+        let status = CaseStatus::Error;
+        cases.push(TestCase { name: name.clone(), seconds: 0.0, status, failure_text });
     }
     if cases.is_empty() {
         let status = if variant.tally.runs == 0 { CaseStatus::Skipped } else { CaseStatus::Passed };

@@ -3,6 +3,7 @@
 mod args;
 mod baseline;
 mod crash_points;
+mod exhaustive;
 mod github;
 mod host;
 mod junit;
@@ -25,6 +26,7 @@ use crate::ops::limits::available_cores;
 use crate::ops::repro_file;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
+use args::SweepStrategy;
 use host::SweepHost;
 use progress::ProgressReporter;
 use report::{ReportOptions, print_sweep_report};
@@ -35,7 +37,7 @@ use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     EARLIER_SUFFIX, Finding, Findings, KnownFailures, OutputDir, OutputDirError, Progress,
     RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, Sweep, SweepEnvironment, SweepError,
-    SweepParams, SweepStatus, Variant, sweep as run_all,
+    SweepParams, SweepStatus, Variant, sweep as run_all, sweep_exhaustively,
 };
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -77,29 +79,32 @@ pub(crate) fn sweep(
     let dir = OutputDir::open(Path::new(&options.out))?;
     let leftovers = dir.recover()?;
     let mut points = crash_points::parse_crash_points(options, &settings, &variants)?;
-    let mut planned = options.strategy.0.build_strategy(&variants)?;
-    let strategy: &mut dyn Strategy = match &mut points {
-        Some(points) => points,
-        None => &mut *planned,
+    let mut planned = match options.strategy {
+        SweepStrategy::Random(kind) => Some(kind.build_strategy(&variants)?),
+        SweepStrategy::Exhaustive => None,
     };
     let seeds = if options.crash_points.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
     let space = RunSpace { lanes: variants.len(), seeds, shard };
     let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
+    let host = SweepHost::new(&dir, &settings, console);
+    let search = match (&mut points, &mut planned) {
+        (Some(points), _) => Search::Planned(points),
+        (None, Some(planned)) => Search::Planned(&mut **planned),
+        (None, None) => Search::exhaustive(&settings, (&variants, shard), &host)?,
+    };
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
+    if let Search::Exhaustive { bound, estimate } = search {
+        exhaustive::print_estimate(estimate, bound, options.json, console)?;
+    }
 
-    let deadline = settings.time_limit.map(|time_limit| (console.clock)() + time_limit);
-    let (clock, interrupted) = (console.clock, console.interrupted);
-    let handler_timeout = settings.handler_timeout;
-    let host = SweepHost { dir: &dir, clock, interrupted, deadline, handler_timeout };
     let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
-    let progress =
-        run_with_progress(&sweep, strategy, &host, &summary_builder, &settings, console)?;
+    let progress = run_with_progress(&sweep, search, &host, &summary_builder, &settings, console)?;
 
-    let state = if interrupted() { SweepStatus::Interrupted } else { SweepStatus::Finished };
+    let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
     let mut finished = finalizer.finalize(&progress.findings, console)?;
     let obstacles = std::mem::take(&mut finished.obstacles);
@@ -132,12 +137,32 @@ pub(crate) fn sweep(
     })
 }
 
+/// How a sweep chooses its runs.
+enum Search<'a> {
+    Planned(&'a mut dyn Strategy),
+    Exhaustive { bound: u32, estimate: u64 },
+}
+
+impl Search<'_> {
+    fn exhaustive(
+        settings: &SweepSettings,
+        runs: (&[Variant<'_>], Shard),
+        host: &SweepHost<'_>,
+    ) -> Result<Self, CliError> {
+        let bound = settings.bound.expect("an exhaustive search has a bound");
+        let estimate = exhaustive::estimate_runs(settings, bound, runs, host)?;
+        Ok(Search::Exhaustive { bound, estimate })
+    }
+}
+
 /// Returns the parameters that identify this sweep in its summary.
 fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
+    // Shards with different bounds must not be merged.
+    let bound = settings.bound.map(|bound| format!(" --bound {bound}")).unwrap_or_default();
     SweepParams {
         first_seed: *settings.seeds.start(),
         last_seed: *settings.seeds.end(),
-        strategy: options.strategy.0.name().to_string(),
+        strategy: format!("{}{bound}", options.strategy.name()),
         sets: options.sets.clone(),
     }
 }
@@ -145,7 +170,7 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
 /// Runs all seeds, displaying progress and periodically saving the summary.
 fn run_with_progress(
     sweep: &Sweep<'_>,
-    strategy: &mut dyn Strategy,
+    search: Search<'_>,
     host: &SweepHost<'_>,
     summary_builder: &output::SummaryBuilder<'_>,
     settings: &SweepSettings,
@@ -163,10 +188,13 @@ fn run_with_progress(
         ))
     };
     save_summary(&Progress::initial(sweep))?;
-    let runs = Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX);
+    let runs = match search {
+        Search::Planned(_) => Some(sweep.space.run_count()).filter(|runs| *runs < u64::MAX),
+        Search::Exhaustive { .. } => None,
+    };
     let mut reporter = ProgressReporter::new(console, runs, settings.time_limit);
     let mut last_saved = (console.clock)();
-    let progress = run_all(sweep, strategy, host, &mut |progress| {
+    let mut on_progress = |progress: &dyn Fn() -> Progress| {
         let now = (console.clock)();
         let due = now.saturating_sub(last_saved) >= CHECKPOINT_INTERVAL;
         if !due && !reporter.is_due(console) {
@@ -180,7 +208,13 @@ fn run_with_progress(
         if reporter.is_due(console) {
             reporter.update(&progress, console);
         }
-    });
+    };
+    let progress = match search {
+        Search::Planned(strategy) => run_all(sweep, strategy, host, &mut on_progress),
+        Search::Exhaustive { bound, .. } => {
+            sweep_exhaustively(sweep, settings.seeds.clone(), bound, host, &mut on_progress)
+        }
+    };
     reporter.finish();
     Ok(progress?)
 }
@@ -188,6 +222,8 @@ fn run_with_progress(
 /// Parsed and validated command-line options of a sweep.
 struct SweepSettings {
     seeds: RangeInclusive<u64>,
+    /// The bound of an exhaustive search.
+    bound: Option<u32>,
     /// Whether the seed range has an upper bound.
     is_bounded: bool,
     time_limit: Option<Duration>,
@@ -203,24 +239,27 @@ impl SweepSettings {
             .as_deref()
             .map(|text| inputs::parse_duration("--for", text))
             .transpose()?;
+        let bound = exhaustive::parse_bound(options)?;
         let seeds = match &options.seeds {
             Some(text) => inputs::parse_seed_range(text)?,
+            None if bound.is_some() => 0..=0,
             None if time_limit.is_some() => 0..=u64::MAX,
             None => DEFAULT_SEEDS,
         };
         if options.jobs == Some(0) {
             return Err(CliError::Usage("--jobs 0: must be at least 1".to_string()));
         }
-        if options.shard.is_some() && options.strategy.0.uses_feedback() {
-            let name = options.strategy.0.name();
+        let learns = matches!(options.strategy, SweepStrategy::Random(it) if it.uses_feedback());
+        if options.shard.is_some() && learns {
+            let name = options.strategy.name();
             let message =
                 format!("--strategy {name} learns from every run, so it does not support --shard");
             return Err(CliError::Usage(message));
         }
-        let is_bounded = options.seeds.is_some() || time_limit.is_none();
+        let is_bounded = options.seeds.is_some() || time_limit.is_none() || bound.is_some();
         let handler_timeout = options.limit.parse_handler_timeout()?;
         let shrink_limit = options.shrinking.time_limit()?;
-        Ok(SweepSettings { seeds, is_bounded, time_limit, handler_timeout, shrink_limit })
+        Ok(SweepSettings { seeds, bound, is_bounded, time_limit, handler_timeout, shrink_limit })
     }
 
     /// Returns the shrink mode. A sharded sweep leaves shrinking to `squall merge`.
@@ -262,6 +301,7 @@ fn print_heading(
     let (first, last) = (settings.seeds.start(), settings.seeds.end());
     let seeds = match settings.is_bounded {
         _ if options.crash_points.is_some() => format!("seed {first}, every crash point"),
+        _ if settings.bound.is_some() && first == last => format!("seed {first}"),
         true => format!("seeds {first} to {last}"),
         false => format!("seeds from {first}"),
     };

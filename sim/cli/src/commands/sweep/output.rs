@@ -3,6 +3,7 @@
 //!
 //! Invariant: every file is written atomically, and the summary is written last.
 
+use super::exhaustive;
 use super::host::SweepHost;
 use super::shrinking::FinalGroups;
 use crate::catalogue::Catalogue;
@@ -63,7 +64,13 @@ pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
     let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
     let failure_exits = new_groups.map(|group| Exit::from(group.judgement));
     let any_unmet = summary.lanes.iter().any(has_unmet_expectations);
-    let base_exit = if any_unmet { Exit::Violated } else { Exit::Fine };
+    let base_exit = if any_unmet {
+        Exit::Violated
+    } else if exhaustive::is_cut_short(summary) {
+        Exit::Undecided
+    } else {
+        Exit::Fine
+    };
     failure_exits.fold(base_exit, Exit::max_severity)
 }
 
@@ -71,6 +78,7 @@ pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
 /// expected violation.
 pub(super) fn has_unmet_expectations(variant: &VariantSummary) -> bool {
     variant.tally.runs > 0
+        && !variant.tally.is_cut_short()
         && (variant.tally.lacks_expected_violation() || variant.tally.is_vacuous())
 }
 

@@ -1,5 +1,6 @@
 //! Prints the final report of a sweep, as text or JSON.
 
+use super::exhaustive;
 use super::output::{has_unmet_expectations, sweep_exit_code};
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
@@ -43,10 +44,17 @@ pub(super) fn print_sweep_report(
         for group in &summary.groups {
             console.print_line(&group_json(summary, group, options, console).to_string())?;
         }
+        for line in summary.lanes.iter().filter_map(|variant| exhaustive_json(summary, variant)) {
+            console.print_line(&line.to_string())?;
+        }
         return console.print_line(&summary_json(summary, options).to_string());
     }
     let paint = console.paint;
     let mut lines = vec![String::new(), format_verdict(summary, paint)];
+    if let [variant] = summary.lanes.as_slice() {
+        let covered = exhaustive::describe_coverage(summary, variant);
+        lines.extend(covered.iter().map(|line| format!("  {line}")));
+    }
     for (index, group) in summary.groups.iter().enumerate() {
         lines.extend(format_group(index, group, paint));
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
@@ -68,7 +76,11 @@ pub(super) fn print_sweep_report(
                 let gaps = format_variant_gaps(summary, variant, paint)
                     .into_iter()
                     .map(|line| format!("  {line}"));
-                std::iter::once(format_variant_line(variant, width, paint)).chain(gaps)
+                let covered = exhaustive::describe_coverage(summary, variant)
+                    .into_iter()
+                    .map(|line| format!("    {line}"));
+                let head = format_variant_line(variant, width, paint);
+                std::iter::once(head).chain(covered).chain(gaps)
             };
             variants.iter().flat_map(lines).collect()
         }
@@ -93,6 +105,7 @@ fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
             let head = paint.failure(&format!("{groups} of failures"));
             format!("{head} in {} of {total}", format_number(runs))
         }
+        Exit::Undecided => format!("{}: {total}", paint.warning("undecided")),
         Exit::Fine if expected > 0 => {
             let head = paint.success("VIOLATED as expected");
             format!("{head}: in {} of {total}", format_number(expected))
@@ -227,6 +240,7 @@ fn format_variant_line(variant: &VariantSummary, width: usize, paint: OutputStyl
     let head = match () {
         () if tally.runs == 0 => paint.warning("not run"),
         () if failed > 0 => paint.failure(&format!("{} failed", format_number(failed))),
+        () if tally.is_cut_short() => paint.warning("undecided"),
         () if tally.lacks_expected_violation() => {
             paint.failure("the expected violation did not occur")
         }
@@ -335,6 +349,18 @@ fn group_json(
         "shrunk": group.shrunk,
         "again": format_rerun_command(summary, group, options, &console.program),
     })
+}
+
+fn exhaustive_json(summary: &Summary, variant: &VariantSummary) -> Option<Value> {
+    let covered = variant.tally.bounded()?;
+    Some(json!({
+        "version": VERSION,
+        "kind": "exhaustive",
+        "scenario": variant.scenario,
+        "cell": variant.cell.iter().cloned().collect::<BTreeMap<_, _>>(),
+        "all_shards": exhaustive::has_all_shards(summary),
+        "covered": covered,
+    }))
 }
 
 fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {

@@ -6,10 +6,11 @@
 
 use super::{RunFeedback, Strategy, Task};
 use crate::sweep::Variant;
+use crate::sweep::exhaustive::Deviation;
 use crate::{FinishedRun, RunVerdict};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
-use squall_engine::scenario::fault::{Crash, Fault, Target};
+use squall_engine::scenario::fault::Crash;
 use squall_engine::units::{Span, SpanRange};
 
 /// Name of the crash fault in generated plans.
@@ -69,13 +70,9 @@ impl Strategy for CrashPoints {
         let Some(node) = self.nodes.get(self.node) else { return Ok(None) };
         let mut plan = variant.planner.plan(self.seed)?;
         let down = Some(SpanRange::exactly(self.down));
-        plan.faults.push(Fault {
-            name: FAULT_NAME.to_string(),
-            step: Some(self.step_for_task(task)),
-            nodes: Some(Target::One(node.clone())),
-            crash: Some(Crash { down, ..Crash::default() }),
-            ..Fault::default()
-        });
+        let (node, step) = (node.clone(), self.step_for_task(task));
+        let crash = Crash { down, ..Crash::default() };
+        Deviation::Crash { node, step, crash }.apply(&mut plan, FAULT_NAME);
         variant.planner.subject().check(&plan.name, &plan)?;
         Ok(Some(plan))
     }

@@ -1,0 +1,71 @@
+//! The options and the output of `--strategy exhaustive`.
+
+use super::SweepSettings;
+use super::args::{SweepArgs, SweepStrategy};
+use super::host::SweepHost;
+use crate::host::console::Console;
+use crate::host::exit::CliError;
+use crate::output::formatting::{format_count, format_number};
+use squall_explore::sweep::{Shard, Summary, Variant, VariantSummary, estimate_exhaustive_runs};
+
+/// Returns the bound if the strategy is `exhaustive`.
+pub(super) fn parse_bound(options: &SweepArgs) -> Result<Option<u32>, CliError> {
+    let message = match (options.strategy, options.bound) {
+        (SweepStrategy::Exhaustive, Some(_)) | (SweepStrategy::Random(_), None) => {
+            return Ok(options.bound);
+        }
+        (SweepStrategy::Exhaustive, None) => {
+            "--strategy exhaustive needs --bound, such as --bound 2"
+        }
+        (SweepStrategy::Random(_), Some(_)) => "--bound needs --strategy exhaustive",
+    };
+    Err(CliError::Usage(message.to_string()))
+}
+
+/// Estimates the number of runs in this shard, to two significant digits. The first seed stands for
+/// all of them.
+pub(super) fn estimate_runs(
+    settings: &SweepSettings,
+    bound: u32,
+    (variants, shard): (&[Variant<'_>], Shard),
+    host: &SweepHost<'_>,
+) -> Result<u64, CliError> {
+    let (first, last) = (*settings.seeds.start(), *settings.seeds.end());
+    let mut runs: u64 = 0;
+    for variant in variants {
+        runs = runs.saturating_add(estimate_exhaustive_runs(variant, first, bound, host)?);
+    }
+    let runs = runs.saturating_mul((last - first).saturating_add(1)).div_ceil(shard.count());
+    let unit = 10_u64.pow(runs.max(1).ilog10().saturating_sub(1));
+    Ok(runs - runs % unit)
+}
+
+pub(super) fn print_estimate(
+    runs: u64,
+    bound: u32,
+    as_json: bool,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let deviations = format_count(bound.into(), "deviation");
+    let line = format!("about {} runs have at most {deviations}", format_number(runs));
+    if as_json {
+        console.eprint_line(&line);
+        return Ok(());
+    }
+    console.print_line(&line)?;
+    console.flush()
+}
+
+pub(super) fn has_all_shards(summary: &Summary) -> bool {
+    summary.shards.first().is_some_and(|shard| shard.count() == summary.shards.len() as u64)
+}
+
+/// States what the search of a variant covered. The result is empty for other strategies.
+pub(super) fn describe_coverage(summary: &Summary, variant: &VariantSummary) -> Vec<String> {
+    variant.tally.bounded().map(|it| it.describe(has_all_shards(summary))).unwrap_or_default()
+}
+
+/// Returns true if the search of some variant was stopped before its bound.
+pub(super) fn is_cut_short(summary: &Summary) -> bool {
+    summary.lanes.iter().any(|variant| variant.tally.is_cut_short())
+}

@@ -1,0 +1,90 @@
+//! What a bounded exhaustive search covered.
+
+use serde::{Deserialize, Serialize};
+use squall_check::markup::{format_count, format_number};
+use std::collections::BTreeMap;
+
+/// The runs that a bounded exhaustive search tried, and those that it left out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BoundedCoverage {
+    /// The largest number of deviations that was requested.
+    pub bound: u32,
+    /// Number of runs, indexed by their number of deviations.
+    pub runs: Vec<u64>,
+    /// Number of those runs that did not pass, indexed like `runs`.
+    pub failed: Vec<u64>,
+    /// Every run with fewer deviations than this was tried.
+    pub complete_below: u32,
+    /// Whether a run had a violation that is not in the baseline. The search then tries no runs
+    /// with more deviations.
+    pub found_violation: bool,
+    /// Number of runs whose last deviation would have exceeded `[budget]`, keyed by the reason.
+    pub excluded: BTreeMap<String, u64>,
+}
+
+impl BoundedCoverage {
+    pub(crate) fn new(bound: u32) -> BoundedCoverage {
+        let zeros = vec![0; bound as usize + 1];
+        BoundedCoverage { bound, runs: zeros.clone(), failed: zeros, ..BoundedCoverage::default() }
+    }
+
+    /// Adds the coverage of another shard.
+    pub(crate) fn merge(&mut self, other: &BoundedCoverage) {
+        for (sums, more) in [(&mut self.runs, &other.runs), (&mut self.failed, &other.failed)] {
+            sums.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
+        }
+        self.complete_below = self.complete_below.min(other.complete_below);
+        self.found_violation |= other.found_violation;
+        for (reason, count) in &other.excluded {
+            *self.excluded.entry(reason.clone()).or_default() += count;
+        }
+    }
+
+    /// Returns true if the search was stopped before it reached its bound or a violation.
+    #[must_use]
+    pub fn is_cut_short(&self) -> bool {
+        self.complete_below <= self.bound && !self.found_violation
+    }
+
+    /// States what was covered, in lines of text. `has_all_shards` is false if these are the runs
+    /// of only some shards.
+    #[must_use]
+    pub fn describe(&self, has_all_shards: bool) -> Vec<String> {
+        let deviations = |count: u32| format_count(count.into(), "deviation");
+        let sum = |counts: &[u64]| counts.iter().take(self.complete_below as usize).sum::<u64>();
+        let mut lines = Vec::new();
+        if let Some(largest) = self.complete_below.checked_sub(1) {
+            let head = match sum(&self.failed) {
+                0 => "no violation".to_string(),
+                failed => format_count(failed, "failure"),
+            };
+            let (runs, limit) = (format_count(sum(&self.runs), "run"), deviations(largest));
+            lines.push(if has_all_shards {
+                format!("{head} in all {runs} with at most {limit}")
+            } else {
+                format!("{head} in {runs} with at most {limit}; other shards have the rest")
+            });
+        }
+        if let Some(fewest) = self.failed.iter().position(|failed| *failed > 0) {
+            lines.push(format!("the first failure has {}", deviations(fewest as u32)));
+        }
+        if self.complete_below <= self.bound {
+            let (next, prefix) =
+                (self.complete_below, if self.found_violation { "" } else { "undecided: " });
+            lines.push(match self.runs.get(next as usize) {
+                None | Some(0) => format!("{prefix}no run with {} was tried", deviations(next)),
+                Some(tried) => format!(
+                    "{prefix}stopped after {} of the runs with {}",
+                    format_number(*tried),
+                    deviations(next)
+                ),
+            });
+        }
+        for (reason, count) in &self.excluded {
+            lines.push(format!("[budget] excluded {}: {reason}", format_count(*count, "run")));
+        }
+        lines
+    }
+}

@@ -1,0 +1,147 @@
+//! Collects the results of an exhaustive search, in the order of its walk.
+
+use super::Level;
+use super::tree::Node;
+use crate::store::repro::Repro;
+use crate::sweep::{Finding, Findings, Progress, Sweep, SweepEnvironment, SweepError, Variant};
+use crate::{BoundedCoverage, RunVerdict, Tally};
+use squall_engine::plan::Plan;
+use std::collections::BTreeMap;
+
+/// The results of the runs of a level that begin with the same deviation.
+pub(super) struct Batch {
+    level: Level,
+    tally: Tally,
+    excluded: BTreeMap<String, u64>,
+    /// The first failure of each group and length. Its `runs` counts the others too.
+    failures: BTreeMap<(String, u64), (Finding, Plan)>,
+    /// Whether all of the runs were tried.
+    pub(super) is_complete: Result<bool, SweepError>,
+}
+
+impl Batch {
+    pub(super) fn new(level: Level, variant: &Variant<'_>) -> Batch {
+        Batch {
+            level,
+            tally: Tally::for_planner(&variant.planner),
+            excluded: BTreeMap::new(),
+            failures: BTreeMap::new(),
+            is_complete: Ok(false),
+        }
+    }
+
+    pub(super) fn add(&mut self, node: &Node, variant: &Variant<'_>) {
+        if let Some(reason) = &node.excluded {
+            *self.excluded.entry(reason.clone()).or_default() += 1;
+            return;
+        }
+        self.tally.add(&node.run);
+        if let Some(finding) = Finding::from_run(&variant.called, &node.run) {
+            let entry = self.failures.entry((finding.stem.clone(), finding.events));
+            entry
+                .and_modify(|(first, _)| first.runs += 1)
+                .or_insert_with(|| (finding, node.run.plan.clone()));
+        }
+    }
+}
+
+/// The results of all batches so far.
+pub(super) struct Results {
+    tallies: Vec<Tally>,
+    findings: Findings,
+    /// The batches of this level that wait for an earlier one, by index.
+    waiting: BTreeMap<usize, Batch>,
+    /// Number of batches of this level that were added, and number of those that are complete.
+    added: usize,
+    complete: usize,
+    error: Option<SweepError>,
+}
+
+impl Results {
+    pub(super) fn new(sweep: &Sweep<'_>, bound: u32) -> Results {
+        let tally = |variant: &Variant<'_>| {
+            let mut tally = Tally::for_planner(&variant.planner);
+            if let Some(exercised) = &mut tally.coverage.exercised {
+                exercised.bounded = Some(BoundedCoverage::new(bound));
+            }
+            tally
+        };
+        Results {
+            tallies: sweep.lanes.iter().map(tally).collect(),
+            findings: sweep.findings.clone(),
+            waiting: BTreeMap::new(),
+            added: 0,
+            complete: 0,
+            error: None,
+        }
+    }
+
+    pub(super) fn coverage(&mut self, lane: usize) -> &mut BoundedCoverage {
+        let exercised = self.tallies[lane].coverage.exercised.as_mut();
+        exercised.and_then(|it| it.bounded.as_mut()).expect("`new` creates the coverage")
+    }
+
+    pub(super) fn progress(&self) -> Progress {
+        let runs = self.tallies.iter().map(|tally| tally.runs).sum();
+        Progress { runs, tallies: self.tallies.clone(), findings: self.findings.clone() }
+    }
+
+    pub(super) fn begin_level(&mut self) {
+        (self.added, self.complete) = (0, 0);
+    }
+
+    /// Returns the number of complete batches in the level, or its first error.
+    pub(super) fn end_level(&mut self) -> Result<usize, SweepError> {
+        self.error.take().map_or(Ok(self.complete), Err)
+    }
+
+    /// Adds the batch with the given index, as soon as all earlier ones are added. Returns true if
+    /// the search must stop.
+    pub(super) fn add(
+        &mut self,
+        index: usize,
+        batch: Batch,
+        sweep: &Sweep<'_>,
+        host: &dyn SweepEnvironment,
+    ) -> bool {
+        self.waiting.insert(index, batch);
+        while let Some(batch) = self.waiting.remove(&self.added) {
+            self.added += 1;
+            if let Err(error) = self.add_next(batch, sweep, host) {
+                self.error.get_or_insert(error);
+            }
+        }
+        self.error.is_some()
+            || sweep.stop_after.is_some_and(|limit| self.findings.new_failure_count() >= limit)
+    }
+
+    fn add_next(
+        &mut self,
+        batch: Batch,
+        sweep: &Sweep<'_>,
+        host: &dyn SweepEnvironment,
+    ) -> Result<(), SweepError> {
+        let Level { lane, seed, deviations } = batch.level;
+        self.tallies[lane].merge(&batch.tally);
+        let coverage = self.coverage(lane);
+        coverage.runs[deviations as usize] += batch.tally.runs;
+        coverage.failed[deviations as usize] += batch.tally.runs - batch.tally.passed;
+        for (reason, count) in batch.excluded {
+            *coverage.excluded.entry(reason).or_default() += count;
+        }
+        for (finding, plan) in batch.failures.into_values() {
+            let is_decided =
+                !matches!(finding.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps);
+            let ends_search = is_decided && !self.findings.is_known(&finding);
+            self.coverage(lane).found_violation |= ends_search;
+            let (signature, message) = (finding.signature.clone(), finding.sentence.clone());
+            let origin = || sweep.lanes[lane].origin(seed, &sweep.sets);
+            let repro = || Repro::from_violation(plan, origin(), &signature, &message);
+            if let Some((group, repro)) = self.findings.add(finding, repro) {
+                host.found(&group, &repro).map_err(SweepError::Words)?;
+            }
+        }
+        self.complete += usize::from(batch.is_complete?);
+        Ok(())
+    }
+}

@@ -1,0 +1,210 @@
+//! The tree of runs around one base run. A child is its parent with one more deviation.
+
+use super::Deviation;
+use super::choices::{Choice, Choices, Course, NODES_MAX, Position};
+use crate::sweep::{SweepError, Variant};
+use crate::{Executor, FinishedRun};
+use squall_engine::event::Event;
+use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
+use squall_engine::sim::ChoicePoint;
+use squall_engine::subject::RunOptions;
+use squall_engine::trace::{Reader, RunState};
+
+/// A run in the tree.
+pub(super) struct Node {
+    pub(super) run: FinishedRun,
+    /// Empty unless the run was recorded.
+    pub(super) course: Course,
+    pub(super) deviations: u32,
+    /// The reason why `[budget]` excludes the run's last deviation, if it does.
+    pub(super) excluded: Option<String>,
+    next: Position,
+}
+
+/// A base run and the rules for deviating from it.
+pub(super) struct Tree {
+    pub(super) root: Node,
+    choices: Choices,
+}
+
+impl Tree {
+    /// Runs the base run of a seed.
+    pub(super) fn new(
+        variant: &Variant<'_>,
+        seed: u64,
+        executor: &mut Executor<'_>,
+    ) -> Result<Tree, SweepError> {
+        let refuse = |reason: String| {
+            SweepError::Words(format!("{}: an exhaustive search {reason}", variant.called))
+        };
+        let subject = variant.planner.subject();
+        if subject.starts_programs() {
+            return Err(refuse("needs a Rust protocol, but this one runs programs".to_string()));
+        }
+        let mut plan = variant.planner.plan(seed).map_err(SweepError::Scenario)?;
+        plan.varied.splice(0..0, variant.cell.iter().cloned());
+        let choices = Choices::new(&plan, &subject.facts().kinds)
+            .ok_or_else(|| refuse(format!("needs a cluster of at most {NODES_MAX} nodes")))?;
+        let (run, course) = execute(executor, plan, true)?;
+        let course = course.unwrap_or_default();
+        let root = Node { run, course, deviations: 0, excluded: None, next: Position::default() };
+        let tree = Tree { root, choices };
+        if tree.root.run.report.outcome.ending == Ending::Passed
+            && tree.choices_after(&tree.root).is_empty()
+        {
+            let reason = "needs a message or a disk effect before the calm";
+            return Err(refuse(format!("{reason}, but seed {seed} has none")));
+        }
+        Ok(tree)
+    }
+
+    /// Returns the deviations that can be added to a recorded run, except for delays.
+    pub(super) fn choices_after(&self, node: &Node) -> Vec<Choice> {
+        if node.excluded.is_some() {
+            return Vec::new();
+        }
+        self.choices.list(&node.course, node.next)
+    }
+
+    /// Returns the delays that can take the place of `choice`, which leads from `parent` to
+    /// `child`.
+    pub(super) fn delays(&self, choice: &Choice, parent: &Node, child: &Node) -> Vec<Choice> {
+        self.choices.delays(choice, &parent.course, &child.course)
+    }
+
+    /// Runs `parent` with one more deviation. The run is recorded if it has fewer deviations than
+    /// `bound`, or if it is needed for [`Tree::delays`].
+    pub(super) fn child(
+        executor: &mut Executor<'_>,
+        parent: &Node,
+        choice: &Choice,
+        bound: u32,
+    ) -> Result<Node, SweepError> {
+        let deviations = parent.deviations + choice.weight;
+        let mut plan = parent.run.plan.clone();
+        let fault_index = plan.faults.len();
+        let name = unused_fault_name(&plan);
+        choice.deviation.clone().apply(&mut plan, &name);
+        let (run, course) = execute(executor, plan, deviations < bound || choice.is_drop())?;
+
+        let mut injections = run.report.outcome.strikes.iter();
+        let injection = injections.find(|it| it.number as usize == fault_index);
+        let is_message = matches!(choice.deviation, Deviation::Message(_));
+        let is_same_point = |course: &Course| {
+            let point = course.points.get(choice.point);
+            point.is_some_and(|point| is_same(point, &parent.course.points[choice.point]))
+        };
+        // A run whose process died has no events, and is a violation.
+        let has_events = run.report.outcome.events > 0;
+        let has_deviated =
+            (is_message || injection.is_some()) && course.as_ref().is_none_or(is_same_point);
+        if has_events && !has_deviated {
+            let Plan { name, seed, .. } = &run.plan;
+            return Err(SweepError::Words(format!(
+                "{name}, seed {seed}: a run differed before its deviation, so the protocol is not \
+                 deterministic; `run --check-determinism` finds the first difference"
+            )));
+        }
+        let excluded = injection.and_then(|injection| injection.skipped.clone());
+        Ok(Node {
+            run,
+            course: course.unwrap_or_default(),
+            deviations,
+            excluded,
+            next: choice.next,
+        })
+    }
+
+    /// Calls `visit` for every run with exactly `level` deviations whose next deviation after
+    /// `parent` is `choice` or one of its delays. Returns false if `should_stop` ended that early.
+    pub(super) fn walk(
+        &self,
+        walker: &mut Walker<'_, '_>,
+        parent: &Node,
+        choice: &Choice,
+    ) -> Result<bool, SweepError> {
+        if parent.deviations + choice.weight > walker.level {
+            return Ok(true);
+        }
+        if (walker.should_stop)() {
+            return Ok(false);
+        }
+        let child = Tree::child(walker.executor, parent, choice, walker.level)?;
+        if child.deviations == walker.level {
+            (walker.visit)(&child);
+        } else {
+            for next in self.choices_after(&child) {
+                if !self.walk(walker, &child, &next)? {
+                    return Ok(false);
+                }
+            }
+        }
+        // Every delay has at least the weight of its choice, and that of a duplicate has more.
+        if choice.is_drop() || child.deviations < walker.level {
+            for delay in self.delays(choice, parent, &child) {
+                if !self.walk(walker, parent, &delay)? {
+                    return Ok(false);
+                }
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// The arguments of [`Tree::walk`] that stay the same during a walk.
+pub(super) struct Walker<'a, 'e> {
+    pub(super) executor: &'a mut Executor<'e>,
+    pub(super) level: u32,
+    pub(super) should_stop: &'a dyn Fn() -> bool,
+    pub(super) visit: &'a mut dyn FnMut(&Node),
+}
+
+fn unused_fault_name(plan: &Plan) -> String {
+    let mut names = (1..).map(|number| format!("deviation-{number}"));
+    let is_unused = |name: &String| plan.faults.iter().all(|fault| fault.name != *name);
+    names.find(is_unused).expect("a plan has finitely many faults")
+}
+
+/// Compares two choice points, except for what happened to a message.
+fn is_same(left: &ChoicePoint, right: &ChoicePoint) -> bool {
+    match (left, right) {
+        (ChoicePoint::Datagram(left), ChoicePoint::Datagram(right))
+        | (ChoicePoint::Segment(left), ChoicePoint::Segment(right)) => {
+            (left.at, left.from, left.to, &left.kind, left.nth)
+                == (right.at, right.from, right.to, &right.kind, right.nth)
+        }
+        _ => left == right,
+    }
+}
+
+/// Runs a plan, and returns its course if `records` is true.
+fn execute(
+    executor: &mut Executor<'_>,
+    plan: Plan,
+    records: bool,
+) -> Result<(FinishedRun, Option<Course>), SweepError> {
+    let mut log = EventLog(Vec::new());
+    let reader = records.then_some(&mut log as &mut dyn Reader);
+    let mut options = RunOptions::default().without_history().with_reader(reader);
+    options.choice_points = records;
+    let result = executor.run_with(plan, options);
+    let (run, recording) = result.map_err(|error| SweepError::Words(error.to_string()))?;
+    Ok((run, recording.choice_points.map(|points| Course { points, events: log.0 })))
+}
+
+struct EventLog(Vec<Event>);
+
+impl Reader for EventLog {
+    fn wants_text(&self) -> bool {
+        false
+    }
+
+    fn wants_logs(&self) -> bool {
+        false
+    }
+
+    fn event(&mut self, event: &Event, _: &dyn RunState) {
+        self.0.push(event.clone());
+    }
+}
