@@ -14,7 +14,11 @@ import time
 from typing import Any
 
 # mypy mistakes this file for the driver's package, which has the same name.
-from cassandra import ConsistencyLevel, Unavailable  # type: ignore[attr-defined]
+from cassandra import (  # type: ignore[attr-defined]
+    ConsistencyLevel,
+    DriverException,
+    Unavailable,
+)
 from cassandra.cluster import (
     EXEC_PROFILE_DEFAULT,
     Cluster,
@@ -26,6 +30,7 @@ from cassandra.policies import (
     FallthroughRetryPolicy,
     RoundRobinPolicy,
 )
+from cassandra.protocol import ErrorMessage
 from cassandra.query import SimpleStatement, tuple_factory
 
 LEVEL = ConsistencyLevel.name_to_value[os.environ["LEVEL"]]
@@ -37,6 +42,7 @@ SCHEMA = [
     ),
     "CREATE TABLE IF NOT EXISTS test.registers (key text PRIMARY KEY, value bigint)",
 ]
+SCHEMA_RETRIES = 10
 SELECT = "SELECT value FROM test.registers WHERE key = %s"
 UPDATE = "UPDATE test.registers SET value = %s WHERE key = %s"
 OUTPUT = threading.Lock()
@@ -73,9 +79,21 @@ def wait_for_ring(hosts: list[str]) -> Any:
         time.sleep(1)
 
 
+def change_schema(session: Any, statement: str) -> None:
+    """Repeats an idempotent statement while the new cluster rejects it."""
+    for _ in range(SCHEMA_RETRIES):
+        try:
+            session.execute(statement, timeout=20)
+            return
+        except (DriverException, ErrorMessage, NoHostAvailable) as error:
+            print(f"retrying after {error!r}", file=sys.stderr, flush=True)
+            time.sleep(1)
+    session.execute(statement, timeout=20)
+
+
 def create_schema(session: Any) -> None:
     for statement in SCHEMA:
-        session.execute(statement, timeout=20)
+        change_schema(session, statement)
         if not session.cluster.control_connection.wait_for_schema_agreement():
             sys.exit("the nodes did not agree on the schema")
 
