@@ -11,6 +11,7 @@ mod damaged;
 mod diagnostics;
 mod diverged_repro;
 mod excerpt;
+mod exhaustive;
 mod explain;
 mod export;
 mod failure_classification;

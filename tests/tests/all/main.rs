@@ -10,6 +10,7 @@ mod cli;
 mod conformance;
 mod dependencies;
 mod determinism;
+mod exhaustive;
 mod golden;
 mod lane_labels;
 mod logs;

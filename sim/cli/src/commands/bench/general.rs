@@ -1,6 +1,5 @@
 //! Measures the CPU time to find each planted bug in its protocol's general scenario.
 
-use super::cpu_clock::thread_cpu_time;
 use super::summary::{Campaign, Measurement, print_summary};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
@@ -61,9 +60,6 @@ pub(super) fn measure_bugs(
     json: bool,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    if thread_cpu_time().is_none() {
-        console.eprint_line("this system has no CPU clock, so times are wall-clock times");
-    }
     let width = bugs.iter().map(|bug| bug.name.chars().count()).max().unwrap_or(0);
     if !json {
         console.print_line(&format!(
@@ -99,7 +95,7 @@ fn measure_bug(
     config: CampaignConfig,
     host: &dyn SweepEnvironment,
 ) -> Result<Measurement, CliError> {
-    let clock = || thread_cpu_time().unwrap_or_else(|| host.clock());
+    let clock = || cpu_time::ThreadTime::now().as_duration();
     let remove_bug = |plan: &mut Plan| plan.config[BUG_KEY] = bug.disabled.clone();
     let campaigns = time_campaigns(config, &bug.general, host, &clock, &remove_bug)?;
     let convert = |timed: TimedCampaign| Campaign {

@@ -1,6 +1,5 @@
 //! `squall bench`: benchmarks of the simulation kernel and of the search strategies.
 
-mod cpu_clock;
 mod general;
 mod kernel;
 mod search;
