@@ -39,14 +39,24 @@ fn run_squall(dir: &Path, arguments: &[&str]) -> String {
     text.replace(program, "squall")
 }
 
-/// Returns the help text of every subcommand, keyed by name.
+/// Returns the help text of every subcommand and of its own subcommands, keyed by name.
 fn help_by_command() -> BTreeMap<String, String> {
     let here = Path::new(".");
-    let overview = run_squall(here, &["--help"]);
-    let (_, list) = overview.split_once("Commands:\n").expect("the help lists the commands");
-    let (list, _) = list.split_once("\n\n").expect("the list ends");
-    let names = list.lines().filter_map(|line| line.split_whitespace().next());
-    names.map(|name| (name.to_string(), run_squall(here, &["help", name]))).collect()
+    let help_of = |name: &str| {
+        let own = run_squall(here, &["help", name]);
+        let nested = listed_commands(&own).filter(|nested| *nested != "help");
+        let nested: String =
+            nested.map(|nested| run_squall(here, &[name, nested, "--help"])).collect();
+        (name.to_string(), own + &nested)
+    };
+    listed_commands(&run_squall(here, &["--help"])).map(help_of).collect()
+}
+
+fn listed_commands(help: &str) -> impl Iterator<Item = &str> {
+    let (_, list) = help.split_once("Commands:\n").unwrap_or_default();
+    let entries = list.lines().take_while(|line| !line.is_empty());
+    // Deeper lines continue a description.
+    entries.filter(|line| !line.starts_with("   ")).filter_map(|it| it.split_whitespace().next())
 }
 
 /// Returns the code block lines and inline code spans of a Markdown page.
