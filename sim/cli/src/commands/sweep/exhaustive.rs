@@ -5,7 +5,7 @@ use super::args::{SweepArgs, SweepStrategy};
 use super::host::SweepHost;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
-use crate::output::formatting::{format_count, format_number};
+use crate::output::formatting::format_count;
 use squall_explore::sweep::{Shard, Summary, Variant, VariantSummary, estimate_exhaustive_runs};
 
 /// Returns the bound if the strategy is `exhaustive`.
@@ -47,7 +47,7 @@ pub(super) fn print_estimate(
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     let deviations = format_count(bound.into(), "deviation");
-    let line = format!("about {} runs have at most {deviations}", format_number(runs));
+    let line = format!("about {} with at most {deviations}", format_count(runs, "run"));
     if as_json {
         console.eprint_line(&line);
         return Ok(());

@@ -93,10 +93,7 @@ pub(crate) fn sweep(
         (None, None) => Search::exhaustive(&settings, (&variants, shard), &host)?,
     };
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
-    if let Search::Exhaustive { bound, estimate } = search {
-        exhaustive::print_estimate(estimate, bound, options.json, console)?;
-    }
-
+    search.print_estimate(options.json, console)?;
     let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
@@ -152,6 +149,15 @@ impl Search<'_> {
         let bound = settings.bound.expect("an exhaustive search has a bound");
         let estimate = exhaustive::estimate_runs(settings, bound, runs, host)?;
         Ok(Search::Exhaustive { bound, estimate })
+    }
+
+    fn print_estimate(&self, as_json: bool, console: &mut Console<'_>) -> Result<(), CliError> {
+        match *self {
+            Search::Planned(_) => Ok(()),
+            Search::Exhaustive { bound, estimate } => {
+                exhaustive::print_estimate(estimate, bound, as_json, console)
+            }
+        }
     }
 }
 
