@@ -63,7 +63,6 @@ mod tasks;
 
 pub use by_debug::ByDebug;
 pub use check::{Check, ExhaustiveCheck, check};
-pub use squall_explore::BoundedCoverage;
 pub use programs::{Programs, programs};
 pub use schemars;
 pub use serde;
@@ -92,6 +91,7 @@ pub use squall_engine::harness::Harness;
 pub use squall_engine::node::Waits;
 pub use squall_engine::run::{Ending, Outcome};
 pub use squall_engine::subject::{ProtocolSubject, Subject};
+pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
