@@ -244,10 +244,9 @@ fn format_ingredients(
 /// event.
 fn format_inevitability(explanation: &Explanation, paint: OutputStyle) -> Vec<String> {
     let moments = &explanation.moments;
-    let runs = moments.first().map_or(0, |moment| moment.runs);
-    let mut lines = vec![format!(
-        "  of {runs} runs that are randomized after an event, the share that still fails"
-    )];
+    let runs = format_count(moments.first().map_or(0, |moment| moment.runs.into()), "run");
+    let mut lines =
+        vec![format!("  of {runs} randomized after an event, the share that still fails")];
     let bars: String = moments.iter().map(sparkline_char).collect();
     lines.push(format!("  {bars}  from the start to {}", explanation.violation.event));
     for jump in &explanation.jumps {

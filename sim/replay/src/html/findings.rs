@@ -3,7 +3,7 @@
 
 use super::table::{Row, render_table};
 use crate::findings::{FailureRate, FailureRateJump, Findings, Necessity};
-use squall_check::markup::escape_markup;
+use squall_check::markup::{escape_markup, format_count};
 use std::fmt::Write;
 
 const WIDTH: u64 = 760;
@@ -18,10 +18,10 @@ pub(super) fn render_failure_curve(findings: &Findings) -> String {
         let x = LEFT + rate.event.0 * WIDTH / last;
         (x, TOP + HEIGHT - u64::from(rate.percent()) * HEIGHT / 100)
     };
-    let runs = findings.curve.first().map_or(0, |rate| rate.runs);
+    let runs = format_count(findings.curve.first().map_or(0, |rate| rate.runs.into()), "run");
     let (width, height) = (LEFT + WIDTH + 20, TOP + HEIGHT + 24);
     let mut svg = format!(
-        "<p class=\"quiet\">out of {runs} runs randomized after each event, the fraction that \
+        "<p class=\"quiet\">out of {runs} randomized after each event, the fraction that \
          still fails</p>\n<div class=\"wide\"><svg class=\"curve\" role=\"img\" \
          viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\">\n"
     );

@@ -3,7 +3,7 @@
 
 use crate::host::console::Console;
 use crate::host::exit::CliError;
-use crate::output::formatting::{format_count, format_number};
+use crate::output::formatting::format_count;
 use crate::output::json::VERSION;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -202,7 +202,7 @@ fn describe_class(class: Class, uniform: Option<&Measurement>) -> String {
     match uniform {
         None => format!("{}: uniform was not measured", class.name()),
         Some(uniform) if class == Class::NotFound => {
-            format!("not found within {} runs", format_number(uniform.cap.min(*HARD_RUNS.end())))
+            format!("not found within {}", format_count(uniform.cap.min(*HARD_RUNS.end()), "run"))
         }
         Some(_) => class.name().to_string(),
     }
