@@ -8,6 +8,7 @@ use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::Scenario;
 use crate::config::scenario::{Document, ScenarioError};
 use crate::faults::chaos;
+use crate::faults::kinds::Chaos;
 use crate::subject::Subject;
 use serde_json::Value;
 
@@ -54,6 +55,19 @@ impl<'a> Planner<'a> {
     /// Returns an error if the values that `[vary]` chose are valid individually but not in
     /// combination.
     pub fn plan(&self, seed: u64) -> Result<Plan, ScenarioError> {
+        self.plan_with_chaos(seed, &mut |_| {})
+    }
+
+    /// Like [`Planner::plan`], but `adjust` changes `[chaos]` before its faults are generated.
+    ///
+    /// # Errors
+    /// See [`Planner::plan`].
+    #[doc(hidden)]
+    pub fn plan_with_chaos(
+        &self,
+        seed: u64,
+        adjust: &mut dyn FnMut(&mut Chaos),
+    ) -> Result<Plan, ScenarioError> {
         let (mut scenario, config, varied) = match &self.fixed {
             Some((scenario, config)) => (scenario.clone(), config.clone(), Vec::new()),
             None => {
@@ -63,6 +77,7 @@ impl<'a> Planner<'a> {
                 (scenario, config, varied)
             }
         };
+        adjust(&mut scenario.chaos);
         add_read_only_phases(&mut scenario, &self.facts);
         let checks = &mut scenario.checks;
         for limit in [&mut checks.final_reads, &mut checks.recovers_within].into_iter().flatten() {

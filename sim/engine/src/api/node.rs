@@ -18,7 +18,7 @@ use crate::base::view::View;
 use crate::env::disk::DiskAccess;
 use serde::{Deserialize, Serialize};
 use std::borrow::Cow;
-use std::fmt::{Debug, Display};
+use std::fmt::{self, Debug, Display};
 use std::hash::Hash;
 use std::panic::Location;
 
@@ -114,9 +114,27 @@ pub trait Node: Sized + 'static {
     /// Returns the name of the message's kind. The default is the first identifier of its `Debug`
     /// output.
     fn kind(message: &Self::Message) -> Cow<'static, str> {
-        let text = format!("{message:?}");
-        let end = text.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(text.len());
-        Cow::Owned(text[..end].to_string())
+        let mut word = FirstWord::default();
+        fmt::write(&mut word, format_args!("{message:?}")).expect("the message can be formatted");
+        Cow::Owned(word.text)
+    }
+}
+
+/// A writer that keeps only the leading identifier.
+#[derive(Default)]
+struct FirstWord {
+    text: String,
+    is_complete: bool,
+}
+
+impl fmt::Write for FirstWord {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        if !self.is_complete {
+            let end = text.find(|c: char| !c.is_alphanumeric() && c != '_');
+            self.is_complete = end.is_some();
+            self.text.push_str(&text[..end.unwrap_or(text.len())]);
+        }
+        Ok(())
     }
 }
 

@@ -16,6 +16,8 @@ pub struct View {
     /// previous value ends.
     fields: Vec<(Cow<'static, str>, u32)>,
     text: String,
+    /// Whether fields are ignored instead of formatted.
+    is_role_only: bool,
 }
 
 /// The representation of a view in trace files.
@@ -53,7 +55,14 @@ impl View {
 
     /// Adds a named field to the view.
     pub fn field(&mut self, name: &'static str, value: impl fmt::Display) {
-        self.push_field(Cow::Borrowed(name), value);
+        if !self.is_role_only {
+            self.push_field(Cow::Borrowed(name), value);
+        }
+    }
+
+    /// Returns a view that keeps only the role, which is much cheaper to build.
+    pub(crate) fn role_only() -> View {
+        View { is_role_only: true, ..View::default() }
     }
 
     /// Clears the view but keeps its allocated capacity.

@@ -299,7 +299,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         event: EventId,
     ) {
         if self.storm.waits_for_handlers() {
-            self.handler_input = Some(handler_input::<P>(&input));
+            self.handler_input = Some(handler_input::<P>(&input, &self.storm));
         }
         self.run_handler(node, input, event);
     }

@@ -26,6 +26,7 @@ use crate::env::disk::ActiveDiskFault;
 use crate::env::network::Network;
 use crate::faults::storm::{Alarm, HandlerInput, Slowness, Step, Storm, System};
 use serde_json::Value;
+use std::cell::LazyCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -38,9 +39,13 @@ pub(super) fn disk_fault_stream_name(fault: &str, node: &str) -> String {
     format!("{fault} {node}")
 }
 
-/// Converts a handler's input to the type-erased form that triggers match against.
+/// Converts a handler's input to the type-erased form that triggers match against. The kind of a
+/// message is slow to format, and is left out unless a trigger needs it.
 #[cold]
-pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>) -> HandlerInput {
+pub(super) fn handler_input<P: Protocol>(
+    input: &Input<MessageOf<P>, TimerOf<P>>,
+    storm: &Storm,
+) -> HandlerInput {
     let event = match input {
         Input::Start => "start",
         Input::Message { .. } => "message",
@@ -50,20 +55,28 @@ pub(super) fn handler_input<P: Protocol>(input: &Input<MessageOf<P>, TimerOf<P>>
         Input::Session { session: Session::Down, .. } => "down",
     };
     let message = match input {
-        Input::Message { message, .. } => Some(P::Node::kind(message).into_owned()),
+        Input::Message { message, .. } if storm.waits_for_received_kind() => {
+            Some(P::Node::kind(message).into_owned())
+        }
         _ => None,
     };
     let ticket = if let Input::Disk { ticket, .. } = input { Some(*ticket) } else { None };
     HandlerInput { event, message, ticket }
 }
 
-/// Converts an effect to a [`Step`], or returns `None` if triggers cannot wait for this kind of
-/// effect.
-fn effect_to_step<P: Protocol>(effect: &Effect<MessageOf<P>, TimerOf<P>>) -> Option<Step> {
+/// Converts an effect to a [`Step`], or returns `None` if no trigger waits for such an effect.
+#[cold]
+fn effect_to_step<P: Protocol>(
+    effect: &Effect<MessageOf<P>, TimerOf<P>>,
+    storm: &Storm,
+) -> Option<Step> {
     match effect {
         Effect::Send { message, .. } | Effect::Broadcast { message } => {
-            Some(Step::Send(P::Node::kind(message).into_owned()))
+            let kind = LazyCell::new(|| P::Node::kind(message));
+            let is_awaited = storm.waits_for_send(&mut |wanted| *kind == wanted);
+            is_awaited.then(|| Step::Send(kind.to_string()))
         }
+        _ if !storm.waits_for_sync() => None,
         Effect::Plain(PlainEffect::Synced(_)) => Some(Step::Sync(None)),
         Effect::Plain(PlainEffect::FileSynced(file, _)) => Some(Step::Sync(Some(file.clone()))),
         Effect::Plain(PlainEffect::SyncBegun { ticket, .. }) => Some(Step::SyncBegun(*ticket)),
@@ -113,7 +126,26 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
         }
         let node = NodeId::node(node as u32);
-        self.with_storm(|storm, sim| storm.on_handler_returned(sim, node, event, &input, &marks));
+        let is_ignored = {
+            let view = LazyCell::new(|| self.show_into(node, View::role_only()));
+            self.storm.ignores_handler(node, &input, &marks, &mut |role| view.shown_role() == role)
+        };
+        if !is_ignored {
+            self.with_storm(|storm, sim| {
+                storm.on_handler_returned(sim, node, event, &input, &marks)
+            });
+        }
+    }
+
+    /// Fills in the view of a node, unless the node is down.
+    fn show_into(&self, node: NodeId, mut view: View) -> View {
+        let state = &self.core.nodes[node.index()];
+        if state.up && !state.booting {
+            self.core.enter_callback(Callback::View);
+            self.host.show(node, &mut view);
+            self.core.exit_callback();
+        }
+        view
     }
 
     /// Returns the step that an effect represents, or `None` if it is not a step or no trigger is
@@ -123,7 +155,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         &self,
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
     ) -> Option<Step> {
-        if self.storm.waits_for_steps() { effect_to_step::<P>(effect) } else { None }
+        if self.storm.waits_for_steps() { effect_to_step::<P>(effect, &self.storm) } else { None }
     }
 
     /// Evaluates the triggers that wait for the point just before or just after `step`.
@@ -310,14 +342,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn view(&self, node: NodeId) -> View {
-        let state = &self.core.nodes[node.index()];
-        if !state.up || state.booting {
-            return View::default();
-        }
-        self.core.enter_callback(Callback::View);
-        let view = self.host.view(node);
-        self.core.exit_callback();
-        view
+        self.show_into(node, View::default())
     }
 
     fn has_unsynced(&self, node: NodeId, file: &str) -> bool {

@@ -42,6 +42,12 @@ pub(crate) struct Intensity {
 }
 
 impl Intensity {
+    /// Returns an intensity with full severity, or `None` if the rate is 0.
+    pub(crate) fn new(rate_percent: u64, duration_percent: u32) -> Option<Intensity> {
+        let (lasts, severity) = (Percentage(duration_percent), Percentage(100));
+        (rate_percent > 0).then_some(Intensity { rate_percent, lasts, severity })
+    }
+
     pub(crate) fn scale_interval(self, every: Span) -> Span {
         every * 100 / self.rate_percent
     }

@@ -169,6 +169,20 @@ macro_rules! chaos_kinds {
                 }
             }
 
+            /// Scales the fault kind `key`: its rate, and its duration, in percent. A rate of 0
+            /// disables the kind.
+            #[doc(hidden)]
+            pub fn scale(&mut self, key: &str, rate_percent: u64, duration_percent: u32) {
+                $(
+                    if key == stringify!($key) {
+                        let intensity = Intensity::new(rate_percent, duration_percent);
+                        self.$key = self.$key.take().zip(intensity).map(|(table, intensity)| {
+                            table.with_intensity(intensity)
+                        });
+                    }
+                )+
+            }
+
             /// Generates the faults of all enabled kinds for one run.
             pub(crate) fn draw(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
                 let mut faults = Vec::new();

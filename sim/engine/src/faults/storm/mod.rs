@@ -212,12 +212,11 @@ impl Storm {
         self.operator.members()
     }
 
-    /// Returns true if any trigger is armed. An armed trigger may need to be notified of a
-    /// handler's steps.
+    /// Returns true if an armed trigger needs to be notified of a handler's steps.
     #[inline]
     #[must_use]
     pub fn waits_for_steps(&self) -> bool {
-        !self.armed.is_empty()
+        self.armed_triggers().any(|trigger| trigger.point.is_some())
     }
 
     /// Returns true if any fault or trigger needs to be notified when a handler returns.

@@ -18,6 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct ArmedTrigger {
     fault: u32,
     trigger: Trigger,
+    /// Whether the trigger waits for a step, with no condition on the step's handler.
+    matches_every_handler: bool,
     /// Number of times that the trigger's condition has matched.
     count: u64,
     /// The watched role or field value of each node when its last handler returned.
@@ -35,9 +37,13 @@ pub(super) fn arm_triggers(plan: &Plan) -> Vec<ArmedTrigger> {
     let mut armed = Vec::new();
     for (index, fault) in plan.faults.iter().enumerate() {
         if let Some(trigger) = &fault.when {
+            let Trigger { point, file, nth, required, .. } = trigger.clone();
+            let message = trigger.message.clone().filter(|_| point.is_some_and(Point::is_send));
+            let step_only = Trigger { point, file, nth, required, message, ..Trigger::default() };
             armed.push(ArmedTrigger {
                 fault: index as u32,
                 trigger: trigger.clone(),
+                matches_every_handler: *trigger == step_only,
                 count: 0,
                 last_values: BTreeMap::new(),
                 matching_nodes: BTreeSet::new(),
@@ -98,6 +104,27 @@ impl ArmedTrigger {
             && self.trigger.assertion.as_ref().is_none_or(|id| view.has_reached(id))
             && (sends || message.is_none() || *message == input.message)
             && (!changed || is_new)
+    }
+
+    /// Returns true if a handler neither fires the trigger nor changes its state. May return false
+    /// in doubt. `has_role` tests the node's current role.
+    fn ignores_handler(
+        &self,
+        node: NodeId,
+        input: &HandlerInput,
+        marks: &[&str],
+        has_role: &mut dyn FnMut(&str) -> bool,
+    ) -> bool {
+        let trigger = &self.trigger;
+        if trigger.changed {
+            let last = self.last_values.get(&node).filter(|_| trigger.role.is_some());
+            return trigger.point.is_none() && last.is_some_and(|last| has_role(last));
+        }
+        if trigger.point.is_none() {
+            let is_other = |event: &String| *event != input.event && !marks.contains(&&**event);
+            return trigger.event.as_ref().is_some_and(is_other);
+        }
+        self.matches_every_handler && input.ticket.is_none() && self.matching_nodes.contains(&node)
     }
 
     /// Returns true if a step is at the point that the trigger waits for. Which files a sync covers
@@ -164,6 +191,41 @@ fn matches_field(view: &View, field: &str) -> bool {
 }
 
 impl Storm {
+    /// Returns true if [`Storm::on_handler_returned`] would do nothing. This is much cheaper than
+    /// that call, which builds the node's view.
+    pub(crate) fn ignores_handler(
+        &self,
+        node: NodeId,
+        input: &HandlerInput,
+        marks: &[&str],
+        has_role: &mut dyn FnMut(&str) -> bool,
+    ) -> bool {
+        self.waiting.is_empty()
+            && self.after_handler.is_empty()
+            && self.armed.iter().all(|armed| armed.ignores_handler(node, input, marks, has_role))
+    }
+
+    /// Returns true if a trigger waits for a received message of some kind.
+    pub(crate) fn waits_for_received_kind(&self) -> bool {
+        self.armed_triggers()
+            .any(|it| it.message.is_some() && !it.point.is_some_and(Point::is_send))
+    }
+
+    /// Returns true if a trigger waits for a send whose kind `is_kind` accepts.
+    pub(crate) fn waits_for_send(&self, is_kind: &mut dyn FnMut(&str) -> bool) -> bool {
+        let mut sends = self.armed_triggers().filter(|it| it.point.is_some_and(Point::is_send));
+        sends.any(|trigger| trigger.message.as_deref().is_none_or(&mut *is_kind))
+    }
+
+    /// Returns true if a trigger waits for a sync.
+    pub(crate) fn waits_for_sync(&self) -> bool {
+        self.armed_triggers().any(|trigger| trigger.point.is_some_and(|point| !point.is_send()))
+    }
+
+    pub(super) fn armed_triggers(&self) -> impl Iterator<Item = &Trigger> {
+        self.armed.iter().map(|armed| &armed.trigger)
+    }
+
     /// Evaluates the armed triggers after a handler has returned, and fires those that match.
     pub(super) fn check_handler_triggers(
         &mut self,
