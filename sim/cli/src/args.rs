@@ -57,7 +57,7 @@ Exit codes:
        that the scenario requires
   2    bad usage, or an invalid scenario
   3    not deterministic: two runs of the same seed differ
-  4    undecided: a checker or a run reached its limit
+  4    undecided: a checker, a run or an exhaustive search reached its limit
   70   internal error
   130  interrupted";
 

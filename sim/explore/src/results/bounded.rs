@@ -13,8 +13,10 @@ pub struct BoundedCoverage {
     pub bound: u32,
     /// Number of runs, indexed by their number of deviations.
     pub runs: Vec<u64>,
-    /// Number of those runs that did not pass, indexed like `runs`.
+    /// Number of those runs that violated a property, indexed like `runs`.
     pub failed: Vec<u64>,
+    /// Number of those runs that were undecided or reached a limit, indexed like `runs`.
+    pub undecided: Vec<u64>,
     /// Every run with fewer deviations than this was tried.
     pub complete_below: u32,
     /// Whether a run had a violation that is not in the baseline. The search then tries no runs
@@ -27,12 +29,17 @@ pub struct BoundedCoverage {
 impl BoundedCoverage {
     pub(crate) fn new(bound: u32) -> BoundedCoverage {
         let zeros = vec![0; bound as usize + 1];
-        BoundedCoverage { bound, runs: zeros.clone(), failed: zeros, ..BoundedCoverage::default() }
+        let (runs, failed, undecided) = (zeros.clone(), zeros.clone(), zeros);
+        BoundedCoverage { bound, runs, failed, undecided, ..BoundedCoverage::default() }
     }
 
     /// Adds the coverage of another shard.
     pub(crate) fn merge(&mut self, other: &BoundedCoverage) {
-        for (sums, more) in [(&mut self.runs, &other.runs), (&mut self.failed, &other.failed)] {
+        for (sums, more) in [
+            (&mut self.runs, &other.runs),
+            (&mut self.failed, &other.failed),
+            (&mut self.undecided, &other.undecided),
+        ] {
             sums.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
         }
         self.complete_below = self.complete_below.min(other.complete_below);
@@ -56,19 +63,27 @@ impl BoundedCoverage {
         let sum = |counts: &[u64]| counts.iter().take(self.complete_below as usize).sum::<u64>();
         let mut lines = Vec::new();
         if let Some(largest) = self.complete_below.checked_sub(1) {
-            let head = match sum(&self.failed) {
-                0 => "no violation".to_string(),
-                failed => format_count(failed, "failure"),
+            let undecided = |count| format_count(count, "undecided run");
+            let head = match (sum(&self.failed), sum(&self.undecided)) {
+                (0, 0) => "no violation".to_string(),
+                (0, count) => undecided(count),
+                (failed, 0) => format_count(failed, "failure"),
+                (failed, count) => {
+                    format!("{} and {}", format_count(failed, "failure"), undecided(count))
+                }
             };
             let (runs, limit) = (format_count(sum(&self.runs), "run"), deviations(largest));
-            lines.push(if has_all_shards {
-                format!("{head} in all {runs} with at most {limit}")
-            } else {
-                format!("{head} in {runs} with at most {limit}; other shards have the rest")
+            lines.push(match sum(&self.runs) {
+                _ if !has_all_shards => {
+                    format!("{head} in {runs} with at most {limit}; other shards have the rest")
+                }
+                1 => format!("{head} in the only run with at most {limit}"),
+                _ => format!("{head} in all {runs} with at most {limit}"),
             });
         }
         if let Some(fewest) = self.failed.iter().position(|failed| *failed > 0) {
-            lines.push(format!("the first failure has {}", deviations(fewest as u32)));
+            let scope = if has_all_shards { "" } else { " among these" };
+            lines.push(format!("the first failure{scope} has {}", deviations(fewest as u32)));
         }
         if self.complete_below <= self.bound {
             let (next, prefix) =
@@ -81,6 +96,11 @@ impl BoundedCoverage {
                     deviations(next)
                 ),
             });
+            // A shard that was stopped earlier than the others hides their progress otherwise.
+            let beyond: u64 = self.runs.iter().skip(next as usize + 1).sum();
+            if beyond > 0 {
+                lines.push(format!("also tried {} with more", format_count(beyond, "run")));
+            }
         }
         for (reason, count) in &self.excluded {
             lines.push(format!("[budget] excluded {}: {reason}", format_count(*count, "run")));

@@ -1,9 +1,10 @@
 //! Lists the deviations that are possible in a run.
 //!
-//! Invariant: a run's next deviation comes after its previous one, in the order of the choice
-//! points. Every set of deviations is therefore reached in exactly one order.
+//! Invariant: a run's next deviation comes after its previous one: in the order of the choice
+//! points, and for a late message by the time of its arrival. Every set of deviations is therefore
+//! reached in exactly one order.
 
-use super::Deviation;
+use super::deviation::{Deviation, is_same_message};
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::Time;
 use squall_engine::plan::{NamedDelivery, Override, Plan};
@@ -25,6 +26,10 @@ pub(super) struct Position {
     point: usize,
     /// The number of partitions to leave out at that point.
     partitions: usize,
+    /// The earliest time of a choice point.
+    at: Time,
+    /// The earliest late arrival. The index of the message's choice point breaks ties.
+    arrival: (Time, usize),
 }
 
 /// A deviation that can be added to a run.
@@ -35,13 +40,15 @@ pub(super) struct Choice {
     pub(super) point: usize,
     /// Where the next deviation may be.
     pub(super) next: Position,
-    /// How many deviations this counts as. A duplicate that is also delayed counts as two.
+    /// How many deviations this adds. A delay replaces a drop, and adds none. A duplicate that is
+    /// also delayed adds two.
     pub(super) weight: u32,
 }
 
 impl Choice {
-    fn new(deviation: Deviation, point: usize) -> Choice {
-        let next = Position { point: point + 1, partitions: 0 };
+    fn new(deviation: Deviation, point: usize, at: Time) -> Choice {
+        let arrival = (at + Span::nanos(1), 0);
+        let next = Position { point: point + 1, partitions: 0, at, arrival };
         Choice { deviation, point, next, weight: 1 }
     }
 
@@ -57,12 +64,41 @@ pub(super) struct Course {
     pub(super) events: Vec<Event>,
 }
 
+/// A dropped message, which can still arrive late instead.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Dropped {
+    /// The index of its choice point.
+    pub(super) point: usize,
+    /// When it would have arrived.
+    pub(super) due: Time,
+}
+
+impl Course {
+    /// Returns the message of a choice point.
+    fn message(&self, point: usize) -> &SentMessage {
+        match &self.points[point] {
+            ChoicePoint::Datagram(message) | ChoicePoint::Segment(message) => message,
+            _ => unreachable!("only a message can be overridden"),
+        }
+    }
+
+    /// Describes the message of a choice point, for a child of this run that drops it.
+    pub(super) fn dropped(&self, point: usize) -> Dropped {
+        let message = self.message(point);
+        let latency = message.arrival.expect("only a message that arrives can be dropped");
+        Dropped { point, due: message.at + Span::nanos(latency) }
+    }
+}
+
 /// The settings of a base run that determine the possible deviations.
 pub(super) struct Choices {
     roster: Roster,
     /// The side without the first node, for each way of dividing the nodes in two.
     sides: Vec<Vec<String>>,
     calm_start: Time,
+    calm: Span,
+    /// No message is delayed past an event at or after this time.
+    horizon: Time,
 }
 
 impl Choices {
@@ -79,10 +115,15 @@ impl Choices {
         };
         let sides = (1..1 << others.len()).map(side).collect();
         let calm_start = Time::ZERO + base.scenario.duration.saturating_sub(base.scenario.calm);
-        Some(Choices { roster, sides, calm_start })
+        // Replicas converge in the second half of the calm, so no old write may arrive then.
+        let horizon = match base.settled_from() {
+            Some(settled) => (Time::ZERO + settled).min(calm_start + base.scenario.calm / 2),
+            None => Time::ZERO + base.scenario.duration,
+        };
+        Some(Choices { roster, sides, calm_start, calm: base.scenario.calm, horizon })
     }
 
-    /// Returns the deviations of a run from `first` on, except for those of [`Choices::delays`].
+    /// Returns the drops, duplicates, partitions and crashes of a run from `first` on.
     pub(super) fn list(&self, course: &Course, first: Position) -> Vec<Choice> {
         let mut choices = Vec::new();
         let mut steps = BTreeSet::new();
@@ -91,23 +132,26 @@ impl Choices {
                 ChoicePoint::Step { node, number, at } => {
                     // A plan can name only the first attempt at a step.
                     let is_first = steps.insert((*node, *number));
-                    if is_first && index >= first.point && *at < self.calm_start {
+                    if is_first && index >= first.point && (first.at..self.calm_start).contains(at)
+                    {
                         let skipped = if index == first.point { first.partitions } else { 0 };
                         let step = (self.roster.name(*node), *number);
-                        choices.extend(self.partitions(index, &step).skip(skipped));
-                        choices.extend(crashes(index, &step));
+                        choices.extend(self.partitions(index, *at, &step).skip(skipped));
+                        choices.extend(crashes(index, *at, &step));
                     }
                 }
-                _ if index < first.point => {}
-                ChoicePoint::Datagram(message) => {
+                ChoicePoint::Datagram(message) | ChoicePoint::Segment(message)
+                    if index >= first.point && message.at >= first.at =>
+                {
                     let Some(latency) = self.latency(message) else { continue };
-                    let arrival = NamedDelivery::After(Span::nanos(latency));
-                    let copy = Span::nanos(latency.saturating_add(1));
-                    choices.push(self.override_message(index, message, NamedDelivery::Drop, None));
-                    choices.push(self.override_message(index, message, arrival, Some(copy)));
-                }
-                ChoicePoint::Segment(message) if self.latency(message).is_some() => {
-                    choices.push(self.override_message(index, message, NamedDelivery::Drop, None));
+                    let mut add = |fate, copy| {
+                        let deviation = Deviation::Message(self.override_of(message, fate, copy));
+                        choices.push(Choice::new(deviation, index, message.at));
+                    };
+                    add(NamedDelivery::Drop, None);
+                    if matches!(point, ChoicePoint::Datagram(_)) {
+                        add(NamedDelivery::After(latency), Some(latency + Span::nanos(1)));
+                    }
                 }
                 _ => {}
             }
@@ -115,56 +159,61 @@ impl Choices {
         choices
     }
 
-    /// Returns the choices that deliver late what `choice` drops or duplicates. `parent` is the run
-    /// without `choice`, and `child` the run with it.
+    /// Returns the choices that let a dropped message of a run arrive late instead.
     ///
     /// Until a late message arrives, its run equals the run in which it never arrives. The times
-    /// come from that run, so they include the timeouts that the message would have prevented.
-    pub(super) fn delays(&self, choice: &Choice, parent: &Course, child: &Course) -> Vec<Choice> {
-        let Deviation::Message(entry) = &choice.deviation else { return Vec::new() };
-        let (message, is_segment) = match &parent.points[choice.point] {
-            ChoicePoint::Datagram(message) => (message, false),
-            ChoicePoint::Segment(message) => (message, true),
-            _ => unreachable!("only a message can be overridden"),
+    /// come from that run, so they include the timeouts that the message would have prevented, and
+    /// whatever the deviations since its send have caused.
+    pub(super) fn delays(&self, course: &Course, lost: Dropped, first: Position) -> Vec<Choice> {
+        let message = course.message(lost.point);
+        let events = match course.points[lost.point] {
+            ChoicePoint::Segment(_) => until_retransmitted(message, &course.events),
+            _ => &course.events,
         };
-        let Some(latency) = self.latency(message) else { return Vec::new() };
-        let with = |fate, copy| self.override_message(choice.point, message, fate, copy);
-        if choice.is_drop() {
-            let events = if is_segment {
-                until_retransmitted(message, &child.events)
-            } else {
-                &child.events
-            };
-            let latencies = self.latencies_past_events(message, events, latency);
-            return latencies.map(|late| with(NamedDelivery::After(late), None)).collect();
-        }
-        if entry.copy != Some(Span::nanos(latency.saturating_add(1))) {
-            return Vec::new();
-        }
-        let latencies =
-            self.latencies_past_events(message, &parent.events, latency.saturating_add(1));
-        latencies.map(|late| Choice { weight: 2, ..with(entry.fate, Some(late)) }).collect()
+        let delay = |at: Time| {
+            let entry = self.override_of(message, NamedDelivery::After(at.since(message.at)), None);
+            self.late_arrival(entry, (at, lost.point), first, 0)
+        };
+        self.arrivals_past_events(message, events, lost.due).filter_map(delay).collect()
     }
 
-    /// Returns the latency of a message in nanoseconds, or `None` if it cannot deviate.
-    fn latency(&self, message: &SentMessage) -> Option<u64> {
+    /// Returns the choices that deliver a datagram a second time, later than just after the first.
+    pub(super) fn late_copies(&self, plan: &Plan, course: &Course, first: Position) -> Vec<Choice> {
+        let mut choices = Vec::new();
+        for (index, point) in course.points.iter().enumerate() {
+            let ChoicePoint::Datagram(message) = point else { continue };
+            let Some(latency) = self.latency(message) else { continue };
+            let entry = self.override_of(message, NamedDelivery::After(latency), None);
+            if plan.overrides.iter().any(|it| it.copy.is_some() && is_same_message(it, &entry)) {
+                continue;
+            }
+            let earliest = message.at + latency + Span::nanos(1);
+            for at in self.arrivals_past_events(message, &course.events, earliest) {
+                let entry = Override { copy: Some(at.since(message.at)), ..entry.clone() };
+                choices.extend(self.late_arrival(entry, (at, index), first, 2));
+            }
+        }
+        choices
+    }
+
+    /// Returns the latency of a message, or `None` if it cannot deviate.
+    fn latency(&self, message: &SentMessage) -> Option<Span> {
         let has_name = |id| self.roster.find(&self.roster.name(id)) == Some(id);
         let can_deviate = message.from != message.to
             && message.at < self.calm_start
             && has_name(message.from)
             && has_name(message.to);
-        if can_deviate { message.arrival.ok() } else { None }
+        if can_deviate { message.arrival.ok().map(Span::nanos) } else { None }
     }
 
-    /// Returns the latencies with which a message arrives just after an input of its recipient, a
-    /// timeout of its sender, or the start of the calm. Events before `least` nanoseconds are
-    /// ignored.
-    fn latencies_past_events(
+    /// Returns the times just after each input of a message's recipient, each timeout of its
+    /// sender, and the start of the calm. Events before `earliest` are ignored.
+    fn arrivals_past_events(
         &self,
         message: &SentMessage,
         events: &[Event],
-        least: u64,
-    ) -> impl Iterator<Item = Span> + use<> {
+        earliest: Time,
+    ) -> impl Iterator<Item = Time> + use<> {
         let is_relevant = |event: &&Event| match event.kind {
             EventKind::Calm => true,
             EventKind::Timer | EventKind::TimedOut => {
@@ -179,48 +228,59 @@ impl Choices {
             | EventKind::Operate => event.place == Some(message.to),
             _ => false,
         };
-        let earliest = message.at.as_nanos().saturating_add(least);
-        let range = earliest..=self.calm_start.as_nanos();
-        let times = events.iter().filter(is_relevant).map(|event| event.at.as_nanos());
-        let times: BTreeSet<u64> = times.filter(|at| range.contains(at)).collect();
-        let sent = message.at.as_nanos();
-        times.into_iter().map(move |at| Span::nanos(at - sent + 1))
+        let times = events.iter().filter(is_relevant).map(|event| event.at);
+        let times: BTreeSet<Time> =
+            times.filter(|at| (earliest..self.horizon).contains(at)).collect();
+        times.into_iter().map(|at| at + Span::nanos(1))
     }
 
-    fn override_message(
+    /// Returns the choice in which the message of a choice point arrives at the given time, unless
+    /// that is before `first`.
+    fn late_arrival(
         &self,
-        point: usize,
+        entry: Override,
+        (at, point): (Time, usize),
+        first: Position,
+        weight: u32,
+    ) -> Option<Choice> {
+        let next = Position { at, arrival: (at, point + 1), ..first };
+        let deviation = Deviation::LateMessage { entry, at, calm: self.calm };
+        ((at, point) >= first.arrival).then_some(Choice { deviation, point, next, weight })
+    }
+
+    fn override_of(
+        &self,
         message: &SentMessage,
         fate: NamedDelivery,
         copy: Option<Span>,
-    ) -> Choice {
+    ) -> Override {
         let (from, to) = (self.roster.name(message.from), self.roster.name(message.to));
-        let (kind, nth) = (message.kind.clone(), message.nth);
-        Choice::new(Deviation::Message(Override { from, to, kind, nth, fate, copy }), point)
+        Override { from, to, kind: message.kind.clone(), nth: message.nth, fate, copy }
     }
 
     fn partitions(
         &self,
         point: usize,
+        at: Time,
         (node, step): &(String, u64),
     ) -> impl Iterator<Item = Choice> {
         self.sides.iter().enumerate().map(move |(index, side)| {
             let deviation =
                 Deviation::Partition { node: node.clone(), step: *step, side: side.clone() };
             // Another partition or a crash can follow before the same step.
-            let next = Position { point, partitions: index + 1 };
-            Choice { next, ..Choice::new(deviation, point) }
+            let choice = Choice::new(deviation, point, at);
+            Choice { next: Position { point, partitions: index + 1, ..choice.next }, ..choice }
         })
     }
 }
 
-fn crashes(point: usize, (node, step): &(String, u64)) -> impl Iterator<Item = Choice> {
+fn crashes(point: usize, at: Time, (node, step): &(String, u64)) -> impl Iterator<Item = Choice> {
     let outcomes = [false, true].into_iter().flat_map(|for_good| {
         let down = (!for_good).then_some(SpanRange::exactly(PROMPT_DOWNTIME));
         [Unsynced::Drop, Unsynced::Keep].map(|unsynced| Crash { down, for_good, unsynced })
     });
     outcomes.map(move |crash| {
-        Choice::new(Deviation::Crash { node: node.clone(), step: *step, crash }, point)
+        Choice::new(Deviation::Crash { node: node.clone(), step: *step, crash }, point, at)
     })
 }
 

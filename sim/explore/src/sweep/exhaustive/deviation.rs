@@ -1,13 +1,18 @@
 //! The ways in which a run can differ from a base run, as changes to its plan.
 
+use squall_engine::ids::Time;
 use squall_engine::plan::{Override, Plan};
 use squall_engine::scenario::fault::{Crash, Fault, Partition, Target};
+use squall_engine::units::Span;
 
 /// One difference from a base run.
 #[derive(Clone, Debug)]
 pub(in crate::sweep) enum Deviation {
-    /// A message is dropped, duplicated or delayed.
+    /// A message is dropped, or arrives twice in a row.
     Message(Override),
+    /// A message or its copy arrives late, at `at`, which replaces the message's override. The run
+    /// continues for at least `calm` after that.
+    LateMessage { entry: Override, at: Time, calm: Span },
     /// Just before a step of `node`, the nodes in `side` are cut off from the others until the
     /// calm.
     Partition { node: String, step: u64, side: Vec<String> },
@@ -21,6 +26,11 @@ impl Deviation {
         let at_step = |step| Fault { name: name.to_string(), step: Some(step), ..Fault::default() };
         match self {
             Deviation::Message(entry) => plan.overrides.push(entry),
+            Deviation::LateMessage { entry, at, calm } => {
+                plan.overrides.retain(|other| !is_same_message(other, &entry));
+                plan.overrides.push(entry);
+                extend_calm(plan, at.since(Time::ZERO), calm);
+            }
             Deviation::Partition { node, step, side } => {
                 let groups = vec![side, vec!["others".to_string()]];
                 let partition = Some(Partition { groups, ..Partition::default() });
@@ -30,6 +40,28 @@ impl Deviation {
                 let nodes = Some(Target::One(node));
                 plan.faults.push(Fault { nodes, crash: Some(crash), ..at_step(step) });
             }
+        }
+    }
+}
+
+pub(super) fn is_same_message(left: &Override, right: &Override) -> bool {
+    (&left.from, &left.to, &left.kind, left.nth) == (&right.from, &right.to, &right.kind, right.nth)
+}
+
+/// Inserts time into the calm at `at`, so that the protocol has a whole `calm` to recover from a
+/// message that arrives then. The run up to `at` does not change.
+fn extend_calm(plan: &mut Plan, at: Span, calm: Span) {
+    let extra = (at + calm).saturating_sub(plan.scenario.duration);
+    plan.scenario.duration += extra;
+    plan.scenario.calm += extra;
+    if let Some(within) = &mut plan.checks.progress_within {
+        *within += extra;
+    }
+    for phase in &mut plan.workload.phases {
+        if phase.at >= at {
+            phase.at += extra;
+        } else if phase.at + phase.lasts >= at {
+            phase.lasts += extra;
         }
     }
 }

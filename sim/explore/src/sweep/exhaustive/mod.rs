@@ -108,7 +108,7 @@ impl Search<'_> {
         // `None` stands for the base run.
         let mut parts: Vec<Option<Choice>> = match level.deviations {
             0 => vec![None],
-            _ => tree.choices_after(&tree.root).into_iter().map(Some).collect(),
+            bound => tree.choices_after(&tree.root, bound).into_iter().map(Some).collect(),
         };
         let shard = self.sweep.space.shard;
         let mut index = 0;

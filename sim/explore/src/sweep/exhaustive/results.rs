@@ -125,14 +125,16 @@ impl Results {
         self.tallies[lane].merge(&batch.tally);
         let coverage = self.coverage(lane);
         coverage.runs[deviations as usize] += batch.tally.runs;
-        coverage.failed[deviations as usize] += batch.tally.runs - batch.tally.passed;
+        for failures in batch.tally.failures.values() {
+            let is_decided = is_decided(failures.judgement);
+            let counts = if is_decided { &mut coverage.failed } else { &mut coverage.undecided };
+            counts[deviations as usize] += failures.runs;
+        }
         for (reason, count) in batch.excluded {
             *coverage.excluded.entry(reason).or_default() += count;
         }
         for (finding, plan) in batch.failures.into_values() {
-            let is_decided =
-                !matches!(finding.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps);
-            let ends_search = is_decided && !self.findings.is_known(&finding);
+            let ends_search = is_decided(finding.judgement) && !self.findings.is_known(&finding);
             self.coverage(lane).found_violation |= ends_search;
             let (signature, message) = (finding.signature.clone(), finding.sentence.clone());
             let origin = || sweep.lanes[lane].origin(seed, &sweep.sets);
@@ -144,4 +146,8 @@ impl Results {
         self.complete += usize::from(batch.is_complete?);
         Ok(())
     }
+}
+
+fn is_decided(verdict: RunVerdict) -> bool {
+    !matches!(verdict, RunVerdict::Undecided | RunVerdict::OutOfSteps)
 }

@@ -1,7 +1,8 @@
-//! The tree of runs around one base run. A child is its parent with one more deviation.
+//! The tree of runs around one base run. A child is its parent with one more deviation, or with
+//! a delay in place of a drop.
 
 use super::Deviation;
-use super::choices::{Choice, Choices, Course, NODES_MAX, Position};
+use super::choices::{Choice, Choices, Course, Dropped, NODES_MAX, Position};
 use crate::sweep::{SweepError, Variant};
 use crate::{Executor, FinishedRun};
 use squall_engine::event::Event;
@@ -19,6 +20,7 @@ pub(super) struct Node {
     pub(super) deviations: u32,
     /// The reason why `[budget]` excludes the run's last deviation, if it does.
     pub(super) excluded: Option<String>,
+    dropped: Vec<Dropped>,
     next: Position,
 }
 
@@ -48,10 +50,11 @@ impl Tree {
             .ok_or_else(|| refuse(format!("needs a cluster of at most {NODES_MAX} nodes")))?;
         let (run, course) = execute(executor, plan, true)?;
         let course = course.unwrap_or_default();
-        let root = Node { run, course, deviations: 0, excluded: None, next: Position::default() };
+        let (dropped, next) = (Vec::new(), Position::default());
+        let root = Node { run, course, deviations: 0, excluded: None, dropped, next };
         let tree = Tree { root, choices };
         if tree.root.run.report.outcome.ending == Ending::Passed
-            && tree.choices_after(&tree.root).is_empty()
+            && tree.choices_after(&tree.root, 1).is_empty()
         {
             let reason = "needs a message or a disk effect before the calm";
             return Err(refuse(format!("{reason}, but seed {seed} has none")));
@@ -59,22 +62,26 @@ impl Tree {
         Ok(tree)
     }
 
-    /// Returns the deviations that can be added to a recorded run, except for delays.
-    pub(super) fn choices_after(&self, node: &Node) -> Vec<Choice> {
-        if node.excluded.is_some() {
-            return Vec::new();
+    /// Returns the choices that lead from `node` to a run with at most `bound` deviations.
+    pub(super) fn choices_after(&self, node: &Node, bound: u32) -> Vec<Choice> {
+        let mut choices = Vec::new();
+        // A run whose process died has no course.
+        if node.excluded.is_some() || node.course.points.is_empty() {
+            return choices;
         }
-        self.choices.list(&node.course, node.next)
+        if node.deviations < bound {
+            choices = self.choices.list(&node.course, node.next);
+        }
+        for dropped in &node.dropped {
+            choices.extend(self.choices.delays(&node.course, *dropped, node.next));
+        }
+        if node.deviations + 1 < bound {
+            choices.extend(self.choices.late_copies(&node.run.plan, &node.course, node.next));
+        }
+        choices
     }
 
-    /// Returns the delays that can take the place of `choice`, which leads from `parent` to
-    /// `child`.
-    pub(super) fn delays(&self, choice: &Choice, parent: &Node, child: &Node) -> Vec<Choice> {
-        self.choices.delays(choice, &parent.course, &child.course)
-    }
-
-    /// Runs `parent` with one more deviation. The run is recorded if it has fewer deviations than
-    /// `bound`, or if it is needed for [`Tree::delays`].
+    /// Runs `parent` with one more choice. The run is recorded if [`Tree::choices_after`] needs it.
     pub(super) fn child(
         executor: &mut Executor<'_>,
         parent: &Node,
@@ -86,11 +93,17 @@ impl Tree {
         let fault_index = plan.faults.len();
         let name = unused_fault_name(&plan);
         choice.deviation.clone().apply(&mut plan, &name);
-        let (run, course) = execute(executor, plan, deviations < bound || choice.is_drop())?;
+        let mut dropped = parent.dropped.clone();
+        dropped.retain(|message| message.point != choice.point);
+        if choice.is_drop() {
+            dropped.push(parent.course.dropped(choice.point));
+        }
+        let (run, course) = execute(executor, plan, deviations < bound || !dropped.is_empty())?;
 
         let mut injections = run.report.outcome.strikes.iter();
         let injection = injections.find(|it| it.number as usize == fault_index);
-        let is_message = matches!(choice.deviation, Deviation::Message(_));
+        let is_message =
+            matches!(choice.deviation, Deviation::Message(_) | Deviation::LateMessage { .. });
         let is_same_point = |course: &Course| {
             let point = course.points.get(choice.point);
             point.is_some_and(|point| is_same(point, &parent.course.points[choice.point]))
@@ -112,40 +125,29 @@ impl Tree {
             course: course.unwrap_or_default(),
             deviations,
             excluded,
+            dropped,
             next: choice.next,
         })
     }
 
-    /// Calls `visit` for every run with exactly `level` deviations whose next deviation after
-    /// `parent` is `choice` or one of its delays. Returns false if `should_stop` ended that early.
+    /// Calls `visit` for every run with exactly `level` deviations whose next choice after
+    /// `parent` is `choice`. Returns false if `should_stop` ended that early.
     pub(super) fn walk(
         &self,
         walker: &mut Walker<'_, '_>,
         parent: &Node,
         choice: &Choice,
     ) -> Result<bool, SweepError> {
-        if parent.deviations + choice.weight > walker.level {
-            return Ok(true);
-        }
         if (walker.should_stop)() {
             return Ok(false);
         }
         let child = Tree::child(walker.executor, parent, choice, walker.level)?;
         if child.deviations == walker.level {
             (walker.visit)(&child);
-        } else {
-            for next in self.choices_after(&child) {
-                if !self.walk(walker, &child, &next)? {
-                    return Ok(false);
-                }
-            }
         }
-        // Every delay has at least the weight of its choice, and that of a duplicate has more.
-        if choice.is_drop() || child.deviations < walker.level {
-            for delay in self.delays(choice, parent, &child) {
-                if !self.walk(walker, parent, &delay)? {
-                    return Ok(false);
-                }
+        for next in self.choices_after(&child, walker.level) {
+            if !self.walk(walker, &child, &next)? {
+                return Ok(false);
             }
         }
         Ok(true)
