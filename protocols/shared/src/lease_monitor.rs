@@ -32,6 +32,8 @@ pub struct LeaseMonitor<K> {
     /// The noun used in violation messages, such as "lease" or "session".
     noun: &'static str,
     leases: BTreeMap<NodeId, (HeldLease<K>, Time, EventId)>,
+    /// The owners whose current lease has been seen on a server.
+    granted: BTreeSet<NodeId>,
     /// The highest number of log entries that any server has applied.
     max_applied: u64,
     servers: BTreeMap<NodeId, ServerRecord>,
@@ -64,6 +66,7 @@ impl<K: Copy + Display> LeaseMonitor<K> {
         LeaseMonitor {
             noun,
             leases: BTreeMap::new(),
+            granted: BTreeSet::new(),
             max_applied: 0,
             servers: BTreeMap::new(),
             expiries: BTreeMap::new(),
@@ -80,7 +83,11 @@ impl<K: Copy + Display> LeaseMonitor<K> {
     ) {
         if self.leases.get(&owner).is_none_or(|(before, ..)| before.since != lease.since) {
             let requested_at = world.time().as_nanos().saturating_sub(lease.took.as_nanos());
-            self.leases.insert(owner, (lease, Time::from_nanos(requested_at), world.event()));
+            let entry = (lease, Time::from_nanos(requested_at), world.event());
+            let before = self.leases.insert(owner, entry);
+            if before.is_none_or(|(before, ..)| before.key.to_string() != lease.key.to_string()) {
+                self.granted.remove(&owner);
+            }
         }
     }
 
@@ -125,9 +132,19 @@ impl<K: Copy + Display> LeaseMonitor<K> {
         }
         self.max_applied = applied;
         let now = world.time();
-        let ended_early = |(_, (lease, since, _)): &(&NodeId, &(HeldLease<K>, Time, EventId))| {
-            now < *since + ttl && !exists(lease.key)
+        for (owner, (lease, ..)) in &self.leases {
+            if !self.granted.contains(owner) && exists(lease.key) {
+                self.granted.insert(*owner);
+            }
+        }
+        // A busy leader is not observed, so this server may not have applied the grant yet.
+        let was_granted = |owner: &NodeId, key: K| {
+            self.granted.contains(owner) || self.expiries.contains_key(&key.to_string())
         };
+        let ended_early =
+            |(owner, (lease, since, _)): &(&NodeId, &(HeldLease<K>, Time, EventId))| {
+                now < *since + ttl && !exists(lease.key) && was_granted(owner, lease.key)
+            };
         let Some((owner, (lease, since, event))) = self.leases.iter().find(ended_early) else {
             return Ok(());
         };

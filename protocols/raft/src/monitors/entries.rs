@@ -258,10 +258,12 @@ impl CommitDurability {
     }
 
     fn check_disks<P: RaftProtocol>(&self, world: Cluster<'_, P>, crashed: NodeId) -> Verdict {
-        let (now, next) = (&self.members.nodes, &self.members.next);
-        let (held, safe) = self.count_durable_entries(world, now);
-        let safe =
-            if next == now { safe } else { safe.max(self.count_durable_entries(world, next).1) };
+        let Members { nodes, next, passed, .. } = &self.members;
+        let (held, safe) = self.count_durable_entries(world, nodes);
+        let others = passed.iter().chain([next]).filter(|members| *members != nodes);
+        let safe = others
+            .map(|members| self.count_durable_entries(world, members).1)
+            .fold(safe, usize::max);
         let Some(lost) = self.committed.get(safe) else { return Ok(()) };
         let copies = held.iter().filter(|held| **held > safe).count();
         let (_, event) =

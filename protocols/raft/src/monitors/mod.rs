@@ -304,6 +304,9 @@ struct Members {
     nodes: Vec<NodeId>,
     /// The members including any uncommitted change, which leaders already use for quorums (§4.1).
     next: Vec<NodeId>,
+    /// Earlier values of `next` that `nodes` has not caught up with. A leader can commit under one
+    /// and append the next change in the same handler.
+    passed: Vec<Vec<NodeId>>,
 }
 
 impl Members {
@@ -313,11 +316,19 @@ impl Members {
             return false;
         }
         self.commit = replica.commit();
-        replica.latest_members().clone_into(&mut self.next);
+        if replica.latest_members() != self.next {
+            let passed = std::mem::replace(&mut self.next, replica.latest_members().to_vec());
+            if !passed.is_empty() && !self.passed.contains(&passed) {
+                self.passed.push(passed);
+            }
+        }
         let nodes = replica.members();
         let changed = self.nodes != *nodes;
         if changed {
             self.nodes = nodes.into_owned();
+        }
+        if self.nodes == self.next {
+            self.passed.clear();
         }
         changed
     }
