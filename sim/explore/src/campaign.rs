@@ -7,13 +7,12 @@
 use crate::exec::threads::parallel_map;
 use crate::exec::watchdog::Watchdog;
 use crate::sweep::{
-    RunFeedback, StateCollector, Strategy, StrategyKind, SweepEnvironment, SweepError, Task,
-    Variant,
+    RunFeedback, Strategy, StrategyKind, SweepEnvironment, SweepError, Task, Variant,
+    run_for_strategy,
 };
 use crate::{FinishedRun, RunVerdict};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
-use squall_engine::trace::Reader;
 use std::mem::take;
 use std::time::Duration;
 
@@ -227,22 +226,18 @@ impl<'a> CampaignRunner<'a> {
         let task = Task { number: self.runs, lane: 0, seed };
         let plan = self.strategy.plan(self.variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(None) };
-        let mut states = self.strategy.watches(task).then(StateCollector::default);
-        let run = self.run_plan(plan, states.as_mut().map(|states| states as &mut dyn Reader))?;
+        let subject = self.variant.planner.subject();
+        let (run, states) =
+            run_for_strategy(&*self.strategy, (task, plan), subject, self.env, &mut self.watchdog)?;
         if generation.is_some() {
-            let states = states.map(StateCollector::into_states).unwrap_or_default();
             self.feedback.push(self.strategy.lesson(task, &run, states));
         }
         self.runs += 1;
         Ok(Some(run))
     }
 
-    fn run_plan(
-        &mut self,
-        plan: Plan,
-        reader: Option<&mut dyn Reader>,
-    ) -> Result<FinishedRun, SweepError> {
-        let run = self.env.run(self.variant.planner.subject(), plan, reader, &mut self.watchdog);
+    fn run_plan(&mut self, plan: Plan) -> Result<FinishedRun, SweepError> {
+        let run = self.env.run(self.variant.planner.subject(), plan, None, &mut self.watchdog);
         run.map_err(|error| SweepError::Words(error.to_string()))
     }
 }
@@ -295,7 +290,7 @@ pub fn time_campaigns(
             if matches!(run.report.outcome.ending, Ending::Violated(_) | Ending::OutOfSteps(_)) {
                 let mut control = run.plan.clone();
                 remove_bug(&mut control);
-                if runner.run_plan(control, None)?.report.outcome.ending == Ending::Passed {
+                if runner.run_plan(control)?.report.outcome.ending == Ending::Passed {
                     campaign.signature = run.signature();
                 } else {
                     campaign.unrelated_failures += 1;

@@ -28,7 +28,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) -> bool {
         self.core.record_step(node);
         self.begin_faults_at(node, 2 * (self.core.nodes[node].steps + 1));
-        if let Some(step) = self.step_for_triggers(effect) {
+        if let Some(step) = self.step_for_triggers(node, effect) {
             self.check_step_triggers(node, &step, false);
         }
         self.core.nodes[node].is_running()
@@ -53,7 +53,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         effect: Effect<MessageOf<P>, TimerOf<P>>,
         event: EventId,
     ) {
-        let (is_step, step) = (effect.is_step(), self.step_for_triggers(&effect));
+        let (is_step, step) = (effect.is_step(), self.step_for_triggers(node, &effect));
         self.perform_effect(node, effect, event);
         if is_step {
             self.begin_faults_at(node, 2 * self.core.nodes[node].steps + 1);

@@ -67,16 +67,17 @@ pub(super) fn handler_input<P: Protocol>(
 /// Converts an effect to a [`Step`], or returns `None` if no trigger waits for such an effect.
 #[cold]
 fn effect_to_step<P: Protocol>(
+    node: NodeId,
     effect: &Effect<MessageOf<P>, TimerOf<P>>,
     storm: &Storm,
 ) -> Option<Step> {
     match effect {
         Effect::Send { message, .. } | Effect::Broadcast { message } => {
             let kind = LazyCell::new(|| P::Node::kind(message));
-            let is_awaited = storm.waits_for_send(&mut |wanted| *kind == wanted);
+            let is_awaited = storm.waits_for_send(node, &|wanted| *kind == wanted);
             is_awaited.then(|| Step::Send(kind.to_string()))
         }
-        _ if !storm.waits_for_sync() => None,
+        _ if !storm.waits_for_sync(node) => None,
         Effect::Plain(PlainEffect::Synced(_)) => Some(Step::Sync(None)),
         Effect::Plain(PlainEffect::FileSynced(file, _)) => Some(Step::Sync(Some(file.clone()))),
         Effect::Plain(PlainEffect::SyncBegun { ticket, .. }) => Some(Step::SyncBegun(*ticket)),
@@ -148,14 +149,18 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         view
     }
 
-    /// Returns the step that an effect represents, or `None` if it is not a step or no trigger is
-    /// armed.
+    /// Returns the step that an effect represents, or `None` if no trigger waits for it.
     #[inline]
     pub(super) fn step_for_triggers(
         &self,
+        node: usize,
         effect: &Effect<MessageOf<P>, TimerOf<P>>,
     ) -> Option<Step> {
-        if self.storm.waits_for_steps() { effect_to_step::<P>(effect, &self.storm) } else { None }
+        if self.storm.waits_for_steps() {
+            effect_to_step::<P>(NodeId::node(node as u32), effect, &self.storm)
+        } else {
+            None
+        }
     }
 
     /// Evaluates the triggers that wait for the point just before or just after `step`.

@@ -190,7 +190,9 @@ impl Coverage {
         // Create the entry, so that a kind that is planned but never injected is reported with a
         // count of zero.
         self.kinds.entry(fault.kind().name().to_string()).or_default();
-        if let Some(when) = &fault.when {
+        if let Some(when) = &fault.when
+            && !is_generated_chaos_fault(&fault.name)
+        {
             self.triggers.entry(fault.name.clone()).or_default().record_run(fired, when.required);
         }
     }
@@ -301,7 +303,7 @@ impl Coverage {
 }
 
 /// Returns true if the fault was generated for a single run, such as `chaos-crash-3`.
-fn is_generated_chaos_fault(name: &str) -> bool {
+pub(crate) fn is_generated_chaos_fault(name: &str) -> bool {
     let number = name.strip_prefix("chaos-").and_then(|name| name.rsplit('-').next());
     number.is_some_and(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
 }

@@ -5,7 +5,9 @@ mod assertion_hints;
 
 use crate::exec::finished_run::FinishedRun;
 use crate::results::bounded::BoundedCoverage;
-use crate::results::coverage::{Coverage, MissingCoverage, record_skip_reason};
+use crate::results::coverage::{
+    Coverage, MissingCoverage, is_generated_chaos_fault, record_skip_reason,
+};
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::Time;
 use squall_engine::monitor::PropertyKind;
@@ -124,7 +126,7 @@ impl IntentCoverage {
                 faults_end = faults_end.max(Some(injection.until.unwrap_or(Time::MAX)));
             }
         }
-        for name in &outcome.unfired {
+        for name in outcome.unfired.iter().filter(|name| !is_generated_chaos_fault(name)) {
             record_skip_reason(&mut self.reasons, name, "its trigger never fired");
         }
         for warning in &outcome.oversights {

@@ -244,10 +244,18 @@ impl Findings {
             group.samples.partition_point(|sample| sample.finding.is_shorter_than(&finding));
         let existing = group.samples.get(index);
         let is_duplicate = existing.is_some_and(|other| !finding.is_shorter_than(&other.finding));
-        if is_duplicate || index >= SAMPLES_MAX {
+        if index >= SAMPLES_MAX {
             return None;
         }
         let repro = Arc::new(repro());
+        if is_duplicate {
+            // Some strategies run several plans with one seed, and threads finish in any order.
+            let text = |repro: &Repro| serde_json::to_string(&repro.plan).ok();
+            if text(&repro) >= text(&group.samples[index].repro) {
+                return None;
+            }
+            group.samples.remove(index);
+        }
         group.samples.insert(index, Sample { finding, repro: repro.clone() });
         group.samples.truncate(SAMPLES_MAX);
         (index == 0).then(|| (group.to_finding(&self.baseline), repro))

@@ -35,7 +35,7 @@ pub use crate::compat::sweep::*;
 
 #[cfg(test)]
 pub(crate) use findings::tests::example_plan;
-pub(crate) use strategy::StateCollector;
+pub(crate) use strategy::run_for_strategy;
 
 use crate::store::repro::Origin;
 use squall_engine::subject::Planner;

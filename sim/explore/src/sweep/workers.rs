@@ -3,7 +3,7 @@
 //! Invariant: a thread stores each finding before it starts its next run, and every started run is
 //! completed even if the sweep is stopped.
 
-use super::{Finding, Findings, RunFeedback, RunSpace, StateCollector, Strategy, Task, Variant};
+use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, run_for_strategy};
 use crate::exec::panics::catch_internal;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
@@ -226,11 +226,9 @@ impl SharedState<'_> {
         let variant = &self.sweep.lanes[task.lane];
         let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(()) };
-        let mut states = strategy.watches(task).then(StateCollector::default);
-        let reader = states.as_mut().map(|states| states as &mut dyn Reader);
-        let subject = variant.planner.subject();
-        let finished = self.host.run(subject, plan, reader, &mut lock(&worker.watchdog));
-        let mut finished = finished.map_err(|error| SweepError::Words(error.to_string()))?;
+        let (subject, watchdog) = (variant.planner.subject(), &mut *lock(&worker.watchdog));
+        let (mut finished, states) =
+            run_for_strategy(strategy, (task, plan), subject, self.host, watchdog)?;
         finished.plan.varied.splice(0..0, variant.cell.iter().cloned());
         lock(&worker.tallies)[task.lane].add(&finished);
         self.host.ended(task, &finished);
@@ -238,7 +236,6 @@ impl SharedState<'_> {
             self.record_finding(variant, finding, &finished.plan)?;
         }
         if strategy.generation().is_some() {
-            let states = states.map(StateCollector::into_states).unwrap_or_default();
             lock(&worker.feedback).push(strategy.lesson(task, &finished, states));
         }
         self.done.fetch_add(1, Ordering::Relaxed);

@@ -99,10 +99,7 @@ campaigns, of the number of runs until the first hit; a campaign without a hit i
 The general scenario is PROTOCOL/everything with the bug's `config.bug` and none of its other
 settings. There, a hit is a failure whose plan passes without the bug. A bug is hard if uniform
 needs a median of 200 to 20,000 runs. A full measurement takes many CPU hours: select bugs and
-strategies, save each part with --json, and combine the parts with --merge.
-
-The first 256 runs of guided and portfolio are planned without feedback, so hits within those runs
-do not show how well the feedback works.";
+strategies, save each part with --json, and combine the parts with --merge.";
 
 /// Provides the clock and watchdogs for a benchmark sweep. Does not write failures to disk.
 struct BenchHost<'a> {

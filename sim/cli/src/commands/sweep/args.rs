@@ -44,8 +44,9 @@ pub(crate) struct SweepArgs {
     ///
     /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
     /// faults. pct: links get random priorities, some of which change at a random message. guided:
-    /// plans that reached new states are mutated and rerun. portfolio: all of these in rotation.
-    /// exhaustive: every run within --bound deviations of each seed's run.
+    /// more frequent faults, aimed at marks, role changes and messages. portfolio: mostly guided,
+    /// and some of each other strategy; the best choice for finding bugs. exhaustive: every run
+    /// within --bound deviations of each seed's run.
     #[arg(long, value_name = "NAME", default_value = "uniform")]
     pub(super) strategy: SweepStrategy,
     /// With --strategy exhaustive: the largest number of deviations in a run. A deviation is a

@@ -18,8 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct ArmedTrigger {
     fault: u32,
     trigger: Trigger,
-    /// Whether the trigger waits for a step, with no condition on the step's handler.
-    matches_every_handler: bool,
+    /// The nodes whose membership in `matching_nodes` no later handler can change.
+    settled_nodes: BTreeSet<NodeId>,
     /// Number of times that the trigger's condition has matched.
     count: u64,
     /// The watched role or field value of each node when its last handler returned.
@@ -37,13 +37,10 @@ pub(super) fn arm_triggers(plan: &Plan) -> Vec<ArmedTrigger> {
     let mut armed = Vec::new();
     for (index, fault) in plan.faults.iter().enumerate() {
         if let Some(trigger) = &fault.when {
-            let Trigger { point, file, nth, required, .. } = trigger.clone();
-            let message = trigger.message.clone().filter(|_| point.is_some_and(Point::is_send));
-            let step_only = Trigger { point, file, nth, required, message, ..Trigger::default() };
             armed.push(ArmedTrigger {
                 fault: index as u32,
                 trigger: trigger.clone(),
-                matches_every_handler: *trigger == step_only,
+                settled_nodes: BTreeSet::new(),
                 count: 0,
                 last_values: BTreeMap::new(),
                 matching_nodes: BTreeSet::new(),
@@ -124,7 +121,7 @@ impl ArmedTrigger {
             let is_other = |event: &String| *event != input.event && !marks.contains(&&**event);
             return trigger.event.as_ref().is_some_and(is_other);
         }
-        self.matches_every_handler && input.ticket.is_none() && self.matching_nodes.contains(&node)
+        input.ticket.is_none() && self.settled_nodes.contains(&node)
     }
 
     /// Returns true if a step is at the point that the trigger waits for. Which files a sync covers
@@ -178,6 +175,18 @@ impl ArmedTrigger {
     }
 }
 
+/// Returns true if a trigger waits for a step, and matches either all handlers of a node or none.
+fn depends_only_on_node(trigger: &Trigger, system: &dyn System) -> bool {
+    let Trigger { nodes, event, role, field, message, prints, assertion, point, .. } = trigger;
+    let is_fixed = |selector: &String| {
+        let selector = Selector::parse(selector, system.roster(), system.roles());
+        matches!(selector, Some(Selector::Name(_) | Selector::Kind(_)))
+    };
+    point.is_some_and(|point| point.is_send() || message.is_none())
+        && [event, role, field, prints, assertion].iter().all(|condition| condition.is_none())
+        && nodes.iter().flat_map(Target::selectors).all(is_fixed)
+}
+
 /// Returns the value of the view field named by a pattern such as `term` or `term=5`.
 fn field_value(view: &View, field: &str) -> Option<String> {
     let name = field.split_once('=').map_or(field, |(name, _)| name).trim();
@@ -211,15 +220,20 @@ impl Storm {
             .any(|it| it.message.is_some() && !it.point.is_some_and(Point::is_send))
     }
 
-    /// Returns true if a trigger waits for a send whose kind `is_kind` accepts.
-    pub(crate) fn waits_for_send(&self, is_kind: &mut dyn FnMut(&str) -> bool) -> bool {
-        let mut sends = self.armed_triggers().filter(|it| it.point.is_some_and(Point::is_send));
-        sends.any(|trigger| trigger.message.as_deref().is_none_or(&mut *is_kind))
+    /// Returns true if a trigger waits for a send of `node` whose kind `is_kind` accepts.
+    pub(crate) fn waits_for_send(&self, node: NodeId, is_kind: &dyn Fn(&str) -> bool) -> bool {
+        let mut sends = self.step_triggers(node).filter(|it| it.point.is_some_and(Point::is_send));
+        sends.any(|trigger| trigger.message.as_deref().is_none_or(is_kind))
     }
 
-    /// Returns true if a trigger waits for a sync.
-    pub(crate) fn waits_for_sync(&self) -> bool {
-        self.armed_triggers().any(|trigger| trigger.point.is_some_and(|point| !point.is_send()))
+    /// Returns true if a trigger waits for a sync of `node`.
+    pub(crate) fn waits_for_sync(&self, node: NodeId) -> bool {
+        self.step_triggers(node).any(|trigger| trigger.point.is_some_and(|point| !point.is_send()))
+    }
+
+    fn step_triggers(&self, node: NodeId) -> impl Iterator<Item = &Trigger> {
+        let matching = self.armed.iter().filter(move |armed| armed.matching_nodes.contains(&node));
+        matching.map(|armed| &armed.trigger)
     }
 
     pub(super) fn armed_triggers(&self) -> impl Iterator<Item = &Trigger> {
@@ -249,6 +263,9 @@ impl Storm {
                 armed.matching_nodes.insert(node);
             } else {
                 armed.matching_nodes.remove(&node);
+            }
+            if depends_only_on_node(&armed.trigger, &*system) {
+                armed.settled_nodes.insert(node);
             }
             let at_trigger_point = if armed.trigger.point.is_none() { is_match } else { synced };
             if at_trigger_point && armed.record_match() {

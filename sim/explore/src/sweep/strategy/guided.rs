@@ -1,141 +1,157 @@
-//! Coverage-guided search: mutates and reruns plans that reached new states.
+//! Guided search: raises the rate of faults, aims them at notable moments, and branches from runs
+//! that reached rare marks.
 //!
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
-use super::states::outcome_features;
-use super::{GENERATION_SIZE, RunFeedback, Strategy, Task};
+use super::aiming::aim;
+use super::corpus::{Corpus, Timeline};
+use super::intensity::{Density, depends_on_fault_rate, plan_with_density};
+use super::moments::{Moment, Moments};
+use super::{RunFeedback, Strategy, Task};
 use crate::FinishedRun;
+use crate::exec::threads::lock;
 use crate::sweep::Variant;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::ScenarioError;
-use squall_engine::scenario::fault::Fault;
+use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
+use squall_engine::sim::ChoicePoint;
 use squall_engine::stream::{Stream, StreamKind};
-use squall_engine::units::{Span, SpanRange};
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
+use std::sync::Mutex;
 
-/// Maximum number of plans in the corpus of a scenario variant.
-const CORPUS_MAX: usize = 256;
-/// Maximum number of states remembered per scenario variant.
-const SEEN_MAX: usize = 1_000_000;
-/// On average, one in this many runs uses a fresh plan instead of a mutated plan.
-const FRESH_PLAN_INTERVAL: u64 = 4;
-/// On average, roles are collected in one in this many runs. Any trace reader disables the kernel's
-/// fast path.
-const WATCHED_RUN_INTERVAL: u64 = 16;
+/// The runs per variant in the first generation. Each later one doubles the total.
+const FIRST_GENERATION: u64 = 8;
+/// The most runs between two rounds of feedback, unless the first generation has more.
+const GENERATION_MAX: u64 = 256;
+/// Messages are recorded in one of this many runs, and in every other run of the first generation.
+const SURVEY_INTERVAL: u64 = 64;
 
-/// The coverage-guided strategy, with one corpus per scenario variant.
-pub(super) struct GuidedStrategy(Vec<Corpus>);
+/// The guided strategy.
+pub(super) struct GuidedStrategy {
+    variants: Vec<Knowledge>,
+    /// The number of runs in earlier generations.
+    runs: u64,
+    /// The timelines of the current generation, by the number of their task.
+    timelines: Mutex<BTreeMap<u64, Timeline>>,
+}
 
-/// The visited states and the interesting plans of a scenario variant.
-#[derive(Clone, Default)]
-struct Corpus {
-    seen: BTreeSet<u64>,
-    /// Plans that reached new states, oldest first.
-    plans: Vec<Plan>,
+/// What is known about one scenario variant.
+struct Knowledge {
+    facts: ProtocolInfo,
+    is_program: bool,
+    keeps_fault_rate: bool,
+    corpus: Corpus,
+    moments: Moments,
+    /// The sends of the current generation.
+    surveyed: Mutex<Moments>,
 }
 
 impl GuidedStrategy {
-    pub(super) fn new(variants: usize) -> GuidedStrategy {
-        GuidedStrategy(vec![Corpus::default(); variants])
+    pub(super) fn new(variants: &[Variant<'_>]) -> Result<GuidedStrategy, ScenarioError> {
+        let variants = variants.iter().map(Knowledge::new).collect::<Result<_, _>>()?;
+        Ok(GuidedStrategy { variants, runs: 0, timelines: Mutex::default() })
+    }
+}
+
+impl Knowledge {
+    fn new(variant: &Variant<'_>) -> Result<Knowledge, ScenarioError> {
+        let subject = variant.planner.subject();
+        Ok(Knowledge {
+            facts: subject.facts(),
+            is_program: subject.starts_programs(),
+            keeps_fault_rate: depends_on_fault_rate(&variant.planner.plan(0)?),
+            corpus: Corpus::default(),
+            moments: Moments::default(),
+            surveyed: Mutex::default(),
+        })
+    }
+
+    /// Returns false for a `sometimes` property of a Rust protocol, which no trigger can wait for.
+    fn can_trigger_on(&self, mark: &str) -> bool {
+        self.is_program || self.facts.marks.contains(&mark)
+    }
+
+    /// Returns a plan that follows an earlier run up to a rare mark, and then has other faults.
+    fn branch(&self, stream: &mut Stream) -> Option<Plan> {
+        let (mark, mut plan) = self.corpus.branch(stream)?;
+        if self.can_trigger_on(mark) && stream.below(2) == 0 {
+            let moment = Moment { keeps_earlier_faults: true, ..Moment::mark(mark, &self.facts) };
+            let roster = Roster::new(&plan.cluster, &self.facts.kinds);
+            aim(&mut plan, &[], &moment, &roster, stream);
+        }
+        Some(plan)
+    }
+
+    fn plan(&self, variant: &Variant<'_>, seed: u64) -> Result<Plan, ScenarioError> {
+        let stream = &mut Stream::named(seed, StreamKind::Chaos, "guided");
+        // Of eight runs, three are dense, four are aimed and one is a branch.
+        let (density, aims) = match stream.below(8) {
+            0..3 => (Density::High, 0),
+            3..6 => (Density::Mixed, 1),
+            6 => (Density::Mixed, 2),
+            _ => match self.branch(stream) {
+                Some(mut plan) => {
+                    // The sweep adds the grid cell to every run again.
+                    plan.varied.retain(|entry| !variant.cell.contains(entry));
+                    return Ok(plan);
+                }
+                None => (Density::Mixed, 0),
+            },
+        };
+        let density = if self.keeps_fault_rate { Density::Unchanged } else { density };
+        let (mut plan, spare) = plan_with_density(&variant.planner, seed, density, stream)?;
+        let roster = Roster::new(&plan.cluster, &self.facts.kinds);
+        for _ in 0..aims {
+            aim(&mut plan, &spare, &self.moments.choose(&self.facts, stream), &roster, stream);
+        }
+        Ok(plan)
     }
 }
 
 impl Strategy for GuidedStrategy {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let fresh = variant.planner.plan(task.seed)?;
-        let plans = &self.0[task.lane].plans;
-        let mut stream = Stream::named(task.seed, StreamKind::Chaos, "guided");
-        if plans.is_empty() || stream.below(FRESH_PLAN_INTERVAL) == 0 {
-            return Ok(Some(fresh));
+        let plan = self.variants[task.lane].plan(variant, task.seed)?;
+        // `[vary]` can remove the kind of node that a trigger names.
+        let has_triggers = plan.faults.iter().any(|fault| fault.when.is_some());
+        if has_triggers && variant.planner.subject().check(&plan.name, &plan).is_err() {
+            return variant.planner.plan(task.seed).map(Some);
         }
-        // Take the larger of two random indices to favour recent plans, which have been mutated
-        // least.
-        let index = stream.below(plans.len() as u64).max(stream.below(plans.len() as u64));
-        let mutated = mutate_plan(&plans[index as usize], &fresh, &mut stream);
-        let is_valid = variant.planner.subject().check(&mutated.name, &mutated).is_ok();
-        Ok(Some(if is_valid { mutated } else { fresh }))
+        Ok(Some(plan))
     }
 
     fn generation(&self) -> Option<u64> {
-        Some(GENERATION_SIZE)
+        Some(self.runs.min(GENERATION_MAX).max(FIRST_GENERATION * self.variants.len() as u64))
     }
 
-    fn watches(&self, task: Task) -> bool {
-        Stream::named(task.seed, StreamKind::Chaos, "guided roles").below(WATCHED_RUN_INTERVAL) == 0
+    fn surveys(&self, task: Task) -> bool {
+        let interval = if self.runs == 0 { 2 } else { SURVEY_INTERVAL };
+        Stream::named(task.seed, StreamKind::Chaos, "guided survey").below(interval) == 0
     }
 
-    fn lesson(&self, task: Task, run: &FinishedRun, mut states: Vec<u64>) -> RunFeedback {
-        states.extend(outcome_features(&run.report.outcome));
+    fn record_survey(&self, task: Task, plan: &Plan, roster: &Roster, points: &[ChoicePoint]) {
+        lock(&self.variants[task.lane].surveyed).add_sends(plan, roster, points);
+    }
+
+    fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
+        lock(&self.timelines).insert(task.number, Timeline::of(run));
         RunFeedback { task, plan: run.plan.clone(), states, point: None }
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
-        for RunFeedback { task, plan, states, .. } in feedback {
-            let corpus = &mut self.0[task.lane];
-            let before = corpus.seen.len();
-            let capacity = SEEN_MAX.saturating_sub(before);
-            corpus.seen.extend(states.into_iter().take(capacity));
-            if corpus.seen.len() > before {
-                corpus.plans.push(plan);
+        self.runs += feedback.len() as u64;
+        for RunFeedback { task, plan, .. } in feedback {
+            let Some(timeline) = lock(&self.timelines).remove(&task.number) else { continue };
+            let known = &mut self.variants[task.lane];
+            for (_, mark) in &timeline.marks {
+                if known.can_trigger_on(mark) {
+                    known.moments.add_mark(mark);
+                }
             }
-            if corpus.plans.len() > CORPUS_MAX {
-                corpus.plans.remove(0);
-            }
+            known.corpus.add(plan, timeline);
+        }
+        for known in &mut self.variants {
+            known.moments.merge_sends(std::mem::take(&mut *lock(&known.surveyed)));
         }
         true
     }
-}
-
-/// Applies one or two random mutations to `plan`, taking new seeds and faults from `fresh`.
-fn mutate_plan(plan: &Plan, fresh: &Plan, stream: &mut Stream) -> Plan {
-    let mut mutated = plan.clone();
-    for _ in 0..=stream.below(2) {
-        let faults = mutated.faults.len() as u64;
-        match stream.below(5) {
-            0 => mutated.seed = fresh.seed,
-            1 if faults > 0 => {
-                mutated.faults.remove(stream.below(faults) as usize);
-            }
-            2 if faults > 0 => scale_fault_start(&mut mutated, stream),
-            3 if faults > 0 => scale_fault_duration(&mut mutated, stream),
-            _ => copy_random_faults(&mut mutated, fresh, stream),
-        }
-    }
-    mutated
-}
-
-/// Scales the start time of a random fault by a factor between 0.5 and 2.
-fn scale_fault_start(plan: &mut Plan, stream: &mut Stream) {
-    let factor = 50 + stream.below(151);
-    let fault = pick_random_fault(plan, stream);
-    fault.at = fault.at.map(|at| scale_range(at, factor));
-}
-
-/// Scales the duration of a random fault by a factor between 0.5 and 2.
-fn scale_fault_duration(plan: &mut Plan, stream: &mut Stream) {
-    let factor = 50 + stream.below(151);
-    let fault = pick_random_fault(plan, stream);
-    fault.lasts = fault.lasts.map(|lasts| scale_range(lasts, factor));
-}
-
-/// Copies up to three random faults from `fresh` into `plan`.
-fn copy_random_faults(plan: &mut Plan, fresh: &Plan, stream: &mut Stream) {
-    for _ in 0..=stream.below(3) {
-        let Some(last) = (fresh.faults.len() as u64).checked_sub(1) else { return };
-        let fault = &fresh.faults[stream.below(last + 1) as usize];
-        if plan.faults.iter().all(|other| other.name != fault.name) {
-            plan.faults.push(fault.clone());
-        }
-    }
-}
-
-fn pick_random_fault<'a>(plan: &'a mut Plan, stream: &mut Stream) -> &'a mut Fault {
-    let index = stream.below(plan.faults.len() as u64) as usize;
-    &mut plan.faults[index]
-}
-
-fn scale_range(range: SpanRange, percent: u64) -> SpanRange {
-    let scaled = |span: Span| Span::nanos(span.as_nanos().saturating_mul(percent) / 100);
-    SpanRange::new(scaled(range.low), scaled(range.high))
 }

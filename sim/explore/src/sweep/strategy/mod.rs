@@ -3,14 +3,19 @@
 //! Invariant: a plan depends only on the index of its run and on the feedback from earlier
 //! generations, applied in run order. It never depends on the number of threads.
 
+mod aiming;
+mod corpus;
 mod crash_points;
+mod feedback;
 mod guided;
+mod intensity;
+mod moments;
 mod portfolio;
 mod priorities;
 mod states;
 
 pub use crash_points::{CrashPointResult, CrashPoints};
-pub(crate) use states::StateCollector;
+pub(crate) use feedback::run_for_strategy;
 
 use super::{Task, Variant};
 use crate::FinishedRun;
@@ -18,11 +23,9 @@ use guided::GuidedStrategy;
 use portfolio::PortfolioStrategy;
 use priorities::PctStrategy;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::ScenarioError;
+use squall_engine::scenario::{Roster, ScenarioError};
+use squall_engine::sim::ChoicePoint;
 use squall_engine::subject::Planner;
-
-/// Number of runs that a guided strategy plans between two rounds of feedback.
-const GENERATION_SIZE: u64 = 256;
 
 /// Generates the plans of a sweep.
 pub trait Strategy: Send + Sync {
@@ -41,6 +44,16 @@ pub trait Strategy: Send + Sync {
     fn watches(&self, _: Task) -> bool {
         false
     }
+
+    /// Returns true if the choice points of the task's run should be recorded.
+    #[doc(hidden)]
+    fn surveys(&self, _: Task) -> bool {
+        false
+    }
+
+    /// Receives the choice points of a run. Runs of one generation may arrive in any order.
+    #[doc(hidden)]
+    fn record_survey(&self, _: Task, _: &Plan, _: &Roster, _: &[ChoicePoint]) {}
 
     /// Extracts the feedback of a run, which is stored until the end of its generation.
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
@@ -77,9 +90,10 @@ pub enum StrategyKind {
     /// Probabilistic concurrency testing: links get random priorities, and randomly chosen messages
     /// demote their link to the lowest priority.
     Pct,
-    /// Mutates and reruns plans that reached new states.
+    /// Raises the rate of faults, aims them at notable moments, and branches from runs that reached
+    /// rare marks.
     Guided,
-    /// Alternates between the other strategies.
+    /// Mostly guided runs, and some of each other strategy.
     Portfolio,
 }
 
@@ -126,7 +140,7 @@ impl StrategyKind {
             StrategyKind::Uniform => Box::new(UniformStrategy),
             StrategyKind::Swarm => Box::new(SwarmStrategy::new(variants)?),
             StrategyKind::Pct => Box::new(PctStrategy),
-            StrategyKind::Guided => Box::new(GuidedStrategy::new(variants.len())),
+            StrategyKind::Guided => Box::new(GuidedStrategy::new(variants)?),
             StrategyKind::Portfolio => Box::new(PortfolioStrategy::new(variants)?),
         })
     }

@@ -1,4 +1,5 @@
-//! The portfolio strategy, which alternates between the other strategies by seed.
+//! The portfolio strategy: mostly guided runs, and some of each other strategy for the bugs that
+//! frequent faults hide.
 
 use super::{
     GuidedStrategy, PctStrategy, RunFeedback, Strategy, SwarmStrategy, Task, UniformStrategy,
@@ -6,9 +7,14 @@ use super::{
 use crate::FinishedRun;
 use crate::sweep::Variant;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::ScenarioError;
+use squall_engine::scenario::{Roster, ScenarioError};
+use squall_engine::sim::ChoicePoint;
 
-/// Rotates through the uniform, swarm, PCT and guided strategies.
+/// Of this many consecutive seeds, each unguided strategy gets one.
+const CYCLE: u64 = 16;
+
+/// Divides the seeds among the uniform, swarm, PCT and guided strategies. The guided one learns
+/// from all runs.
 pub(super) struct PortfolioStrategy<'a> {
     unguided: [Box<dyn Strategy + 'a>; 3],
     guided: GuidedStrategy,
@@ -21,31 +27,32 @@ impl<'a> PortfolioStrategy<'a> {
             Box::new(SwarmStrategy::new(variants)?),
             Box::new(PctStrategy),
         ];
-        Ok(PortfolioStrategy { unguided, guided: GuidedStrategy::new(variants.len()) })
-    }
-
-    /// Returns the unguided strategy assigned to a task, or `None` if the task belongs to the
-    /// guided strategy.
-    fn unguided_strategy_for(&self, task: Task) -> Option<&dyn Strategy> {
-        self.unguided.get((task.seed % 4) as usize).map(|strategy| &**strategy as &dyn Strategy)
+        Ok(PortfolioStrategy { unguided, guided: GuidedStrategy::new(variants)? })
     }
 }
 
 impl Strategy for PortfolioStrategy<'_> {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        self.unguided_strategy_for(task).unwrap_or(&self.guided).plan(variant, task)
+        match self.unguided.get((task.seed % CYCLE) as usize) {
+            Some(strategy) => strategy.plan(variant, task),
+            None => self.guided.plan(variant, task),
+        }
     }
 
     fn generation(&self) -> Option<u64> {
         self.guided.generation()
     }
 
-    fn watches(&self, task: Task) -> bool {
-        self.unguided_strategy_for(task).unwrap_or(&self.guided).watches(task)
+    fn surveys(&self, task: Task) -> bool {
+        self.guided.surveys(task)
+    }
+
+    fn record_survey(&self, task: Task, plan: &Plan, roster: &Roster, points: &[ChoicePoint]) {
+        self.guided.record_survey(task, plan, roster, points);
     }
 
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
-        self.unguided_strategy_for(task).unwrap_or(&self.guided).lesson(task, run, states)
+        self.guided.lesson(task, run, states)
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {

@@ -1,15 +1,13 @@
-//! Computes the coverage of a run as a set of hashed features.
+//! Collects the abstract states of a run as hashes, for a strategy that watches it.
 //!
-//! Most features come from the run's outcome, which costs nothing per event. Roles are only visible
-//! in views, which are slow to format, so they are read at a sample of the events.
+//! Roles are only visible in views, which are slow to format, so they are read at a sample of the
+//! events.
 //!
 //! Invariant: no feature depends on the identity of a node or on the fields of a view.
 
 use squall_engine::digest::FixedHasher;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::NodeId;
-use squall_engine::run::Outcome;
-use squall_engine::sim::Progress;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
 use std::collections::BTreeSet;
@@ -19,43 +17,6 @@ use std::hash::{Hash, Hasher};
 const STATES_MAX: usize = 10_000;
 /// The average number of ordinary events per view that is read.
 const EVENTS_PER_VIEW: usize = 32;
-
-/// Returns the features of an outcome: the marks and assertions that were reached, their order, the
-/// fault that preceded each, and the magnitude of each counter.
-pub(super) fn outcome_features(outcome: &Outcome) -> Vec<u64> {
-    let mut reached = Vec::new();
-    for status in &outcome.standings {
-        if let Progress::Reached(event) = status.progress {
-            reached.push((event, status.name.as_str()));
-        }
-    }
-    reached.sort();
-    let mut features = Vec::new();
-    let mut previous = None;
-    for (event, name) in reached {
-        let injected = outcome.strikes.iter().filter(|fault| fault.skipped.is_none());
-        let latest = injected.filter(|fault| fault.event <= event).max_by_key(|fault| fault.event);
-        features.push(stable_hash(&("after mark", name, previous)));
-        features.push(stable_hash(&("after fault", name, latest.map(|fault| &fault.kind))));
-        previous = Some(name);
-    }
-    let mut add_count = |group: &str, name: &str, count: u64| {
-        features.push(stable_hash(&(group, name, count.checked_ilog2())));
-    };
-    for point in &outcome.chances {
-        add_count("point reached", &point.name, point.reached);
-        add_count("point taken", &point.name, point.taken);
-    }
-    let stats = &outcome.stats;
-    for measure in &stats.measures {
-        add_count("measure", &measure.name, measure.count);
-    }
-    add_count("operations", "ok", stats.ok);
-    add_count("operations", "failed", stats.failed);
-    add_count("operations", "unknown", stats.unknown);
-    add_count("disk", "writes lost", stats.writes_lost);
-    features
-}
 
 /// A trace reader that collects the combinations of roles in a run, and the kinds of event that
 /// each role sees in them.
@@ -140,13 +101,8 @@ fn stable_hash(value: &impl Hash) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::FinishedRun;
-    use crate::sweep::example_plan;
     use squall_engine::digest::Digest;
     use squall_engine::ids::{EventId, Time};
-    use squall_engine::run::Ending;
-    use squall_engine::scenario::protocol_info::PropertyKind;
-    use squall_engine::sim::PropertyStatus;
     use std::cell::Cell;
 
     /// Nodes with fixed roles and terms. Counts how many views are read.
@@ -205,24 +161,5 @@ mod tests {
     fn views_are_read_for_a_small_share_of_events() {
         let (_, views_read) = collect(&[("follower", 1); 5], 0, &[EventKind::Timer; 3_200]);
         assert_eq!(views_read, 100);
-    }
-
-    fn features_of(marks: &[(&str, u64)], operations: u64) -> Vec<u64> {
-        let mut outcome = FinishedRun::from_ending(example_plan(), Ending::Passed).report.outcome;
-        outcome.stats.ok = operations;
-        for &(name, event) in marks {
-            let (form, progress) = (PropertyKind::Sometimes, Progress::Reached(EventId(event)));
-            outcome.standings.push(PropertyStatus { name: name.to_string(), form, progress });
-        }
-        outcome_features(&outcome)
-    }
-
-    #[test]
-    fn outcome_features_depend_on_order_of_marks_and_magnitude_of_counts() {
-        let base = features_of(&[("elected", 5), ("truncated", 9)], 40);
-        assert_eq!(base, features_of(&[("elected", 70), ("truncated", 80)], 60));
-        assert_ne!(base, features_of(&[("elected", 9), ("truncated", 5)], 40));
-        assert_ne!(base, features_of(&[("elected", 5)], 40));
-        assert_ne!(base, features_of(&[("elected", 5), ("truncated", 9)], 4));
     }
 }

@@ -1,0 +1,157 @@
+//! Moves chaos faults from random times to the moments at which a node does something notable.
+//!
+//! Invariant: a plan keeps the limits of `[chaos]`. `[budget]` is checked when a fault begins. The
+//! kinds without a budget affect at most a minority, so their aimed faults all have one target.
+
+use super::intensity::is_chaos;
+use super::moments::Moment;
+use squall_engine::plan::Plan;
+use squall_engine::scenario::Roster;
+use squall_engine::scenario::budget::CHAOS_PREFIX;
+use squall_engine::scenario::fault::{Fault, Point, Target, Trigger};
+use squall_engine::stream::Stream;
+use squall_engine::units::{Span, SpanRange};
+
+/// The most faults that are aimed at one moment. Each waiting trigger slows down the run.
+const AIMED_MAX: u64 = 5;
+/// The selector for the node that fired a trigger.
+const TRIGGER_NODE: &str = "it";
+
+/// A chaos fault with a single target, from which aimed faults are made.
+#[derive(Clone, Copy)]
+struct Template<'a> {
+    fault: &'a Fault,
+    node: &'a str,
+}
+
+/// Adds faults of one kind that begin at `moment`. They are copies of chaos faults in `plan` or
+/// `spare`. Does nothing if none of those has a single target.
+pub(super) fn aim(
+    plan: &mut Plan,
+    spare: &[Fault],
+    moment: &Moment,
+    roster: &Roster,
+    stream: &mut Stream,
+) {
+    let templates = choose_templates(plan, spare, moment, roster, stream);
+    let Some(&first) = templates.first() else { return };
+    let (kind, has_budget) = (first.fault.kind().name(), has_budget(first.fault));
+    // A budget need not protect client programs, but `[chaos]` never targets them.
+    let has_client_programs = roster.nodes().any(|node| roster.is_client_program(node));
+    let (watched, count) = if has_budget && !has_client_programs {
+        (moment.node_kind.as_deref(), moment.count)
+    } else {
+        (Some(first.node), moment.count.div_ceil(2))
+    };
+    // `[chaos]` stops a handler only with a crash before a step, and monitors may rely on that.
+    let point = moment.trigger.point;
+    let can_interrupt = (first.fault.crash.is_some() || first.fault.partition.is_some())
+        && !point.is_some_and(Point::is_after);
+    let is_delayed = !can_interrupt || (point.is_none() && stream.below(4) != 0);
+
+    let total = count.clamp(1, AIMED_MAX);
+    let (mut aimed, mut nth) = (Vec::new(), 0);
+    for Template { fault, .. } in templates.into_iter().cycle().take(total as usize) {
+        nth += 1 + stream.below((2 * count / total).saturating_sub(1).max(1));
+        let nodes = watched.map(|name| Target::One(name.to_string()));
+        let when = Some(Trigger { nodes, nth: Some(nth), ..moment.trigger.clone() });
+        let delay = is_delayed.then(|| random_delay(fault, stream));
+        aimed.push(target_trigger_node(Fault {
+            at: None,
+            step: None,
+            when,
+            delay,
+            ..fault.clone()
+        }));
+    }
+    // Faults at random times can use up the budget before the moment comes.
+    if !has_budget || (!moment.keeps_earlier_faults && stream.below(2) == 0) {
+        plan.faults.retain(|it| !is_chaos(it) || it.when.is_some() || it.kind().name() != kind);
+    }
+    for fault in aimed {
+        plan.faults.push(Fault { name: unused_name(plan, kind), ..fault });
+    }
+}
+
+/// Returns the usable faults of one random kind, in random order.
+fn choose_templates<'a>(
+    plan: &'a Plan,
+    spare: &'a [Fault],
+    moment: &Moment,
+    roster: &Roster,
+    stream: &mut Stream,
+) -> Vec<Template<'a>> {
+    let aimed = plan.faults.iter().filter(|fault| is_chaos(fault) && fault.when.is_some());
+    let aimed_kinds: Vec<&str> = aimed.map(|fault| fault.kind().name()).collect();
+    let is_usable = |Template { fault, node }: &Template<'_>| {
+        has_budget(fault)
+            || (!moment.keeps_earlier_faults
+                && !aimed_kinds.contains(&fault.kind().name())
+                && moment.can_occur_at(node, roster))
+    };
+    let all = plan.faults.iter().chain(spare).filter_map(|fault| template(fault, roster));
+    let mut templates: Vec<Template<'a>> = all.filter(is_usable).collect();
+    let mut kinds: Vec<&str> = templates.iter().map(|it| it.fault.kind().name()).collect();
+    kinds.sort();
+    kinds.dedup();
+    if kinds.is_empty() {
+        return templates;
+    }
+    // The exact moment matters most for the faults that stop a node or its messages at once.
+    let weight = |kind: &&str| match *kind {
+        "crash" => 6,
+        "partition" => 4,
+        "pause" => 2,
+        _ => 1,
+    };
+    let kind = kinds[stream.weighted(&kinds.iter().map(weight).collect::<Vec<u32>>())];
+    templates.retain(|it| it.fault.kind().name() == kind);
+    stream.shuffle(&mut templates);
+    templates
+}
+
+fn has_budget(fault: &Fault) -> bool {
+    fault.crash.is_some()
+        || fault.restart.is_some()
+        || fault.wipe.is_some()
+        || fault.partition.is_some()
+}
+
+fn template<'a>(fault: &'a Fault, roster: &Roster) -> Option<Template<'a>> {
+    let affects_node = fault.nodes.is_some() || fault.partition.is_some();
+    if !is_chaos(fault) || !affects_node || fault.membership.is_some() {
+        return None;
+    }
+    let mut selectors = fault.selectors().filter(|selector| *selector != "others");
+    let node = selectors.next()?;
+    let is_only_target = roster.find(node).is_some() && selectors.next().is_none();
+    is_only_target.then_some(Template { fault, node })
+}
+
+/// Replaces the single target of a fault by the node that fires its trigger.
+fn target_trigger_node(mut fault: Fault) -> Fault {
+    let mut targets = vec![&mut fault.nodes];
+    if let Some(partition) = &mut fault.partition {
+        let names = partition.groups.iter_mut().chain(&mut partition.one_way).flatten();
+        names.filter(|name| *name != "others").for_each(|name| *name = TRIGGER_NODE.to_string());
+        targets.extend([&mut partition.isolate, &mut partition.among]);
+    }
+    for target in targets.into_iter().flatten() {
+        *target = Target::One(TRIGGER_NODE.to_string());
+    }
+    fault
+}
+
+/// Returns a delay of up to half the fault's duration, in which each power of two is equally
+/// likely. The duration is the only clue to the time scale of the protocol.
+fn random_delay(fault: &Fault, stream: &mut Stream) -> SpanRange {
+    let length = fault.length().map_or(Span::secs(1), |range| range.high);
+    let longest = (length / (2 << stream.below(12))).max(Span::nanos(2));
+    SpanRange::new(longest / 2, longest)
+}
+
+fn unused_name(plan: &Plan, kind: &str) -> String {
+    let mut names = (1..).map(|number| format!("{CHAOS_PREFIX}aimed-{kind}-{number}"));
+    let is_unused = |name: &String| plan.faults.iter().all(|fault| fault.name != *name);
+    names.find(is_unused).expect("a plan has finitely many faults")
+}

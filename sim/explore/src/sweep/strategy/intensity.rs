@@ -1,0 +1,73 @@
+//! Plans with more frequent chaos faults than the scenario asks for, so that they coincide more
+//! often. No fault is longer or more severe than `[chaos]` allows.
+
+use squall_engine::plan::Plan;
+use squall_engine::scenario::ScenarioError;
+use squall_engine::scenario::budget::CHAOS_PREFIX;
+use squall_engine::scenario::fault::Fault;
+use squall_engine::stream::Stream;
+use squall_engine::subject::Planner;
+
+/// The durations of one kind of fault, in percent. Short faults leave room in the budget for more.
+const DURATION_PERCENTS: [u32; 5] = [100, 100, 50, 25, 10];
+/// Membership changes are an operator's actions, and at a high rate they shrink the cluster until
+/// it cannot tolerate the other faults.
+const MEMBERSHIP_RATE_PERCENT_MAX: u64 = 200;
+
+/// How much chaos a plan has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Density {
+    /// As the scenario says.
+    Unchanged,
+    /// Any share of the kinds, at 1 to 8 times their rate.
+    Mixed,
+    /// Most or all kinds, at 4 or 8 times their rate.
+    High,
+}
+
+/// Returns true if a check of the plan may hold only at the scenario's own rate of faults.
+pub(super) fn depends_on_fault_rate(plan: &Plan) -> bool {
+    plan.checks.served_within.is_some()
+        || !plan.checks.roles.is_empty()
+        || plan.measures.values().any(|bounds| !bounds.report)
+}
+
+pub(super) fn is_chaos(fault: &Fault) -> bool {
+    fault.name.starts_with(CHAOS_PREFIX)
+}
+
+/// Returns the plan of `seed`, and the faults of the kinds that were left out of it.
+pub(super) fn plan_with_density(
+    planner: &Planner<'_>,
+    seed: u64,
+    density: Density,
+    stream: &mut Stream,
+) -> Result<(Plan, Vec<Fault>), ScenarioError> {
+    let (enabled_eighths, least_rate) = match density {
+        Density::Unchanged => return Ok((planner.plan(seed)?, Vec::new())),
+        Density::Mixed => (choose(stream, [2, 4, 6, 8]), choose(stream, [100, 200, 400])),
+        Density::High => (choose(stream, [6, 8, 8]), 400),
+    };
+    let mut disabled = Vec::new();
+    let mut plan = planner.plan_with_chaos(seed, &mut |chaos| {
+        chaos.swarm = false;
+        for (kind, _) in chaos.rates() {
+            let mut rate = least_rate << stream.below(2);
+            if kind == "membership" {
+                rate = rate.min(MEMBERSHIP_RATE_PERCENT_MAX);
+            }
+            chaos.scale(kind, rate, choose(stream, DURATION_PERCENTS));
+            if stream.below(8) >= enabled_eighths {
+                disabled.push(kind);
+            }
+        }
+    })?;
+    let is_disabled =
+        |fault: &mut Fault| is_chaos(fault) && disabled.contains(&fault.kind().name());
+    let left_out = plan.faults.extract_if(.., is_disabled).collect();
+    Ok((plan, left_out))
+}
+
+pub(super) fn choose<T: Copy, const N: usize>(stream: &mut Stream, values: [T; N]) -> T {
+    values[stream.below(N as u64) as usize]
+}
