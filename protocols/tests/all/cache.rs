@@ -17,3 +17,10 @@ fn finds_stale_cache_writes() {
 fn finds_cache_stampede() {
     assert_finds_bug::<Cache>("stampede", 0, "one-fill/herd");
 }
+
+#[test]
+fn late_duplicate_of_write_leaves_no_stale_value() {
+    let late = "network.reordering={ share = '20%', by = '10ms..1s' }";
+    let duplicates = scenario::<Cache>("everything").set("network.duplication=30%").set(late);
+    duplicates.set("config.expire=1m").set("workload.keys=50").seeds(0..10).holds();
+}

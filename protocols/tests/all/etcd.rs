@@ -152,3 +152,24 @@ fn finds_stale_leader_revoking_leases() {
 fn finds_watch_missing_delete_after_compaction() {
     assert_finds_bug::<Etcd>("watch-loses-delete-at-compaction", 11, "watch-complete/missed");
 }
+
+/// The paused leader is not observed, so the most advanced server lacks the lease.
+#[test]
+fn lease_that_followers_have_not_applied_has_not_ended() {
+    let text = "
+        [scenario]
+        duration = '2s'
+        [cluster]
+        nodes = { etcd = 3, worker = 3, watcher = 1 }
+        clients = 1
+        [[faults]]
+        when = { nodes = 'leader', message = 'Tell', point = 'after-send', nth = 3 }
+        nodes = 'it'
+        for = '50ms'
+        pause = {}
+        [vary]
+        'faults.pause-1.when.nth' = '1..4'
+        [checks]
+        always = ['lease-lasts']";
+    squall::check::<Etcd>().scenario(text).seeds(0..20).holds();
+}

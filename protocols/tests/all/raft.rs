@@ -213,3 +213,26 @@ fn monitors_without_own_bug_scenario_detect_planted_bugs() {
         single_check.set(&format!("checks.{kind}=[\"{property}\"]")).seeds(seeds).finds(property);
     }
 }
+
+/// The leader commits under one membership, and appends the next change in the same handler.
+#[test]
+fn durability_is_judged_by_membership_of_commit() {
+    let text = "
+        [scenario]
+        duration = '4s'
+        [cluster]
+        nodes = 4
+        spares = 2
+        clients = 4
+        [config]
+        log_writes = 'async'
+        append_limit = 1
+        [network]
+        loss = '10%'
+        [chaos]
+        membership = { every = '100ms', for = '100ms..500ms' }
+        crash = { every = '100ms', down = '10ms..100ms' }
+        [checks]
+        always = ['durable-on-majority']";
+    squall::check::<Raft>().scenario(text).seeds(50..55).holds();
+}

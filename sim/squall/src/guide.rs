@@ -40,6 +40,7 @@ pages! {
     scenarios "scenarios"
     faults "faults"
     sweeping "sweeping"
+    strategies "strategies"
     exhaustive "exhaustive"
     ci "ci"
     shrinking "shrinking"

@@ -235,7 +235,7 @@ fn delays_reach_every_order_that_a_grid_of_latencies_reaches() {
                 searched.insert(inputs_before(subject, plan, &message, *late));
             }
         }
-        for late in (0..900).step_by(7).map(|millis| own + Span::millis(millis)) {
+        for late in (0..3_800).step_by(23).map(|millis| own + Span::millis(millis)) {
             let entry = override_of(&roster, &message, NamedDelivery::After(late));
             let plan = with_changes(base, &[&Change::Message(entry)]);
             let order = inputs_before(subject, &plan, &message, late);
@@ -244,6 +244,26 @@ fn delays_reach_every_order_that_a_grid_of_latencies_reaches() {
         orders += searched.len() - 1;
     }
     assert!(orders > 10, "{orders}");
+}
+
+#[test]
+fn late_message_is_followed_by_whole_calm() {
+    let plans = search(COPIES, ONE_WRITE, 2);
+    let (base, roster) = (&plans[0], Roster::new(&plans[0].cluster, &[]));
+    let mut extended = 0;
+    for plan in plans.iter().filter(|plan| plan.faults.is_empty()) {
+        assert_eq!(plan.scenario.duration - plan.scenario.calm, Span::millis(100));
+        extended += usize::from(plan.scenario.duration > base.scenario.duration);
+        for message in sends(COPIES, plan) {
+            let name = override_of(&roster, &message, NamedDelivery::Drop).describe();
+            if plan.overrides.iter().any(|entry| entry.describe() == name) {
+                let latency = message.arrival.ok().max(message.copy).unwrap_or(0);
+                let arrival = Span::nanos(message.at.as_nanos() + latency);
+                assert!(arrival + base.scenario.calm <= plan.scenario.duration, "{name}");
+            }
+        }
+    }
+    assert!(extended > 0);
 }
 
 #[test]

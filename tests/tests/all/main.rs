@@ -12,6 +12,7 @@ mod dependencies;
 mod determinism;
 mod exhaustive;
 mod golden;
+mod guided;
 mod lane_labels;
 mod logs;
 mod readable;

@@ -92,3 +92,24 @@ fn unusable_search_is_refused() {
         assert!(output.err.contains(message), "{command}: {}", output.err);
     }
 }
+
+/// The withdrawal must arrive after a compensation that is sent only once a later partition heals.
+#[test]
+fn message_is_delayed_past_recovery_from_later_partition() {
+    let dir = TempDir::new("exhaustive-saga");
+    let search = "sweep exhaustive/saga.toml --strategy exhaustive --bound 2 --no-shrink";
+    let output = run(&format!("{search} --set config.bug=compensation_before_action"), &dir);
+    assert!(output.out.contains("all-or-nothing/step-left"), "{}", output.out);
+    assert!(output.out.contains("the first failure has 2 deviations"), "{}", output.out);
+    let output = run(search, &dir);
+    assert_eq!(output.exit, 0, "{}", output.out);
+}
+
+#[test]
+fn run_that_reaches_limit_is_neither_passed_nor_failure() {
+    let dir = TempDir::new("exhaustive-limit");
+    let output = run(&format!("{SEARCH} --bound 0 --set limits.events=10 --no-shrink"), &dir);
+    assert_eq!(output.exit, 4, "{}", output.out);
+    let claim = "1 undecided run in the only run with at most 0 deviations";
+    assert!(output.out.contains(claim), "{}", output.out);
+}

@@ -1,0 +1,120 @@
+//! Tests of the plans that the guided strategy generates for shipped scenarios.
+
+use squall_engine::run::Ending;
+use squall_engine::scenario::Document;
+use squall_engine::sim::Progress;
+use squall_engine::subject::Planner;
+use squall_explore::FinishedRun;
+use squall_explore::repro::Repro;
+use squall_explore::sweep::{
+    Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
+};
+use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::time::Duration;
+
+/// Collects the runs of a sweep by the seed of their task.
+#[derive(Default)]
+struct RunLog(Mutex<BTreeMap<u64, FinishedRun>>);
+
+impl SweepEnvironment for RunLog {
+    fn clock(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    fn enough(&self) -> bool {
+        false
+    }
+
+    fn watchdog(&self, _: usize) -> Watchdog {
+        Watchdog::new(DEFAULT_TIMEOUT, |stuck| panic!("{stuck}"))
+    }
+
+    fn ended(&self, task: Task, run: &FinishedRun) {
+        self.0.lock().expect("no thread panicked").insert(task.seed, run.clone());
+    }
+
+    fn found(&self, _: &Finding, _: &Repro) -> Result<(), String> {
+        Ok(())
+    }
+}
+
+/// Runs the general scenario of a protocol.
+fn runs(kind: StrategyKind, protocol: &str, sets: &[&str], count: u64) -> Vec<FinishedRun> {
+    let catalogue = squall_scenarios::catalogue();
+    let (name, text) = catalogue.scenario_text(&format!("{protocol}/everything")).expect("shipped");
+    let mut document = Document::parse(name, text).expect("valid TOML");
+    sets.iter().for_each(|set| document.set(set).expect("a valid assignment"));
+    let subject = catalogue.subject(protocol).expect("it is shipped");
+    let planner = Planner::new(subject, document).expect("a valid scenario");
+    let settings = Sweep {
+        lanes: vec![Variant { called: name.to_string(), cell: Vec::new(), planner }],
+        space: RunSpace { lanes: 1, seeds: 0..=count - 1, shard: Shard::WHOLE },
+        jobs: 2,
+        sets: Vec::new(),
+        stop_after: None,
+        findings: Findings::default(),
+    };
+    let mut strategy = kind.build_strategy(&settings.lanes).expect("a valid scenario");
+    let log = RunLog::default();
+    sweep(&settings, &mut *strategy, &log, &mut |_| {}).expect("every plan is valid");
+    log.0.into_inner().expect("no thread panicked").into_values().collect()
+}
+
+fn count_faults(runs: &[FinishedRun]) -> usize {
+    runs.iter().map(|run| run.plan.faults.len()).sum()
+}
+
+/// The monitors of sagas assume that a node does not crash between its last send and its rest.
+#[test]
+fn aimed_faults_raise_no_false_alarm() {
+    let runs = runs(StrategyKind::Guided, "saga", &[], 200);
+    let injections = runs.iter().flat_map(|run| &run.report.outcome.strikes);
+    let aimed = injections.filter(|it| it.fault.contains("aimed") && it.skipped.is_none());
+    assert!(aimed.count() > 100);
+    for run in runs {
+        assert_eq!(run.report.outcome.ending, Ending::Passed, "seed {}", run.plan.seed);
+    }
+}
+
+#[test]
+fn pauses_affect_at_most_minority_of_each_kind() {
+    let mut aimed = 0;
+    for run in runs(StrategyKind::Guided, "locks", &[], 300) {
+        let injections = run.report.outcome.strikes.iter();
+        let pauses: Vec<_> =
+            injections.filter(|it| it.kind == "pause" && it.skipped.is_none()).collect();
+        for pause in &pauses {
+            aimed += usize::from(pause.fault.contains("aimed"));
+            assert!(pause.whom.starts_with("worker"), "{pause:?}");
+            let overlaps = pauses.iter().filter(|it| it.at <= pause.at && Some(pause.at) < it.until);
+            assert!(overlaps.clone().all(|it| it.whom == pause.whom), "{pauses:?}");
+        }
+    }
+    assert!(aimed > 10, "{aimed}");
+}
+
+#[test]
+fn branch_reaches_mark_of_its_parent_and_then_differs() {
+    let runs = runs(StrategyKind::Guided, "outbox", &[], 200);
+    let (mut branches, mut differing) = (0, 0);
+    for (index, run) in runs.iter().enumerate().filter(|(index, run)| run.plan.seed != *index as u64) {
+        let outcome = &run.report.outcome;
+        let earlier = runs[..index].iter().filter(|it| it.plan.seed == run.plan.seed);
+        let mut marks = earlier.clone().flat_map(|it| &it.report.outcome.standings);
+        let is_shared = |mark: &_| outcome.standings.contains(mark);
+        assert!(marks.any(|it| matches!(it.progress, Progress::Reached(_)) && is_shared(it)));
+        branches += 1;
+        differing += usize::from(earlier.clone().all(|it| it.report.outcome.digest != outcome.digest));
+    }
+    assert!(branches > 10 && differing == branches, "{differing} of {branches}");
+}
+
+#[test]
+fn rate_of_faults_is_raised_unless_check_depends_on_it() {
+    let plain = count_faults(&runs(StrategyKind::Uniform, "locks", &[], 100));
+    assert!(count_faults(&runs(StrategyKind::Guided, "locks", &[], 100)) > 3 * plain);
+    let bounded = runs(StrategyKind::Guided, "locks", &["measures.held-for={ max = \"1h\" }"], 100);
+    assert!(count_faults(&bounded) < 3 * plain / 2, "{} and {plain}", count_faults(&bounded));
+}
