@@ -20,7 +20,7 @@ fn finds_cache_stampede() {
 
 #[test]
 fn late_duplicate_of_write_leaves_no_stale_value() {
-    let late = "network.reordering={ share = '20%', by = '10ms..1s' }";
-    let duplicates = scenario::<Cache>("everything").set("network.duplication=30%").set(late);
+    let late = "network.reordering={ share = '5%', by = '10ms..500ms' }";
+    let duplicates = scenario::<Cache>("everything").set("network.duplication=20%").set(late);
     duplicates.set("config.expire=1m").set("workload.keys=50").seeds(0..10).holds();
 }

@@ -214,7 +214,7 @@ fn monitors_without_own_bug_scenario_detect_planted_bugs() {
     }
 }
 
-/// The leader commits under one membership, and appends the next change in the same handler.
+/// The leader commits under an uncommitted membership, which a follower does not have yet.
 #[test]
 fn durability_is_judged_by_membership_of_commit() {
     let text = "

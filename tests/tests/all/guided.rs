@@ -88,7 +88,8 @@ fn pauses_affect_at_most_minority_of_each_kind() {
         for pause in &pauses {
             aimed += usize::from(pause.fault.contains("aimed"));
             assert!(pause.whom.starts_with("worker"), "{pause:?}");
-            let overlaps = pauses.iter().filter(|it| it.at <= pause.at && Some(pause.at) < it.until);
+            let overlaps =
+                pauses.iter().filter(|it| it.at <= pause.at && Some(pause.at) < it.until);
             assert!(overlaps.clone().all(|it| it.whom == pause.whom), "{pauses:?}");
         }
     }
@@ -99,14 +100,17 @@ fn pauses_affect_at_most_minority_of_each_kind() {
 fn branch_reaches_mark_of_its_parent_and_then_differs() {
     let runs = runs(StrategyKind::Guided, "outbox", &[], 200);
     let (mut branches, mut differing) = (0, 0);
-    for (index, run) in runs.iter().enumerate().filter(|(index, run)| run.plan.seed != *index as u64) {
+    for (index, run) in
+        runs.iter().enumerate().filter(|(index, run)| run.plan.seed != *index as u64)
+    {
         let outcome = &run.report.outcome;
         let earlier = runs[..index].iter().filter(|it| it.plan.seed == run.plan.seed);
         let mut marks = earlier.clone().flat_map(|it| &it.report.outcome.standings);
         let is_shared = |mark: &_| outcome.standings.contains(mark);
         assert!(marks.any(|it| matches!(it.progress, Progress::Reached(_)) && is_shared(it)));
         branches += 1;
-        differing += usize::from(earlier.clone().all(|it| it.report.outcome.digest != outcome.digest));
+        differing +=
+            usize::from(earlier.clone().all(|it| it.report.outcome.digest != outcome.digest));
     }
     assert!(branches > 10 && differing == branches, "{differing} of {branches}");
 }

@@ -304,8 +304,8 @@ struct Members {
     nodes: Vec<NodeId>,
     /// The members including any uncommitted change, which leaders already use for quorums (§4.1).
     next: Vec<NodeId>,
-    /// Earlier values of `next` that `nodes` has not caught up with. A leader can commit under one
-    /// and append the next change in the same handler.
+    /// The other values that `next` has had since `nodes` last changed. A follower can learn of a
+    /// commit before it has the change under which the leader committed.
     passed: Vec<Vec<NodeId>>,
 }
 
@@ -326,8 +326,6 @@ impl Members {
         let changed = self.nodes != *nodes;
         if changed {
             self.nodes = nodes.into_owned();
-        }
-        if self.nodes == self.next {
             self.passed.clear();
         }
         changed
