@@ -22,6 +22,8 @@ pub struct BoundedCoverage {
     /// Whether a run had a violation that is not in the baseline. The search then tries no runs
     /// with more deviations.
     pub found_violation: bool,
+    /// The most operations that a base run begins only in the calm, where nothing deviates.
+    pub operations_in_calm: u64,
     /// Number of runs whose last deviation would have exceeded `[budget]`, keyed by the reason.
     pub excluded: BTreeMap<String, u64>,
 }
@@ -43,6 +45,7 @@ impl BoundedCoverage {
             sums.iter_mut().zip(more).for_each(|(sum, more)| *sum += more);
         }
         self.complete_below = self.complete_below.min(other.complete_below);
+        self.operations_in_calm = self.operations_in_calm.max(other.operations_in_calm);
         self.found_violation |= other.found_violation;
         for (reason, count) in &other.excluded {
             *self.excluded.entry(reason.clone()).or_default() += count;
@@ -101,6 +104,10 @@ impl BoundedCoverage {
             if beyond > 0 {
                 lines.push(format!("also tried {} with more", format_count(beyond, "run")));
             }
+        }
+        if self.operations_in_calm > 0 {
+            let operations = format_count(self.operations_in_calm, "operation");
+            lines.push(format!("not searched: {operations} that a base run begins in the calm"));
         }
         for (reason, count) in &self.excluded {
             lines.push(format!("[budget] excluded {}: {reason}", format_count(*count, "run")));

@@ -86,6 +86,7 @@ fn unusable_search_is_refused() {
         (SEARCH.to_string(), "needs --bound"),
         ("sweep raft/partition --bound 1".to_string(), "needs --strategy exhaustive"),
         (format!("{SEARCH} --bound 1 --set cluster.nodes.manager=10"), "at most 10 nodes"),
+        (format!("{SEARCH} --bound 1 --set checks.progress_within=2s"), "last operation"),
     ] {
         let output = run(&command, &dir);
         assert_eq!(output.exit, 2, "{command}");
@@ -112,4 +113,12 @@ fn run_that_reaches_limit_is_neither_passed_nor_failure() {
     assert_eq!(output.exit, 4, "{}", output.out);
     let claim = "1 undecided run in the only run with at most 0 deviations";
     assert!(output.out.contains(claim), "{}", output.out);
+}
+
+#[test]
+fn operations_in_calm_are_reported_as_not_searched() {
+    let dir = TempDir::new("exhaustive-calm");
+    assert!(!run(&format!("{SEARCH} --bound 0"), &dir).out.contains("not searched"));
+    let output = run(&format!("{SEARCH} --bound 0 --set workload.operations=200"), &dir);
+    assert!(output.out.contains("operations that a base run begins in the calm"), "{}", output.out);
 }

@@ -281,6 +281,17 @@ fn strategy_results_are_independent_of_job_count() {
 }
 
 #[test]
+fn guided_sweep_without_chaos_warns() {
+    let dir = TempDir::new("guided-without-chaos");
+    let warns = |scenario: &str| {
+        let output = run_sweep(&dir, &format!("{scenario} --strategy guided --seeds 20"));
+        output.err.contains("--strategy guided adds no faults without [chaos]")
+    };
+    assert!(warns("office/storm"));
+    assert!(!warns("office/storm --set chaos.crash.every=1s --set chaos.crash.down=100ms"));
+}
+
+#[test]
 fn strategy_decisions_are_stored_in_plan() {
     let dir = TempDir::new("pct-plan");
     let output = run_sweep(&dir, "office/panics --strategy pct --seeds 20 --no-shrink");

@@ -36,8 +36,8 @@ use squall_engine::subject::Planner;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     EARLIER_SUFFIX, Finding, Findings, KnownFailures, OutputDir, OutputDirError, Progress,
-    RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, Sweep, SweepEnvironment, SweepError,
-    SweepParams, SweepStatus, Variant, sweep as run_all, sweep_exhaustively,
+    RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, StrategyKind, Sweep, SweepEnvironment,
+    SweepError, SweepParams, SweepStatus, Variant, sweep as run_all, sweep_exhaustively,
 };
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -80,7 +80,7 @@ pub(crate) fn sweep(
     let leftovers = dir.recover()?;
     let mut points = crash_points::parse_crash_points(options, &settings, &variants)?;
     let mut planned = match options.strategy {
-        SweepStrategy::Random(kind) => Some(kind.build_strategy(&variants)?),
+        SweepStrategy::Random(kind) => Some(build_strategy(kind, &variants, console)?),
         SweepStrategy::Exhaustive => None,
     };
     let seeds = if options.crash_points.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
@@ -132,6 +132,26 @@ pub(crate) fn sweep(
         SweepStatus::Interrupted => Exit::Interrupted,
         SweepStatus::Running | SweepStatus::Finished => output::sweep_exit_code(&summary),
     })
+}
+
+/// Creates a strategy, and warns if it has no faults to vary.
+fn build_strategy<'a>(
+    kind: StrategyKind,
+    variants: &[Variant<'a>],
+    console: &mut Console<'_>,
+) -> Result<Box<dyn Strategy + 'a>, CliError> {
+    if kind.uses_feedback() || kind == StrategyKind::Swarm {
+        let mut has_chaos = false;
+        for variant in variants {
+            variant.planner.plan_with_chaos(0, &mut |it| has_chaos |= !it.rates().is_empty())?;
+        }
+        if !has_chaos {
+            let name = kind.name();
+            console
+                .eprint_line(&format!("squall: --strategy {name} adds no faults without [chaos]"));
+        }
+    }
+    Ok(kind.build_strategy(variants)?)
 }
 
 /// How a sweep chooses its runs.

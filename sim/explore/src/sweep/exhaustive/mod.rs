@@ -119,7 +119,7 @@ impl Search<'_> {
             u64::from(hash) % shard.count() == shard.index() - 1
         });
 
-        lock(&self.results).begin_level();
+        lock(&self.results).begin_level(level, &tree);
         let next = AtomicUsize::new(0);
         let work = |thread: usize| {
             while !self.should_stop() {

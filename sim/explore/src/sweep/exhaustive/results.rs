@@ -1,7 +1,7 @@
 //! Collects the results of an exhaustive search, in the order of its walk.
 
 use super::Level;
-use super::tree::Node;
+use super::tree::{Node, Tree};
 use crate::store::repro::Repro;
 use crate::sweep::{Finding, Findings, Progress, Sweep, SweepEnvironment, SweepError, Variant};
 use crate::{BoundedCoverage, RunVerdict, Tally};
@@ -86,7 +86,9 @@ impl Results {
         Progress { runs, tallies: self.tallies.clone(), findings: self.findings.clone() }
     }
 
-    pub(super) fn begin_level(&mut self) {
+    pub(super) fn begin_level(&mut self, level: Level, tree: &Tree) {
+        let most = &mut self.coverage(level.lane).operations_in_calm;
+        *most = tree.operations_in_calm().max(*most);
         (self.added, self.complete) = (0, 0);
     }
 

@@ -5,7 +5,7 @@ use super::Deviation;
 use super::choices::{Choice, Choices, Course, Dropped, NODES_MAX, Position};
 use crate::sweep::{SweepError, Variant};
 use crate::{Executor, FinishedRun};
-use squall_engine::event::Event;
+use squall_engine::event::{Event, EventKind};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::sim::ChoicePoint;
@@ -46,6 +46,14 @@ impl Tree {
         }
         let mut plan = variant.planner.plan(seed).map_err(SweepError::Scenario)?;
         plan.varied.splice(0..0, variant.cell.iter().cloned());
+        // The search would cover less with this check than without it.
+        if plan.checks.progress_within.is_some() && plan.workload.operations.is_some() {
+            return Err(refuse(
+                "cannot combine `workload.operations` with `checks.progress_within`, which keeps \
+                 each client's last operation for the calm; remove one of them"
+                    .to_string(),
+            ));
+        }
         let choices = Choices::new(&plan, &subject.facts().kinds)
             .ok_or_else(|| refuse(format!("needs a cluster of at most {NODES_MAX} nodes")))?;
         let (run, course) = execute(executor, plan, true)?;
@@ -60,6 +68,13 @@ impl Tree {
             return Err(refuse(format!("{reason}, but seed {seed} has none")));
         }
         Ok(tree)
+    }
+
+    /// Returns the number of operations that the base run begins in the calm.
+    pub(super) fn operations_in_calm(&self) -> u64 {
+        let kinds = self.root.course.events.iter().map(|event| event.kind);
+        let in_calm = kinds.skip_while(|kind| *kind != EventKind::Calm);
+        in_calm.filter(|kind| *kind == EventKind::Invoke).count() as u64
     }
 
     /// Returns the choices that lead from `node` to a run with at most `bound` deviations.
