@@ -20,6 +20,8 @@ use std::collections::BTreeSet;
 
 /// The maximum number of rejection reasons to report for one result.
 const MAX_REJECTION_REASONS: usize = 4;
+/// The number of comparisons with visited configurations that cost one unit of budget.
+const COMPARISONS_PER_STEP: u64 = 256;
 
 /// The result of a search: a linearization of the steps, or the reason why none exists.
 pub(super) type SearchResult = Result<Vec<u32>, SearchFailure>;
@@ -93,6 +95,9 @@ pub(super) struct Search<'p, 's, B> {
     /// The budget cost of one search step. Wider masks cost more because their configurations use
     /// more memory.
     step_cost: u64,
+    /// The comparisons that have not been charged to the budget. Configurations that differ only in
+    /// their pending operations share a hash, so one step can make very many.
+    comparisons: u64,
 }
 
 impl<'p, 's, B: BitMask> Search<'p, 's, B> {
@@ -110,6 +115,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
             furthest: 0,
             start: Some(Configuration { due: 0, state: 0, applied_open, applied_pending }),
             step_cost: u64::from(partition.mask_width() / 64) * 2 + 1,
+            comparisons: 0,
         }
     }
 
@@ -125,7 +131,10 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
             if *allowance == 0 {
                 return None;
             }
-            *allowance = allowance.saturating_sub(self.step_cost + self.states.take_weight());
+            let lookups = self.comparisons / COMPARISONS_PER_STEP;
+            self.comparisons %= COMPARISONS_PER_STEP;
+            let cost = self.step_cost + self.states.take_weight() + lookups;
+            *allowance = allowance.saturating_sub(cost);
             let Some((choice, mut next)) = self.next_choice() else { continue };
             let step = &self.partition.steps[choice.step as usize];
             if step.returned == NEVER {
@@ -271,6 +280,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
     fn mark_visited(&mut self, config: &Configuration<B>) -> bool {
         let hash = config.hash_key();
         let is_visited = self.visited.iter_hash(hash).any(|seen| {
+            self.comparisons += 1;
             (seen.due, seen.state) == (config.due, config.state)
                 && seen.applied_open == config.applied_open
                 && seen.applied_pending.is_subset(&config.applied_pending)
