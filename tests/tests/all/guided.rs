@@ -107,6 +107,14 @@ fn branch_reaches_mark_of_its_parent_and_then_differs() {
         let earlier = runs[..index].iter().filter(|it| it.plan.seed == run.plan.seed);
         let mut marks = earlier.clone().flat_map(|it| &it.report.outcome.standings);
         let is_shared = |mark: &_| outcome.standings.contains(mark);
+        // A crash at the mark's own handler comes before the mark is recorded.
+        let crashes_at_mark = run.plan.faults.last().is_some_and(|fault| {
+            let is_at_mark = fault.when.as_ref().is_some_and(|when| when.event.is_some());
+            is_at_mark && fault.crash.is_some() && fault.delay.is_none()
+        });
+        if crashes_at_mark {
+            continue;
+        }
         assert!(marks.any(|it| matches!(it.progress, Progress::Reached(_)) && is_shared(it)));
         branches += 1;
         differing +=

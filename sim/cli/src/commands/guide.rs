@@ -37,6 +37,7 @@ const PAGES: &[GuidePage] = pages! {
     "scenarios": "the format of scenario files"
     "faults": "what can go wrong, when, and on which nodes"
     "sweeping": "group failures, use several machines, accept known failures"
+    "strategies": "find rare bugs sooner"
     "exhaustive": "try every run with a few lost messages, partitions or crashes"
     "ci": "tests and nightly sweeps"
     "shrinking": "shrink and explain a failure"
