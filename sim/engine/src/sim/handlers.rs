@@ -2,7 +2,7 @@
 
 use super::core::Core;
 use super::nodes::QueuedInput;
-use super::storm::handler_input;
+use super::triggers::handler_input;
 use super::{InFlight, Sim};
 use crate::api::current::{self, RunScope};
 use crate::api::decider::Decider;

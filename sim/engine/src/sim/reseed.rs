@@ -5,7 +5,7 @@
 
 use super::Sim;
 use super::core::Core;
-use super::storm::disk_fault_stream_name;
+use super::system::disk_fault_stream_name;
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::protocol::Protocol;

@@ -4,18 +4,23 @@
 //! The trait's functions are pure. Random choices in [`Protocol::ask`] are keyed by request, so one
 //! request never affects the choices of another.
 
+mod cluster;
+mod no_clients;
 mod observed;
+mod request;
 
+pub use cluster::Cluster;
+pub use no_clients::{NoClients, NoOperation};
 pub use observed::last_observed;
+pub(crate) use request::ReplyStatus;
+pub use request::{Reply, ReplyOf, Request, RequestOf};
 
-use crate::api::decider::Decider;
 use crate::api::host::MessageOf;
 use crate::api::monitor::{HistoryOf, Properties};
 use crate::api::node::{Node, Peers};
 use crate::api::node_env::Membership;
 use crate::api::processes::Processes;
-use crate::base::ids::{NodeId, WallTime};
-use crate::base::misuse::blame_protocol;
+use crate::base::ids::NodeId;
 use crate::base::units::Span;
 use crate::config::derived::DerivedMeasure;
 use crate::config::scenario::bound::Unit;
@@ -23,12 +28,10 @@ use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::{Consistency, Isolation};
 use crate::env::network::NetworkModel;
 use schemars::JsonSchema;
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use squall_check::{Generate, Kind, Model, OperationSource, Process};
-use std::cell::{Cell, RefCell};
+use squall_check::{Generate, Kind, Model};
 use std::fmt::{Debug, Display};
-use std::hash::Hash;
 use std::rc::Rc;
 
 /// A distributed protocol under test.
@@ -385,255 +388,5 @@ impl Boot {
     #[must_use]
     pub fn kind(&self) -> &str {
         self.membership.kind(self.id)
-    }
-}
-
-/// A request for an operation of the model `M`.
-pub type Request<M> = RequestOf<<M as Model>::Operation>;
-
-/// The reply to an operation of the model `M`.
-pub type Reply<M> = ReplyOf<<M as Model>::Answer>;
-
-/// A client request for one operation. A protocol may store it in a log.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct RequestOf<O> {
-    /// The sequential client process that issued the request. Protocols with sessions can use it as
-    /// the session id.
-    pub process: Process,
-    /// The operation's sequence number within its process, starting at 1. Retries reuse the number.
-    pub number: u64,
-    operation: O,
-}
-
-impl<O: Debug> Debug for RequestOf<O> {
-    /// Formats the request compactly, as in `c2#24 Write(7)`, because it appears in many events.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}#{} {:?}", self.process, self.number, self.operation)
-    }
-}
-
-impl<O> RequestOf<O> {
-    /// Creates a request, for a node that acts as a client of other nodes. Its `process` should use
-    /// lane 0, because the lanes (concurrency slots) of real clients are numbered from 1.
-    #[must_use]
-    pub fn new(process: Process, number: u64, operation: O) -> RequestOf<O> {
-        RequestOf { process, number, operation }
-    }
-
-    /// Returns the requested operation.
-    #[must_use]
-    pub fn operation(&self) -> &O {
-        &self.operation
-    }
-
-    /// Creates a reply that reports success with the given result.
-    #[must_use]
-    pub fn reply<A>(&self, answer: A) -> ReplyOf<A> {
-        self.reply_with(ReplyStatus::Ok(answer))
-    }
-
-    /// Creates a reply that reports that the operation did not take effect and never will.
-    #[must_use]
-    pub fn failed<A>(&self) -> ReplyOf<A> {
-        self.reply_with(ReplyStatus::Failed)
-    }
-
-    /// Creates a reply that reports that the operation may or may not have taken effect.
-    #[must_use]
-    pub fn unknown<A>(&self) -> ReplyOf<A> {
-        self.reply_with(ReplyStatus::Unknown)
-    }
-
-    /// Creates a reply that redirects the client to the node `to`, or to any node if `to` is
-    /// `None`.
-    #[must_use]
-    pub fn redirect<A>(&self, to: Option<NodeId>) -> ReplyOf<A> {
-        self.reply_with(ReplyStatus::Redirect(to))
-    }
-
-    fn reply_with<A>(&self, status: ReplyStatus<A>) -> ReplyOf<A> {
-        ReplyOf { process: self.process, number: self.number, status }
-    }
-}
-
-/// The reply to a client request.
-#[derive(Clone, PartialEq, Eq, Hash)]
-pub struct ReplyOf<A> {
-    /// The client process that issued the request.
-    pub process: Process,
-    /// The operation's sequence number within its process.
-    pub number: u64,
-    pub(crate) status: ReplyStatus<A>,
-}
-
-impl<A> ReplyOf<A> {
-    /// Returns the result if the operation succeeded.
-    #[must_use]
-    pub fn answer(&self) -> Option<&A> {
-        match &self.status {
-            ReplyStatus::Ok(answer) => Some(answer),
-            ReplyStatus::Failed | ReplyStatus::Unknown | ReplyStatus::Redirect(_) => None,
-        }
-    }
-}
-
-impl<A: Debug> Debug for ReplyOf<A> {
-    /// Formats the reply with its process and sequence number, as in `c2#24 Value(7)`.
-    ///
-    /// The length of this text is part of a message's default size, so rewording it would change
-    /// stored runs with limited bandwidth.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "{}#{} ", self.process, self.number)?;
-        match &self.status {
-            ReplyStatus::Ok(answer) => answer.fmt(f),
-            ReplyStatus::Failed => f.write_str("failed"),
-            ReplyStatus::Unknown => f.write_str("unknown"),
-            ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
-            ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
-        }
-    }
-}
-
-impl<A: Display> Display for ReplyOf<A> {
-    /// Formats only the result, without the process and sequence number.
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match &self.status {
-            ReplyStatus::Ok(answer) => answer.fmt(f),
-            ReplyStatus::Failed => f.write_str("failed"),
-            ReplyStatus::Unknown => f.write_str("unknown"),
-            ReplyStatus::Redirect(Some(node)) => write!(f, "ask {node}"),
-            ReplyStatus::Redirect(None) => f.write_str("ask somebody else"),
-        }
-    }
-}
-
-/// The outcome of a request, as reported in its reply.
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(crate) enum ReplyStatus<A> {
-    Ok(A),
-    Failed,
-    Unknown,
-    Redirect(Option<NodeId>),
-}
-
-/// The information available to a client when it chooses a node for a request.
-pub struct Cluster<'a> {
-    pub(crate) membership: &'a Membership,
-    /// Whether each node is currently a member, as service discovery would report it.
-    pub(crate) present: &'a [bool],
-    pub(crate) decider: RefCell<&'a mut dyn Decider>,
-    pub(crate) stream_id: u64,
-    /// A number that uniquely identifies this attempt among all of the client's attempts.
-    pub(crate) attempt: u64,
-    pub(crate) random_count: Cell<u32>,
-    pub(crate) last: Option<NodeId>,
-    pub(crate) wall_clock: WallTime,
-    /// The last timestamp issued to the client.
-    pub(crate) last_timestamp: Cell<WallTime>,
-}
-
-impl Debug for Cluster<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster").field("membership", self.membership).finish_non_exhaustive()
-    }
-}
-
-impl Cluster<'_> {
-    /// Returns a random node that the operator considers a member, or the first node if there is
-    /// none.
-    #[must_use]
-    pub fn any(&self) -> NodeId {
-        let present = || (0..self.present.len()).filter(|node| self.present[*node]);
-        let index = self.random_below(present().count() as u32) as usize;
-        NodeId::node(present().nth(index).unwrap_or_default() as u32)
-    }
-
-    /// Returns a random node of the given kind.
-    ///
-    /// # Panics
-    /// Panics if the cluster has no node of that kind, which is a bug in the protocol.
-    #[must_use]
-    pub fn any_of(&self, kind: &str) -> NodeId {
-        let members = self.membership.members(kind);
-        blame_protocol(|| assert!(!members.is_empty(), "the cluster has no `{kind}`"));
-        members[self.random_below(members.len() as u32) as usize]
-    }
-
-    /// Returns all nodes of the given kind, in order.
-    #[must_use]
-    pub fn members(&self, kind: &str) -> &[NodeId] {
-        self.membership.members(kind)
-    }
-
-    /// Returns the node that last replied to this client, or that the client was redirected to.
-    /// Falls back to a random node if there is no such node or if the last attempt got no reply.
-    #[must_use]
-    pub fn last(&self) -> NodeId {
-        self.last.unwrap_or_else(|| self.any())
-    }
-
-    /// Returns the node that last replied to this client, or that the client was redirected to, if
-    /// any.
-    #[must_use]
-    pub fn last_responder(&self) -> Option<NodeId> {
-        self.last
-    }
-
-    /// Returns the time on the client's wall clock, which may be skewed and may jump.
-    #[must_use]
-    pub fn wall_clock(&self) -> WallTime {
-        self.wall_clock
-    }
-
-    /// Returns a strictly increasing timestamp, like those that database drivers attach to writes.
-    /// It is the client's wall-clock time, raised if necessary to one microsecond after the
-    /// previous timestamp.
-    #[must_use]
-    pub fn timestamp(&self) -> WallTime {
-        let timestamp = self.wall_clock.max(self.last_timestamp.get() + Span::micros(1));
-        self.last_timestamp.set(timestamp);
-        timestamp
-    }
-
-    fn random_below(&self, bound: u32) -> u32 {
-        let used = self.random_count.get();
-        self.random_count.set(used + 1);
-        let count = self.attempt << 8 | u64::from(used / 4);
-        let bits = self.decider.borrow_mut().client_words(self.stream_id, count);
-        ((u64::from(bits[used as usize % 4]) * u64::from(bound)) >> 32) as u32
-    }
-}
-
-/// The model of a protocol that has no clients.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct NoClients;
-
-/// The uninhabited operation type of [`NoClients`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, serde::Deserialize)]
-pub enum NoOperation {}
-
-impl Display for NoOperation {
-    fn fmt(&self, _: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match *self {}
-    }
-}
-
-impl Model for NoClients {
-    type Operation = NoOperation;
-    type Answer = NoOperation;
-    type State = ();
-
-    fn initial() {}
-
-    fn step((): &(), operation: &NoOperation, _: Option<&NoOperation>) -> Option<()> {
-        match *operation {}
-    }
-}
-
-impl Generate for NoClients {
-    const KINDS: &'static [Kind] = &[];
-
-    fn generate(_: usize, _: &mut OperationSource<'_>) -> NoOperation {
-        unreachable!("`generate` is never called for a model without operation kinds")
     }
 }
