@@ -1,16 +1,18 @@
-//! The addresses of nodes and clients: 10.0.0.1 is the first node, and 10.1.0.1 the first client.
+//! Assigns IP addresses and connection ids. The first node is 10.0.0.1, and the first client is
+//! 10.1.0.1.
 
-use crate::config::founders_of;
+use crate::config::initial_nodes_of;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall_tracer::ipc::{ClientId, JobId};
 use std::net::Ipv4Addr;
 
-/// The low bits of a [`ClientId`] number the connection. The bits above them identify the client.
+/// How many low bits of a [`ClientId`] hold the connection number. The higher bits hold the index
+/// of the client.
 const CONNECTION_BITS: u32 = 44;
 /// Marks the [`ClientId`] of a readiness probe.
 const PROBE_BIT: u64 = 1 << 63;
-/// The source of readiness probes. No client has this address.
+/// The source address of HTTP readiness probes. No client has this address.
 pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 
 pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
@@ -48,14 +50,15 @@ pub(crate) fn is_probe(id: ClientId) -> bool {
     id.0 & PROBE_BIT != 0
 }
 
-/// Returns the contents of `/etc/hosts`. The name of a kind resolves to its nodes, except spares.
+/// Returns the contents of `/etc/hosts`. Besides node and client names, the name of each kind
+/// resolves to the initial nodes of that kind.
 pub(crate) fn hosts_file(roster: &Roster) -> String {
     let mut hosts = "127.0.0.1 localhost\n".to_string();
     for id in roster.participants() {
         hosts += &format!("{} {}\n", address_of(id), roster.name(id));
     }
     for kind in roster.kinds().filter(|kind| *kind != "localhost" && roster.find(kind).is_none()) {
-        for id in founders_of(kind, roster) {
+        for id in initial_nodes_of(kind, roster) {
             hosts += &format!("{} {kind}\n", address_of(id));
         }
     }

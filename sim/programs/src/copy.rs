@@ -1,17 +1,18 @@
-//! Reads the files and directories of the host that `copy` puts on a node's disk.
+//! Lists the host files that the `copy` setting puts on a node's disk.
 
 use crate::executable::is_executable;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// How much one entry of `copy` may hold, in bytes. Every boot reads all of it.
+/// The size limit for one `copy` entry, in bytes. The files are read again at every boot.
 const MAX_BYTES: u64 = 256 << 20;
-/// How many files and directories one entry may hold.
+/// The limit on the number of files and directories in one `copy` entry.
 const MAX_ENTRIES: usize = 50_000;
 
 pub(crate) struct HostFile {
-    /// The path below the source, with a leading slash. It is empty if the source is this file.
+    /// The file's path relative to the source directory, with a leading slash. Empty if the source
+    /// is a single file.
     pub(crate) suffix: String,
     pub(crate) path: PathBuf,
     pub(crate) is_executable: bool,

@@ -1,4 +1,4 @@
-//! Checks whether the host can run programs, and suggests the command that fixes it.
+//! Checks whether the host can run programs, and suggests a fix for each problem.
 
 use crate::address::address_of;
 use crate::config::Config;
@@ -11,11 +11,12 @@ use squall_tracer::ipc::{Boot, Command, Input, JobId, Request, Settings};
 use squall_tracer::{Error, Tracer};
 use std::fs;
 
-/// The programs of the shipped scenarios that are not optional.
-const SHIPPED: [&str; 6] =
+/// The programs that the shipped scenarios require, apart from optional ones.
+const SHIPPED_PROGRAMS: [&str; 6] =
     ["etcd", "haproxy", "nginx", "python3", "redis-sentinel", "redis-server"];
 
-/// A file below `/proc/sys`, the value that forbids tracing, and the remedy.
+/// A path below `/proc/sys`, the value of that setting that prevents tracing, and the command that
+/// fixes it.
 type Sysctl = (&'static str, &'static str, &'static str);
 
 const NAMESPACE_SYSCTLS: [Sysctl; 3] = [
@@ -37,7 +38,8 @@ pub(crate) fn findings() -> Vec<Finding> {
     vec![check_tracing(), check_shipped_programs()]
 }
 
-/// Reports the programs of a configuration that cannot be executed, other than those it declares.
+/// Reports each program in `config` that cannot be executed on this host. Skips programs that the
+/// scenario copies to the node or declares in `[config.needs]`.
 pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (kind, words) in config.all_commands(roster) {
@@ -71,7 +73,8 @@ fn trace_trivial_program() -> Result<(), Error> {
 }
 
 fn check_shipped_programs() -> Finding {
-    let is_missing = |name: &str| SHIPPED.contains(&name) && check_installed(name).is_err();
+    let is_missing =
+        |name: &str| SHIPPED_PROGRAMS.contains(&name) && check_installed(name).is_err();
     let (names, packages): (Vec<&str>, Vec<&str>) =
         PACKAGES.into_iter().filter(|(name, _)| is_missing(name)).unzip();
     if names.is_empty() {

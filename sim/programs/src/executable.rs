@@ -25,10 +25,11 @@ pub(crate) const PACKAGES: [(&str, &str); 10] = [
     ("valkey-server", "valkey-server"),
 ];
 
-/// Extensions of files that an interpreter runs. No server uses them for its data.
+/// The file extensions that identify a command argument as a script, rather than a server's data
+/// file.
 const SCRIPT_EXTENSIONS: [&str; 8] = ["jar", "js", "mjs", "php", "pl", "py", "rb", "sh"];
 
-/// Returns the file that a command's first word names.
+/// Finds the executable `program`, which is either a path or a name in the nodes' `PATH`.
 pub(crate) fn locate(program: &str) -> Option<PathBuf> {
     if program.contains('/') {
         return Some(PathBuf::from(program)).filter(|path| path.is_file());
@@ -42,15 +43,15 @@ pub(crate) fn has_script_extension(word: &str) -> bool {
     extension.is_some_and(|extension| SCRIPT_EXTENSIONS.contains(&extension))
 }
 
-/// Makes a path absolute. It is relative to the working directory, unless it exists only relative
-/// to `scenario_dir`.
+/// Makes `path` absolute. A relative path is resolved against the working directory, or against
+/// `scenario_dir` if it exists only there.
 pub(crate) fn resolve_path(path: &str, scenario_dir: &Path) -> io::Result<String> {
     let (here, beside_scenario) = (Path::new(path), scenario_dir.join(path));
     let path = if !here.exists() && beside_scenario.exists() { &beside_scenario } else { here };
     Ok(std::path::absolute(path)?.to_string_lossy().into_owned())
 }
 
-/// Returns the file on the user's `PATH` for a program that the system directories lack.
+/// Searches the user's `PATH` for `program`. Returns `None` if the nodes' `PATH` already has it.
 #[expect(clippy::disallowed_methods, reason = "the result goes into the plan, before any run")]
 pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
     if locate(program).is_some() {
@@ -61,8 +62,8 @@ pub(crate) fn locate_on_user_path(program: &str) -> Option<PathBuf> {
     candidates.find(|path| path.is_file() && is_executable(path))
 }
 
-/// Returns a command of `program`'s nodes with absolute paths for the host's files: its program,
-/// unless that is in a system directory, and its scripts. The node's own files keep their names.
+/// Returns the command `words` with absolute paths for the executable and for scripts on the host.
+/// Executables in the nodes' `PATH`, and files that `program` puts on the node, are left unchanged.
 pub(crate) fn resolve_command(
     words: &[String],
     program: &Program,
@@ -88,7 +89,7 @@ pub(crate) fn resolve_command(
     Ok(command)
 }
 
-/// Returns true if the first word of a resolved command names a file in the node's directory.
+/// Returns true if the executable `word` is a file on the node's own disk rather than on the host.
 pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
     word.contains('/') && program.provides(word)
         || word.starts_with("/srv/") && locate(word).is_none()

@@ -1,5 +1,5 @@
-//! The property `logs`: no program prints a line with a text from its `fail_on`, or a report of
-//! Go's race detector.
+//! Implements the property `logs`, which fails if a program prints a line that matches its
+//! `fail_on`, or a report of Go's race detector.
 
 use crate::assertions::{FirstFailure, is_property};
 use crate::preview;
@@ -29,7 +29,7 @@ impl LogPatterns {
         properties.always(PROPERTY, about, move |_, _| self.failure.check())
     }
 
-    /// Checks a line that the node `name` has printed.
+    /// Records a failure if `line`, which the node `name` printed, contains one of `patterns`.
     pub(crate) fn check(&self, name: &str, patterns: &[String], line: &str) {
         if let Some(pattern) = patterns.iter().find(|pattern| line.contains(*pattern)) {
             let line = preview::truncate(line, MAX_QUOTED_CHARS);
@@ -38,12 +38,14 @@ impl LogPatterns {
         }
     }
 
-    /// Collects race reports from the output of any command, even one whose lines are not logged.
+    /// Scans raw output for Go race reports. This covers all commands, including those whose output
+    /// is not logged.
     pub(crate) fn read_output(&self, node: NodeId, output: &[Output]) {
         self.races.borrow_mut().read(node, output);
     }
 
-    /// Fails the property if the node has completed a race report. Its lines must be logged first.
+    /// Records a failure if `node` has printed a complete race report. Call this after logging the
+    /// node's output, so that the trace includes the report.
     pub(crate) fn check_races(&self, node: NodeId, name: &str) {
         let races = self.races.borrow();
         if let Some(report) = races.iter().find(|it| it.node == node && it.is_complete()) {
@@ -58,13 +60,20 @@ impl LogPatterns {
         }
     }
 
-    /// Adds the cause of a violation to the outcome, or omits the property if it is not used.
-    pub(crate) fn complete(&self, outcome: &mut Outcome, has_patterns: bool, roster: &Roster) {
-        // A crash or the end of the run may have cut a report short.
+    /// Adds the result of the property `logs` to `outcome`. The property is omitted if no program
+    /// has `fail_on` and no race was reported.
+    pub(crate) fn update_outcome(
+        &self,
+        outcome: &mut Outcome,
+        has_patterns: bool,
+        roster: &Roster,
+    ) {
+        // An incomplete race report counts too, since a crash or the end of the run may have
+        // truncated it.
         if let Some(report) = self.races.borrow().iter().next() {
             self.record_race(report, &roster.name(report.node));
         }
-        self.failure.complete(PROPERTY, outcome);
+        self.failure.update_outcome(PROPERTY, outcome);
         if !has_patterns && !self.failure.is_recorded() {
             outcome.standings.retain(|status| !is_property(status, PROPERTY));
         }

@@ -1,4 +1,5 @@
-//! `[config.needs]`: the software that a scenario needs, where it is, and how to install it.
+//! Implements `[config.needs]`: locates the software that a scenario requires, and suggests how to
+//! install it.
 
 use crate::executable::{locate, locate_on_user_path};
 use crate::validate::{InvalidSetting, invalid};
@@ -18,20 +19,22 @@ pub(crate) type Needs = BTreeMap<String, Need>;
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Need {
-    /// A file in the directory that shows that the software is installed. It may contain `*`.
+    /// A file whose presence in the installation directory shows that the software is installed.
+    /// The path may contain `*`.
     pub has: String,
     /// The Debian package.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub debian: Option<String>,
-    /// With `debian`: the directory that the package installs to. It may contain `*`, and the
-    /// highest version is used. Default: the directory of the program `has`.
+    /// With `debian`: the directory that the package installs to. If it contains `*`, the match
+    /// with the highest version is used. Default: the directory in which the program named by `has`
+    /// is found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dir: Option<String>,
-    /// The package of conda-forge, as `NAME=VERSION`. The directory is its prefix.
+    /// The conda-forge package, as `NAME=VERSION`. The installation directory is the conda prefix.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conda: Option<String>,
-    /// Maven artifacts, as `GROUP:ARTIFACT:VERSION`. The directory has their jars and those of
-    /// their dependencies.
+    /// Maven artifacts, as `GROUP:ARTIFACT:VERSION`. The installation directory holds their jars
+    /// and those of their dependencies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub maven: Vec<String>,
     /// With `maven`: a bill of materials that selects the versions of dependencies.
@@ -42,7 +45,7 @@ pub struct Need {
 impl Need {
     /// Returns the directory in which the software is installed.
     fn locate(&self, name: &str) -> Option<PathBuf> {
-        let mut candidates = match (own_installation(name), &self.debian, &self.dir) {
+        let mut candidates = match (user_installation(name), &self.debian, &self.dir) {
             (Some(dir), ..) => vec![dir],
             (None, None, _) => vec![cache_dir(name)],
             (None, Some(_), Some(pattern)) => matching_paths(pattern),
@@ -64,7 +67,7 @@ impl Need {
             return Finding::satisfied(&format!("{name} is in {}", dir.display()));
         }
         let variable = variable_name(name);
-        if let Some(dir) = own_installation(name) {
+        if let Some(dir) = user_installation(name) {
             let what = format!("{variable} is {}, which has no {}", dir.display(), self.has);
             return Finding::missing(&what, &format!("unset {variable}"));
         }
@@ -114,7 +117,7 @@ impl Need {
 
     fn validate(&self, name: &str) -> Result<(), InvalidSetting> {
         let invalid = |message: String| invalid(&["config", "needs", name], message);
-        if !is_made_of(name, "-_") {
+        if !is_valid_name(name, "-_") {
             return invalid(format!("`{name}` must consist of letters, digits, `-` and `_`"));
         }
         let sources = [self.debian.is_some(), self.conda.is_some(), !self.maven.is_empty()];
@@ -127,13 +130,15 @@ impl Need {
         if self.bom.is_some() && self.maven.is_empty() {
             return invalid("`bom` applies only to `maven`".to_string());
         }
-        // These become words of a shell command.
-        if let Some(it) = self.debian.iter().chain(&self.conda).find(|it| !is_made_of(it, "+-.=_"))
+        // Package names are inserted unquoted into the suggested shell command, so restrict their
+        // characters.
+        if let Some(it) =
+            self.debian.iter().chain(&self.conda).find(|it| !is_valid_name(it, "+-.=_"))
         {
             return invalid(format!("expected a package, such as `consul=1.22.0`, found `{it}`"));
         }
         let is_artifact = |it: &str| {
-            it.split(':').count() == 3 && it.split(':').all(|part| is_made_of(part, "-._"))
+            it.split(':').count() == 3 && it.split(':').all(|part| is_valid_name(part, "-._"))
         };
         if let Some(it) = self.maven.iter().chain(&self.bom).find(|it| !is_artifact(it)) {
             return invalid(format!("expected `GROUP:ARTIFACT:VERSION`, found `{it}`"));
@@ -152,8 +157,9 @@ impl Need {
     }
 }
 
-/// Returns true if `text` is a letter or digit, followed by more of those or by `punctuation`.
-fn is_made_of(text: &str, punctuation: &str) -> bool {
+/// Returns true if `text` starts with an ASCII letter or digit, and contains only letters, digits
+/// and characters of `punctuation`.
+fn is_valid_name(text: &str, punctuation: &str) -> bool {
     text.starts_with(|first: char| first.is_ascii_alphanumeric())
         && text.chars().all(|it| it.is_ascii_alphanumeric() || punctuation.contains(it))
 }
@@ -181,7 +187,7 @@ fn path_from_environment(variable: &str) -> Option<PathBuf> {
     std::env::var_os(variable).filter(|value| !value.is_empty()).map(PathBuf::from)
 }
 
-fn own_installation(name: &str) -> Option<PathBuf> {
+fn user_installation(name: &str) -> Option<PathBuf> {
     path_from_environment(&variable_name(name))
 }
 
@@ -194,13 +200,13 @@ pub(crate) fn has_placeholder(text: &str) -> bool {
     text.contains(PLACEHOLDER_START)
 }
 
-/// Checks the declarations, and that `config` has no placeholder for anything else.
+/// Validates `[config.needs]`, and checks that every `{needs.NAME}` in `config` is declared there.
 pub(crate) fn validate(needs: &Needs, config: &Value) -> Result<(), InvalidSetting> {
     needs.iter().try_for_each(|(name, need)| need.validate(name))?;
     let text = config.to_string();
     let rests = text.split(PLACEHOLDER_START).skip(1);
     let mut names = rests.filter_map(|rest| Some(rest.split_once('}')?.0));
-    match names.find(|name| is_made_of(name, "-_") && !needs.contains_key(*name)) {
+    match names.find(|name| is_valid_name(name, "-_") && !needs.contains_key(*name)) {
         Some(name) => {
             invalid(&["config"], format!("`{{needs.{name}}}` is not declared in [config.needs]"))
         }

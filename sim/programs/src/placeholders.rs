@@ -11,7 +11,7 @@ pub(crate) fn expand(text: &str, node: NodeId, roster: &Roster) -> String {
     let mut expanded = parts.next().unwrap_or_default().to_string();
     for part in parts {
         if let Some((name, rest)) = part.split_once('}')
-            && let Some(value) = value_of(name, node, roster)
+            && let Some(value) = placeholder_value(name, node, roster)
         {
             expanded += &value;
             expanded += rest;
@@ -23,7 +23,7 @@ pub(crate) fn expand(text: &str, node: NodeId, roster: &Roster) -> String {
     expanded
 }
 
-fn value_of(placeholder: &str, node: NodeId, roster: &Roster) -> Option<String> {
+fn placeholder_value(placeholder: &str, node: NodeId, roster: &Roster) -> Option<String> {
     let same_kind = roster.nodes().filter(|id| roster.kind_of(*id) == roster.kind_of(node));
     Some(match placeholder {
         "ip" => address_of(node).to_string(),
@@ -37,7 +37,7 @@ fn value_of(placeholder: &str, node: NodeId, roster: &Roster) -> Option<String> 
     })
 }
 
-/// Returns the first name in an `{ip.NAME}` that is neither a node nor a client.
+/// Returns the first `NAME` in an `{ip.NAME}` placeholder that is neither a node nor a client.
 pub(crate) fn find_unknown_name<'t>(text: &'t str, roster: &Roster) -> Option<&'t str> {
     let mut names = text.split("{ip.").skip(1).filter_map(|rest| Some(rest.split_once('}')?.0));
     names.find(|name| roster.find(name).is_none())

@@ -1,7 +1,7 @@
 //! Finds the reports of Go's race detector in the output of all commands.
 //!
-//! The detector prints a report in many writes, between which time can pass. A report is therefore
-//! held back until it is complete, so that the run does not end before its stack traces are logged.
+//! The detector prints a report in many writes, and virtual time can pass between them. A report
+//! only fails the run once it is complete, so that its stack traces are logged.
 
 use crate::preview;
 use squall::prelude::NodeId;
@@ -14,23 +14,24 @@ const FOOTER: &str = "==================\n";
 const MAX_REPORT: usize = 64 << 10;
 const MAX_FRAME_CHARS: usize = 200;
 
-/// The first report in each output stream of a run.
+/// The first race report in each output stream of a run.
 #[derive(Default)]
 pub(crate) struct RaceReports {
-    /// The end of each stream without a report, in which a header may have begun.
+    /// The last bytes of each stream that has no report yet, kept to detect a header that is split
+    /// across writes.
     tails: BTreeMap<(JobId, Stream), Vec<u8>>,
     reports: BTreeMap<(JobId, Stream), Report>,
 }
 
 pub(crate) struct Report {
     pub(crate) node: NodeId,
-    /// What followed the header.
+    /// The text of the report after its header line.
     text: String,
 }
 
 /// One of the two memory accesses that race.
 struct Access<'r> {
-    /// Such as `previous write`.
+    /// The kind of access, such as `read` or `previous write`.
     kind: String,
     function: &'r str,
     location: &'r str,
@@ -55,7 +56,7 @@ impl RaceReports {
         }
     }
 
-    /// Iterates over the reports, including those that are cut short so far.
+    /// Iterates over all race reports, including incomplete ones.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Report> {
         self.reports.values()
     }
@@ -66,7 +67,8 @@ impl Report {
         self.text.len() > MAX_REPORT || self.text.contains(FOOTER)
     }
 
-    /// Names the racing functions in sorted order, so that a sweep groups the runs of one race.
+    /// Returns the names of the racing functions in sorted order, so that a sweep groups runs with
+    /// the same race.
     pub(crate) fn cause(&self) -> String {
         let mut functions: Vec<&str> = self.accesses().iter().map(|it| it.function).collect();
         functions.sort();
@@ -86,7 +88,8 @@ impl Report {
         format!("{node_name} reported a data race{separator}{}", accesses.join("; "))
     }
 
-    /// Returns each access with its innermost frame outside the runtime, which implements maps.
+    /// Parses the two racing accesses. Each is attributed to its innermost frame outside the Go
+    /// runtime, so that a race on a map points to the program's code.
     fn accesses(&self) -> Vec<Access<'_>> {
         let body = self.text.split(FOOTER).next().unwrap_or_default();
         let mut accesses = Vec::new();

@@ -4,7 +4,7 @@ use crate::config::{Config, ROLES};
 use std::collections::BTreeSet;
 use std::sync::{Mutex, PoisonError};
 
-/// Returns a copy of a role's name that views can hold. Each distinct name is leaked once.
+/// Interns a role name, because views need a `&'static str`. Each distinct name is leaked once.
 pub(crate) fn intern(name: &str) -> &'static str {
     static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,4 +1,5 @@
-//! Writes the programs' logs and everything that they send into the `keep` directory.
+//! Writes each node's log, and a transcript of all bytes that it sends, to the `config.keep`
+//! directory.
 
 use crate::address::{connection_owner, is_probe, participant_at};
 use crate::process::StdoutUse;
@@ -17,8 +18,10 @@ const TRANSCRIPT_FILE: &str = "said.jsonl";
 /// The directory with a log file for each node.
 const LOG_DIRECTORY: &str = "printed";
 
+/// The open transcript and log files of a run.
+///
 /// The files are unbuffered, because a hang or a signal can end the process at any time. Write
-/// errors are ignored, so that a full disk does not change the run.
+/// errors are ignored, so that a full host disk does not change the run.
 pub(crate) struct Transcript {
     file: File,
     /// The log of each node, by index.
@@ -35,12 +38,12 @@ struct Chunk<'c> {
     at_ns: u64,
     from: &'c str,
     to: String,
-    /// One character for each byte, as in Latin-1.
+    /// The sent bytes, decoded as Latin-1 so that each byte is one character.
     said: String,
 }
 
 impl Transcript {
-    /// Creates the files in `directory`, after removing what an earlier run kept there.
+    /// Creates the transcript and log files in `directory`, after removing those of an earlier run.
     pub(crate) fn create(
         directory: &Path,
         roster: &Roster,
@@ -89,7 +92,8 @@ impl Transcript {
         }
     }
 
-    /// Returns the receiver's name. For TCP, it is followed by the port of the server's end.
+    /// Returns the name of the packet's receiver. For TCP, the name is followed by the connection's
+    /// server port.
     fn describe_receiver(&self, sender: NodeId, packet: &Packet, roster: &Roster) -> String {
         let name = |address: SocketAddrV4| match participant_at(*address.ip(), roster) {
             Some(id) => roster.name(id),
@@ -105,8 +109,8 @@ impl Transcript {
     }
 }
 
-/// Removes the logs and node directories of an earlier run. If anything else has a name that this
-/// run needs, it fails and removes nothing.
+/// Removes the logs and node directories of an earlier run. Fails without removing anything if an
+/// unrelated file has a name that this run needs.
 fn remove_earlier_run(directory: &Path, roster: &Roster) -> io::Result<()> {
     let mut earlier: Vec<OsString> = Vec::new();
     if directory.join(TRANSCRIPT_FILE).is_file() && directory.join(LOG_DIRECTORY).is_dir() {

@@ -6,13 +6,13 @@ use squall::engine::scenario::fault::Disk;
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
 
-/// The smallest limit on memory or disk, in bytes. No program starts with less.
+/// The smallest allowed `limits.memory` or `limits.disk`, in bytes. No program can start with less.
 const MIN_LIMIT: u64 = 1_000_000;
 
-/// A setting that cannot be run.
+/// A validation error for one key of a scenario.
 #[derive(Debug)]
 pub(crate) struct InvalidSetting {
-    /// The tables that contain the key, and its name.
+    /// The path of the invalid key, such as `["config", "asks"]`.
     pub(crate) path: Vec<String>,
     pub(crate) message: String,
 }
@@ -55,7 +55,8 @@ fn validate_kinds(roster: &Roster, config: &Config) -> Result<(), InvalidSetting
     Ok(())
 }
 
-/// Checks the program that is configured in the table at `table`.
+/// Validates the settings of one program. `table` is their path in the scenario, for error
+/// locations.
 fn validate_program(
     table: &[&str],
     program: &Program,

@@ -1,4 +1,5 @@
-//! Checks the order in which programs start, and the commands that are meant to exit.
+//! Validates the start order of programs, and their `init` commands, setup commands, drivers and
+//! final checks.
 
 use crate::config::{Config, Program, Restart, kind_of, select_nodes};
 use crate::placeholders;
@@ -89,7 +90,8 @@ fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<()
     }
 }
 
-/// Follows `after` from the last kind in `path`, and rejects a way back to its first kind.
+/// Searches the `after` dependencies depth first from the last kind in `path`. Rejects unknown
+/// kinds, and cycles through the first kind in `path`.
 fn validate_order<'c>(
     path: &mut Vec<&'c str>,
     config: &'c Config,

@@ -1,4 +1,4 @@
-//! A failure that is found in a node's output, and kept until a monitor reports it.
+//! Stores a property failure that was found in a node's output until a monitor reports it.
 
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::protocol_info::PropertyKind;
@@ -6,7 +6,8 @@ use squall::engine::sim::{Progress, PropertyStatus, ProtocolWarning, Violation};
 use squall::prelude::*;
 use std::cell::OnceCell;
 
-/// The first failure of a property in a run, with its cause. It outlives the node that caused it.
+/// The first failure of a property in a run, and the cause by which sweeps group it. The failure is
+/// kept even if the node crashes.
 #[derive(Default)]
 pub(crate) struct FirstFailure(OnceCell<(String, PropertyFailure)>);
 
@@ -23,9 +24,11 @@ impl FirstFailure {
         self.0.get().map_or(Ok(()), |(_, failure)| Err(failure.clone()))
     }
 
-    /// Adds the cause to an outcome that violates `property`. Also reports a failure that no
-    /// monitor has seen, because the run ended before any node was at rest again.
-    pub(crate) fn complete(&self, property: &str, outcome: &mut Outcome) {
+    /// Sets `outcome.cause` if the run violated `property`.
+    ///
+    /// If the run ended before a monitor saw the recorded failure, this also marks the run as
+    /// violated. If the scenario does not check `property`, the failure becomes a warning.
+    pub(crate) fn update_outcome(&self, property: &str, outcome: &mut Outcome) {
         let Some((cause, failure)) = self.0.get() else { return };
         let status = outcome.standings.iter_mut().find(|status| is_property(status, property));
         let Some(status) = status else {
@@ -49,7 +52,8 @@ impl FirstFailure {
     }
 }
 
-/// Distinguishes the property `name` from an assertion with that id.
+/// Returns true if `status` belongs to the safety property `name`, and not to a program's assertion
+/// with the same id.
 pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {
     status.form == PropertyKind::Always && status.name == name
 }

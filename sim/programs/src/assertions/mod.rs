@@ -1,5 +1,5 @@
-//! Assertions inside programs, as the Antithesis SDKs report them: the property `assertions`, the
-//! coverage of each assertion, and `setup_complete`.
+//! Evaluates the assertions that programs report through the Antithesis SDKs. This module provides
+//! the property `assertions`, per-assertion coverage and the `setup_complete` signal.
 
 mod failure;
 mod reader;
@@ -21,11 +21,14 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// Ids that are built from data would otherwise grow every summary without bound.
+/// The maximum number of distinct assertion ids. A program that builds ids from data would
+/// otherwise make run summaries grow without bound.
 const MAX_IDS: usize = 100_000;
 
-/// Returns the properties `assertions` and `logs`. Of the properties that one event violates, the
-/// first is reported, so these precede the exit that often follows them.
+/// Returns the properties `assertions` and `logs`.
+///
+/// When one event violates several properties, only the first is reported. These two come first
+/// because they explain more than the program exit that often follows.
 pub(crate) fn properties<P: Protocol>(
     assertions: Rc<Assertions>,
     log_patterns: Rc<LogPatterns>,
@@ -37,7 +40,7 @@ pub(crate) fn properties<P: Protocol>(
     log_patterns.add_property(properties)
 }
 
-/// What the programs of a run have reported.
+/// The assertion results that the programs of a run have reported.
 #[derive(Default)]
 pub(crate) struct Assertions {
     nodes: RefCell<BTreeMap<NodeId, NodeReports>>,
@@ -49,9 +52,10 @@ pub(crate) struct Assertions {
 struct NodeReports {
     reader: Reader,
     is_setup_complete: bool,
-    /// The ids that the latest event reached. The first event includes what came before time 0.
+    /// The ids of the assertions that the node reached in its latest event. The node's first event
+    /// also includes those reached before time 0.
     reached: BTreeSet<String>,
-    /// The ids that the latest event violated.
+    /// The ids of the assertions that the node violated in its latest event.
     violated: BTreeSet<String>,
     has_had_event: bool,
     has_hits: bool,
@@ -60,9 +64,10 @@ struct NodeReports {
 
 #[derive(Default)]
 struct Coverage {
-    /// The assertions that should be or have been reached, with the event that first did so.
+    /// Maps the id of each declared or reached assertion to the event that first reached it, if
+    /// any.
     ids: BTreeMap<String, Option<EventId>>,
-    /// The ids that were reached since the monitors last ran.
+    /// The ids of the assertions that were reached since the monitors last ran.
     new: Vec<String>,
 }
 
@@ -75,7 +80,7 @@ impl Coverage {
 }
 
 impl Assertions {
-    /// Removes the SDKs' records from a response, and evaluates them.
+    /// Removes the Antithesis SDK output from a tracer response, and evaluates its records.
     ///
     /// # Errors
     /// Returns a message with the node and the line if a record is malformed.
@@ -142,8 +147,8 @@ impl Assertions {
         self.nodes.borrow().get(&node).is_some_and(|node| node.is_setup_complete)
     }
 
-    /// Shows the assertions that the node's latest event violated or reached. `when.assertion`
-    /// matches the latter.
+    /// Adds to `view` the assertions that the node violated or reached in its latest event. The
+    /// fault trigger `when.assertion` matches the reached ones.
     pub(crate) fn view(&self, node: NodeId, view: &mut View) {
         if let Some(node) = self.nodes.borrow().get(&node) {
             for id in &node.violated {
@@ -153,9 +158,10 @@ impl Assertions {
         }
     }
 
-    /// Adds the cause of a violation, the coverage of each assertion and warnings to an outcome.
-    pub(crate) fn complete(&self, plan: &Plan, outcome: &mut Outcome) {
-        self.failure.complete(ASSERTIONS.name, outcome);
+    /// Adds the assertion results to `outcome`: the cause of a violation, per-assertion coverage
+    /// and warnings.
+    pub(crate) fn update_outcome(&self, plan: &Plan, outcome: &mut Outcome) {
+        self.failure.update_outcome(ASSERTIONS.name, outcome);
         let nodes = self.nodes.borrow();
         if !nodes.values().any(|node| node.has_hits || node.has_catalog) {
             omit_property(plan, outcome);
@@ -181,7 +187,8 @@ impl Assertions {
         for id in &plan.checks.sometimes {
             coverage.ids.entry(id.clone()).or_default();
         }
-        // The names of the protocol's own milestones take precedence.
+        // If an assertion has the same name as a built-in milestone, only the milestone is
+        // reported.
         let form = PropertyKind::Sometimes;
         for status in outcome.standings.iter().filter(|status| status.form == form) {
             coverage.ids.remove(&status.name);
@@ -193,7 +200,8 @@ impl Assertions {
     }
 }
 
-/// Handles a run without assertions. A scenario that asks for the property has not checked it.
+/// Removes the property `assertions` from the outcome of a run whose programs reported none. If the
+/// scenario has a `checks.always` list, the property stays and counts as never checked.
 fn omit_property(plan: &Plan, outcome: &mut Outcome) {
     let Some(index) = outcome.standings.iter().position(|it| it.name == ASSERTIONS.name) else {
         return;

@@ -1,4 +1,4 @@
-//! Assembles the bytes that a node's commands write to the SDKs' file into records.
+//! Splits the bytes that a node's commands write to `sdk.jsonl` into Antithesis SDK records.
 
 use super::record::{Record, parse_line};
 use crate::preview;
@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 const MAX_LINE_BYTES: usize = 4 << 20;
 
-/// The reader of one boot of a node.
+/// Reads the SDK records of one node. Each boot gets a new reader.
 #[derive(Default)]
 pub(super) struct Reader {
     /// The bytes of each command's incomplete record.
@@ -18,7 +18,8 @@ pub(super) struct Reader {
 }
 
 impl Reader {
-    /// Returns the records that `bytes` complete. An error begins with the line number.
+    /// Appends output of `job`, and returns the records that are now complete. An error message
+    /// begins with the line number.
     pub(super) fn read(&mut self, job: JobId, bytes: &[u8]) -> Result<Vec<Record>, String> {
         let mut line = self.partial.remove(&job).unwrap_or_default();
         let mut records = Vec::new();
@@ -27,7 +28,8 @@ impl Reader {
             if line.len() > MAX_LINE_BYTES {
                 return Err(self.error(&format!("it exceeds {} MiB", MAX_LINE_BYTES >> 20), &line));
             }
-            // A program may be killed before it ends the line, so a complete record counts at once.
+            // A program may be killed before it writes the newline, so a complete JSON object is
+            // parsed immediately.
             let has_ending = piece.ends_with(b"\n");
             if has_ending || is_complete(&line) {
                 records.extend(self.parse(&std::mem::take(&mut line))?);
@@ -40,7 +42,8 @@ impl Reader {
         Ok(records)
     }
 
-    /// Rejects an incomplete record of a command that has exited successfully.
+    /// Called when `job` has exited with status 0. Returns an error if its output ends with an
+    /// incomplete record.
     pub(super) fn finish(&mut self, job: JobId) -> Result<(), String> {
         self.partial.remove(&job).map_or(Ok(()), |line| self.parse(&line).map(drop))
     }
@@ -50,7 +53,7 @@ impl Reader {
     }
 
     fn error(&self, problem: &str, line: &[u8]) -> String {
-        let excerpt = preview::short(String::from_utf8_lossy(line).trim_end());
+        let excerpt = preview::shorten(String::from_utf8_lossy(line).trim_end());
         format!("line {} of sdk.jsonl is malformed: {problem}: {excerpt}", self.complete_lines + 1)
     }
 }

@@ -7,7 +7,7 @@ use std::fmt::Write;
 
 const MAX_DETAILS_CHARS: usize = 1000;
 
-/// A record that squall acts on.
+/// An SDK record that squall uses. Other kinds of records are ignored.
 #[derive(Debug)]
 pub(super) enum Record {
     Assertion(Assertion),
@@ -25,7 +25,7 @@ enum AssertType {
 #[derive(Debug, Deserialize)]
 pub(super) struct Assertion {
     pub(super) id: String,
-    /// False if the record only declares the assertion.
+    /// True if the program executed the assertion, and false if the record only declares it.
     pub(super) hit: bool,
     assert_type: AssertType,
     must_hit: bool,
@@ -44,12 +44,13 @@ struct Location {
 }
 
 impl Assertion {
-    /// Returns true if some run should reach the assertion.
+    /// Returns true if the assertion must be reached in at least one run.
     pub(super) fn must_be_reached(&self) -> bool {
         self.must_hit || self.assert_type == AssertType::Sometimes
     }
 
-    /// Returns true if the record is a hit that counts as reaching the assertion.
+    /// Returns true if the program executed the assertion and, for a `sometimes` assertion, its
+    /// condition was true.
     pub(super) fn is_reached(&self) -> bool {
         self.hit && (self.condition || self.assert_type != AssertType::Sometimes)
     }
@@ -84,8 +85,8 @@ impl Assertion {
     }
 }
 
-/// Parses a line. It can have several records or none, because the Rust SDK writes a record and its
-/// line ending separately, and another process can write in between.
+/// Parses the records in one line. A line can hold any number of records, because the Rust SDK
+/// writes a record and its newline separately, and another process can write in between.
 pub(super) fn parse_line(line: &str) -> Result<Vec<Record>, String> {
     let mut records = Vec::new();
     for object in Deserializer::from_str(line).into_iter::<Map<String, Value>>() {
@@ -100,7 +101,7 @@ pub(super) fn parse_line(line: &str) -> Result<Vec<Record>, String> {
                     records.push(Record::SetupComplete);
                 }
                 "antithesis_setup" => return Err("`status` must be \"complete\"".to_string()),
-                // Versions, search hints and the program's own events.
+                // Ignore SDK versions, search hints and application-defined events.
                 _ => {}
             }
         }

@@ -35,17 +35,17 @@ impl BuiltInClient for Etcd {
     }
 
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
-        http::decode_with(received, |response| outcome(response, operation))
+        http::decode_with(received, |response| parse_outcome(response, operation))
     }
 }
 
-/// The gateway encodes keys and values in Base64.
+/// Parses the value of a key-value entry, which the gateway encodes in Base64.
 fn parse_value(entry: &Value) -> Option<u64> {
     let bytes = BASE64_STANDARD.decode(entry["value"].as_str()?).ok()?;
     std::str::from_utf8(&bytes).ok()?.parse().ok()
 }
 
-fn outcome(response: &http::Response, operation: &Operation) -> Outcome {
+fn parse_outcome(response: &http::Response, operation: &Operation) -> Outcome {
     let document: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     let is_read = matches!(operation, Operation::Key(KvOp::Read { .. }));
     match (operation, response.status) {
@@ -59,8 +59,8 @@ fn outcome(response: &http::Response, operation: &Operation) -> Outcome {
         (Operation::Key(KvOp::Cas { .. }), 200) => {
             Outcome::Done(Answer::Key(KvAnswer::Swapped(document["succeeded"] == json!(true))))
         }
-        // A write that timed out may yet take effect.
-        _ if is_read => Outcome::Elsewhere,
+        // A failed read can be retried elsewhere, but a failed write may still take effect.
+        _ if is_read => Outcome::RetryElsewhere,
         _ => Outcome::Unknown,
     }
 }

@@ -32,14 +32,14 @@ impl BuiltInClient for Http {
 pub(super) struct Response {
     pub(super) status: u16,
     pub(super) body: Vec<u8>,
-    /// Bytes on the wire, including headers and chunk framing.
+    /// The length of the whole response in bytes, including headers and chunk framing.
     length: usize,
 }
 
 #[derive(Debug, PartialEq, Eq)]
 enum ParseError {
     Incomplete,
-    /// What was expected instead.
+    /// The response is invalid. The text describes the expected input.
     Malformed(&'static str),
 }
 
@@ -64,11 +64,11 @@ pub(super) fn decode_with(
 }
 
 fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
-    let mut headers = header_slots(received);
+    let mut headers = allocate_header_slots(received);
     let mut head = httparse::Response::new(&mut headers);
     let parsed = head.parse(received);
     let expected = if head.code.is_some() { "HTTP headers" } else { "an HTTP status line" };
-    let body_start = complete(parsed, expected)?;
+    let body_start = require_complete(parsed, expected)?;
     let status = head.code.expect("a complete response head has a status");
     let header = |name: &str| {
         let header = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
@@ -85,16 +85,19 @@ fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
     Ok(Response { status, body, length: body_start + length })
 }
 
-/// Returns the decoded body and its encoded length, including trailers.
+/// Parses a chunked HTTP body. Returns the decoded bytes and the encoded length, including
+/// trailers.
 fn parse_chunked(received: &[u8]) -> Result<(Vec<u8>, usize), ParseError> {
     let mut rest = received;
     let mut body = Vec::new();
     loop {
-        let (start, size) = complete(httparse::parse_chunk_size(rest), "an HTTP chunk size")?;
+        let (start, size) =
+            require_complete(httparse::parse_chunk_size(rest), "an HTTP chunk size")?;
         rest = &rest[start..];
         if size == 0 {
-            let mut slots = header_slots(rest);
-            let (end, _) = complete(httparse::parse_headers(rest, &mut slots), "HTTP trailers")?;
+            let mut slots = allocate_header_slots(rest);
+            let (end, _) =
+                require_complete(httparse::parse_headers(rest, &mut slots), "HTTP trailers")?;
             return Ok((body, received.len() - rest.len() + end));
         }
         let size = usize::try_from(size).unwrap_or(usize::MAX);
@@ -104,12 +107,15 @@ fn parse_chunked(received: &[u8]) -> Result<(Vec<u8>, usize), ParseError> {
     }
 }
 
-/// One slot per line, so that no response has too many headers for httparse.
-fn header_slots(received: &[u8]) -> Vec<httparse::Header<'_>> {
+/// Allocates one header slot for each line of `received`, so that httparse never runs out of slots.
+fn allocate_header_slots(received: &[u8]) -> Vec<httparse::Header<'_>> {
     vec![httparse::EMPTY_HEADER; received.split(|byte| *byte == b'\n').count()]
 }
 
-fn complete<T, E>(parsed: Result<Status<T>, E>, expected: &'static str) -> Result<T, ParseError> {
+fn require_complete<T, E>(
+    parsed: Result<Status<T>, E>,
+    expected: &'static str,
+) -> Result<T, ParseError> {
     match parsed {
         Ok(Status::Complete(value)) => Ok(value),
         Ok(Status::Partial) => Err(ParseError::Incomplete),

@@ -13,7 +13,7 @@ use squall::prelude::{KvAnswer, KvOp, Model, Reply};
 pub(crate) trait LineModel: Model + Sized {
     fn request(id: u64, operation: &Self::Operation) -> String;
 
-    /// Returns the result in the value of `ok`, or what was expected there.
+    /// Decodes the `ok` field of a response. The error describes the expected value.
     fn decode(operation: &Self::Operation, ok: &Value) -> Result<Self::Answer, &'static str>;
 
     /// Returns the message that carries a reply to its client.
@@ -22,11 +22,11 @@ pub(crate) trait LineModel: Model + Sized {
 
 impl LineModel for Service {
     fn request(id: u64, operation: &Operation) -> String {
-        request(id, operation)
+        encode_request(id, operation)
     }
 
     fn decode(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
-        answer(operation, ok)
+        parse_answer(operation, ok)
     }
 
     fn message(reply: Reply<Service>) -> Message {
@@ -34,7 +34,7 @@ impl LineModel for Service {
     }
 }
 
-fn request(id: u64, operation: &Operation) -> String {
+fn encode_request(id: u64, operation: &Operation) -> String {
     let line = match *operation {
         Operation::Key(KvOp::Read { key }) => {
             json!({ "id": id, "op": "read", "key": key.to_string() })
@@ -69,24 +69,25 @@ pub(crate) enum Line<A = Answer> {
     Log,
     /// The response to the pending operation with this id.
     Response(u64, Outcome<A>),
-    /// A response that belongs to no pending operation; this is what was expected.
-    Stray(&'static str),
-    /// Either a malformed response to this pending operation or, if a proper one comes with it,
-    /// debug output.
-    Suspect(u64, &'static str),
+    /// A response that matches no pending operation. The text describes the expected input.
+    Unsolicited(&'static str),
+    /// A line that has the id of a pending operation but is not a valid response. It counts as log
+    /// output if a valid response is printed along with it, and as an error otherwise.
+    Ambiguous(u64, &'static str),
 }
 
 const RESULTS: [&str; 3] = ["ok", "fail", "unknown"];
 const ONE_RESULT: &str = "exactly one of `ok`, `fail` and `unknown`";
 
-/// Classifies a printed line; `pending` finds an unanswered operation by its id.
+/// Classifies a line that a client program printed. `pending` looks up an unanswered operation by
+/// its id.
 pub(crate) fn parse<M: LineModel>(
     line: &str,
     pending: impl Fn(u64) -> Option<M::Operation>,
 ) -> Line<M::Answer> {
     let Ok(Value::Object(fields)) = serde_json::from_str(line) else {
-        return match apparent_id(line) {
-            Some(id) if pending(id).is_some() => Line::Suspect(id, "one JSON object on a line"),
+        return match find_id_in_invalid_json(line) {
+            Some(id) if pending(id).is_some() => Line::Ambiguous(id, "one JSON object on a line"),
             _ => Line::Log,
         };
     };
@@ -95,23 +96,24 @@ pub(crate) fn parse<M: LineModel>(
     let id = fields.get("id");
     match id.and_then(whole_number).and_then(|id| Some((id, pending(id)?))) {
         Some((id, operation)) if results > 0 => {
-            Line::Response(id, outcome::<M>(&operation, &fields))
+            Line::Response(id, parse_outcome::<M>(&operation, &fields))
         }
-        Some((id, _)) if !is_log_record => Line::Suspect(id, ONE_RESULT),
+        Some((id, _)) if !is_log_record => Line::Ambiguous(id, ONE_RESULT),
         None if results > 0 && !is_log_record && (id.is_some() || results == fields.len()) => {
-            Line::Stray("`id` to be the number of a request that has no response yet")
+            Line::Unsolicited("`id` to be the number of a request that has no response yet")
         }
         _ => Line::Log,
     }
 }
 
-/// Whether text without a line end is the first part of a JSON object.
+/// Returns true if `text` is a truncated JSON object.
 pub(crate) fn is_incomplete(text: &str) -> bool {
     text.starts_with('{') && serde_json::from_str::<Value>(text).is_err_and(|error| error.is_eof())
 }
 
-/// The id in a line that resembles a response but is not JSON, such as a printed Python `dict`.
-fn apparent_id(line: &str) -> Option<u64> {
+/// Extracts the request id from a line that resembles a response but is not JSON, such as a printed
+/// Python `dict`.
+fn find_id_in_invalid_json(line: &str) -> Option<u64> {
     if !line.trim_start().starts_with('{') {
         return None;
     }
@@ -124,7 +126,8 @@ fn apparent_id(line: &str) -> Option<u64> {
     words.next()?.parse().ok()
 }
 
-/// Some languages print every number with decimals.
+/// Parses a non-negative integer. Also accepts `7.0`, since some languages print every number with
+/// decimals.
 pub(crate) fn whole_number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| {
         let number = value.as_f64()?;
@@ -132,11 +135,12 @@ pub(crate) fn whole_number(value: &Value) -> Option<u64> {
     })
 }
 
-fn outcome<M: LineModel>(
+fn parse_outcome<M: LineModel>(
     operation: &M::Operation,
     fields: &Map<String, Value>,
 ) -> Outcome<M::Answer> {
-    // Serializers print the unused fields of a struct as null.
+    // Some serializers print unused struct fields as null, so a non-null result field takes
+    // precedence.
     let is_set = |key: &str| fields.get(key).is_some_and(|value| !value.is_null());
     let has = |key: &str| {
         is_set(key) || (fields.contains_key(key) && !RESULTS.iter().any(|key| is_set(key)))
@@ -151,15 +155,15 @@ fn outcome<M: LineModel>(
     }
 }
 
-/// Checks `ok` for an operation without a result.
-pub(crate) fn acknowledgement(ok: &Value) -> Result<(), &'static str> {
+/// Checks the `ok` field for an operation that returns no value. Only `false` is rejected.
+pub(crate) fn check_acknowledgement(ok: &Value) -> Result<(), &'static str> {
     if *ok == false {
         return Err("`ok` to be null, or `fail` if the operation did not take effect");
     }
     Ok(())
 }
 
-fn answer(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
+fn parse_answer(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
     let boolean = || ok.as_bool().ok_or("`ok` to be true or false");
     Ok(match operation {
         Operation::Key(KvOp::Read { .. }) if ok.is_null() => Answer::Key(KvAnswer::Value(None)),
@@ -168,11 +172,11 @@ fn answer(operation: &Operation, ok: &Value) -> Result<Answer, &'static str> {
             Answer::Key(KvAnswer::Value(Some(value)))
         }
         Operation::Key(KvOp::Write { .. }) => {
-            acknowledgement(ok)?;
+            check_acknowledgement(ok)?;
             Answer::Key(KvAnswer::Written)
         }
         Operation::Set(SetOp::Add(_)) => {
-            acknowledgement(ok)?;
+            check_acknowledgement(ok)?;
             Answer::Set(SetAnswer::Done)
         }
         Operation::Key(KvOp::Cas { .. }) => Answer::Key(KvAnswer::Swapped(boolean()?)),
@@ -239,10 +243,10 @@ mod tests {
             assert!(matches!(parsed(line), Line::Response(_, Outcome::Malformed(_))), "{line}");
         }
         for line in [r#"{"id":"1","ok":7}"#, r#"{"id":9,"ok":7}"#, r#"{"ok":7}"#] {
-            assert!(matches!(parsed(line), Line::Stray(_)), "{line}");
+            assert!(matches!(parsed(line), Line::Unsolicited(_)), "{line}");
         }
         for line in [r#"{"id":1,"value":7}"#, "{'id': 1, 'ok': None}", r#"{"id":1,"ok":NaN}"#] {
-            assert!(matches!(parsed(line), Line::Suspect(1, _)), "{line}");
+            assert!(matches!(parsed(line), Line::Ambiguous(1, _)), "{line}");
         }
     }
 

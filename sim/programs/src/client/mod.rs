@@ -11,10 +11,10 @@ use crate::config::Client;
 use crate::server::{Answer, Operation};
 
 pub(crate) use lines::{
-    Line, LineModel, acknowledgement, is_incomplete, parse as parse_line, whole_number,
+    Line, LineModel, check_acknowledgement, is_incomplete, parse as parse_line, whole_number,
 };
 
-/// The meaning of a response.
+/// The outcome of an operation, as decoded from the server's response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome<A = Answer> {
     /// The operation succeeded with this result.
@@ -22,10 +22,10 @@ pub(crate) enum Outcome<A = Answer> {
     /// The operation failed and will never take effect.
     Refused,
     /// The operation had no effect; another server may accept it.
-    Elsewhere,
+    RetryElsewhere,
     /// The operation may or may not take effect.
     Unknown,
-    /// The response cannot be parsed; this is what was expected.
+    /// The response cannot be parsed. The text describes the expected input.
     Malformed(&'static str),
 }
 

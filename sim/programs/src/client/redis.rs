@@ -87,12 +87,12 @@ impl BuiltInClient for Redis {
     }
 }
 
-/// Errors from a replica, or from a server that is loading or has lost its primary, are worth
-/// retrying on another server.
+/// Classifies a Redis error reply. The operation can be retried on another server if this one is a
+/// replica, is still loading, or is temporarily unavailable.
 fn classify_error(error: &str) -> Outcome {
     let retryable = ["READONLY", "LOADING", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN"];
     match error.split(' ').next() {
-        Some(code) if retryable.contains(&code) => Outcome::Elsewhere,
+        Some(code) if retryable.contains(&code) => Outcome::RetryElsewhere,
         _ => Outcome::Refused,
     }
 }
@@ -112,7 +112,7 @@ mod tests {
         assert_eq!(Redis.decode(b"$-1\r\n", &read), Some((5, value(None))));
         let write = Operation::Key(KvOp::Write { key: Key(0), value: 1 });
         let readonly = b"-READONLY You can't write against a read only replica.\r\n";
-        assert_eq!(Redis.decode(readonly, &write), Some((readonly.len(), Outcome::Elsewhere)));
+        assert_eq!(Redis.decode(readonly, &write), Some((readonly.len(), Outcome::RetryElsewhere)));
         assert_eq!(Redis.decode(b"-ERR no\r\n", &write), Some((9, Outcome::Refused)));
         for reply in [&b"$2\r\nab\r\n"[..], b"$x\r\n", b"+OK\r\n", b":7\r\n", b"\xff\r\n", b"\r\n"]
         {

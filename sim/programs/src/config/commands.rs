@@ -1,4 +1,5 @@
-//! The settings for commands that are meant to exit, and for when programs start and restart.
+//! Configuration types for setup commands, drivers and final checks, and the start and restart
+//! policies.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,24 +7,24 @@ use squall::engine::scenario::Roster;
 use squall::engine::units::NonZeroSpan;
 use squall::prelude::NodeId;
 
-/// What time 0 of a run is.
+/// When the clock of a run starts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Start {
-    /// The nodes boot.
+    /// Time 0 is when the nodes boot.
     #[default]
     Boot,
-    /// All programs are ready, and `setup` has run.
+    /// Time 0 is when all programs are ready and `setup` has run.
     Ready,
 }
 
-/// What happens when a program exits by itself.
+/// The restart policy for a program that exits by itself.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Restart {
-    /// The exit violates the property `runs`.
+    /// The program is not restarted, and its exit violates the property `runs`.
     #[default]
     Never,
     /// The program starts again after 1s, unless its exit status is 0.
@@ -37,7 +38,7 @@ pub enum Restart {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Setup {
-    /// The node that runs the command, or a kind for its first node.
+    /// The name of the node that runs the command. The name of a kind selects its first node.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
@@ -46,18 +47,19 @@ pub struct Setup {
     pub within: Option<NonZeroSpan>,
 }
 
-/// A command that runs while faults strike. If it fails, it violates the property `drivers`.
+/// A command that runs while faults are injected. If it fails, it violates the property `drivers`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Driver {
-    /// The name in logs and violations.
+    /// The driver's name in logs and violations.
     pub name: String,
-    /// The node that runs the command, or a kind for all of its nodes.
+    /// The name of the node that runs the command. The name of a kind selects all of its nodes.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// The command runs again this long after each exit, until the calm. Default: it runs once.
+    /// The delay after each exit before the command runs again, until the faults end. Default: the
+    /// command runs once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<NonZeroSpan>,
     /// How long the command may take. Default: until 60s after `scenario.duration`.
@@ -65,15 +67,15 @@ pub struct Driver {
     pub within: Option<NonZeroSpan>,
 }
 
-/// A command that runs in the calm, after the drivers. If it fails, it violates the property
-/// `final-checks`.
+/// A command that runs after the faults have ended and the drivers have finished. If it fails, it
+/// violates the property `final-checks`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct FinalCheck {
-    /// The name in logs and violations.
+    /// The check's name in logs and violations.
     pub name: String,
-    /// The node that runs the command, or a kind for its first node.
+    /// The name of the node that runs the command. The name of a kind selects its first node.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
@@ -82,20 +84,20 @@ pub struct FinalCheck {
     pub within: Option<NonZeroSpan>,
 }
 
-/// Returns the kind of a node. Spares have the last kind.
+/// Returns the kind of a node. Spare nodes belong to the last kind in the roster.
 pub(crate) fn kind_of(node: NodeId, roster: &Roster) -> &str {
     roster.kind_of(node).and_then(|index| roster.kinds().nth(index)).unwrap_or_default()
 }
 
-/// Returns the node with the name `on`, or else the nodes of the kind `on` other than spares.
+/// Resolves an `on` selector to the node with that name, or else to the initial nodes of that kind.
 pub(crate) fn select_nodes(on: &str, roster: &Roster) -> Vec<NodeId> {
     match roster.find(on) {
         Some(node) if !node.is_client() => vec![node],
-        _ => founders_of(on, roster).collect(),
+        _ => initial_nodes_of(on, roster).collect(),
     }
 }
 
-/// Returns the nodes of a kind other than spares.
-pub(crate) fn founders_of(kind: &str, roster: &Roster) -> impl Iterator<Item = NodeId> {
+/// Returns the nodes of `kind` that are in the cluster from the start, which excludes spares.
+pub(crate) fn initial_nodes_of(kind: &str, roster: &Roster) -> impl Iterator<Item = NodeId> {
     roster.nodes().filter(move |node| !roster.is_spare(*node) && kind_of(*node, roster) == kind)
 }

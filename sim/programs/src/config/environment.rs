@@ -21,7 +21,7 @@ pub(crate) fn deserialize<'de, D: Deserializer<'de>>(
         EnvironmentValue::Text(text) => text,
         EnvironmentValue::Boolean(value) => value.to_string(),
         EnvironmentValue::Integer(value) => value.to_string(),
-        // Unlike `Display`, this keeps the fraction of 1.0.
+        // `Debug` formats 1.0 as `1.0`, whereas `Display` would give `1`.
         EnvironmentValue::Float(value) => format!("{value:?}"),
     };
     let values = BTreeMap::<String, EnvironmentValue>::deserialize(deserializer)?;

@@ -5,7 +5,7 @@ mod commands;
 pub(crate) mod environment;
 
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
-pub(crate) use commands::{founders_of, kind_of, select_nodes};
+pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
 
 use crate::needs::Need;
 use crate::workloads::Workload;
@@ -31,25 +31,26 @@ const DEFAULT_WRITEBACK: Span = Span::secs(30);
 pub struct Config {
     /// The client that turns operations into requests, and responses into results for the history.
     pub client: Client,
-    /// The kind of node that clients talk to. Default: the one with the name of the client, or the
-    /// only one.
+    /// The kind of node that clients send requests to. Default: the only kind, or else the kind
+    /// named like the client (`redis` or `etcd`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<String>,
-    /// The port that clients connect to. Default: the usual port of the client's servers.
+    /// The port that clients connect to. Default: 6379 for `redis`, 2379 for `etcd` and 80 for
+    /// `http`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The operations of `lines` clients. Default: registers, a set and a lock, as `workload.mix`
-    /// selects.
+    /// The workload that `lines` clients run. Default: the register, set and lock operations that
+    /// `workload.mix` selects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub workload: Option<Workload>,
-    /// What time 0 is. With `ready`, the workload and the faults wait until all programs are ready
-    /// and `setup` has run.
+    /// When the run's clock starts. With `ready`, the workload and the faults wait until all
+    /// programs are ready and `setup` has run.
     #[serde(skip_serializing_if = "is_default")]
     pub start: Start,
-    /// Which thread runs next if several are runnable.
+    /// The scheduling policy: which thread runs next if several are runnable.
     #[serde(skip_serializing_if = "is_default")]
     pub threads: Threads,
-    /// Which changes a sync makes durable.
+    /// The filesystem model, which decides what a sync makes durable.
     #[serde(skip_serializing_if = "is_default")]
     pub filesystem: Filesystem,
     /// The age at which unsynced changes are written back and become durable, or `false` for
@@ -66,10 +67,11 @@ pub struct Config {
     /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub needs: BTreeMap<String, Need>,
-    /// Whether a run takes so long that `all` leaves the scenario out.
+    /// Marks a scenario whose runs take long. The scenario selector `all` skips it.
     #[serde(skip_serializing_if = "is_default")]
     pub slow: bool,
-    /// What the nodes of each kind run. In a cluster with a single kind, the kind is `node`.
+    /// The program settings for each kind of node. In a cluster with a single kind, the kind is
+    /// `node`.
     pub programs: BTreeMap<String, Program>,
     /// Commands that run once, in order, when all programs are ready.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -77,7 +79,7 @@ pub struct Config {
     /// Commands that run while faults are injected, and must exit with status 0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub drivers: Vec<Driver>,
-    /// Commands that run in order in the calm, and must exit with status 0.
+    /// Commands that run in order after the faults have ended, and must exit with status 0.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub final_checks: Vec<FinalCheck>,
 }
@@ -94,26 +96,26 @@ pub enum Client {
     Redis,
     /// The JSON gateway of etcd, version 3.
     Etcd,
-    /// A `GET` of `/`. The result of a read is the status code.
+    /// Each read sends `GET /`, and succeeds if the status is from 200 to 399.
     Http,
-    /// The program itself: it reads each operation as a line of JSON from its standard input, and
-    /// prints the result as one.
+    /// A client program, which reads each operation as a JSON line from standard input and prints
+    /// the result as a JSON line.
     #[default]
     Lines,
 }
 
-/// Which thread runs next if several are runnable.
+/// The scheduling policy: which thread runs next if several are runnable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Threads {
-    /// The one that has waited longest.
+    /// The thread that has waited longest runs next.
     #[default]
     InOrder,
-    /// One that the seed chooses, which exposes races.
+    /// The seed chooses the next thread, which exposes races.
     Shuffled,
 }
 
-/// Which changes a sync makes durable.
+/// The filesystem model, which decides what a sync makes durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
@@ -121,47 +123,48 @@ pub enum Filesystem {
     /// As on ext4 with `data=ordered`: syncing a new file also makes its name durable.
     #[default]
     Ext4,
-    /// Only what POSIX guarantees: a name is durable once its directory has been synced.
+    /// Only the POSIX guarantees: a file name is durable once its directory has been synced.
     Posix,
 }
 
-/// What the nodes of a kind run. In `command`, `environment` and `files`, `{ip}`, `{name}` and
-/// `{index}` (from 1) are those of the node, `{ip.redis1}` is the address of another node, and
-/// `{peers}` is the comma-separated addresses of the other nodes of its kind.
+/// The program settings for one kind of node. In `command`, `environment` and `files`, `{ip}`,
+/// `{name}` and `{index}` (from 1) expand to the node's own values, `{ip.redis1}` to the address of
+/// that node, and `{peers}` to the comma-separated addresses of the other nodes of the same kind.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
-    /// The program and its arguments, as typed in a shell; no shell is involved. Without it, the
-    /// node only runs `init`, setup commands, drivers and final checks.
+    /// The program and its arguments; no shell is involved. If this is omitted, the node only runs
+    /// `init`, setup commands, drivers and final checks.
     pub command: Vec<String>,
     /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "environment::deserialize")]
     #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub environment: BTreeMap<String, String>,
-    /// Files for the node's own directory, in which the program starts.
+    /// Files to create in the node's working directory, as a map from path to contents.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// Files and directories for the node's own directory: each name there, and its source beside
-    /// the scenario.
+    /// Host files and directories to copy into the node's working directory, as a map from
+    /// destination to source. Sources are relative to the scenario file.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub copy: BTreeMap<String, String>,
-    /// Commands that run in order before the program, until they have succeeded once on its disk.
+    /// Commands that run in order before the program starts. After they have succeeded, they run
+    /// again only if the node's disk is wiped.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub init: Vec<Vec<String>>,
     /// The kinds whose nodes must be ready before the program starts for the first time.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
-    /// What happens when the program exits by itself.
+    /// The restart policy for when the program exits by itself.
     #[serde(skip_serializing_if = "is_default")]
     pub restart: Restart,
-    /// A line of output with one of these texts violates the property `logs`.
+    /// An output line that contains one of these strings violates the property `logs`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fail_on: Vec<String>,
-    /// When the program is ready. Default: at once.
+    /// The readiness condition. Default: the program is ready as soon as it starts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
-    /// Roles that are read from its output, so that faults can select nodes by role.
+    /// Roles that are detected in the program's output, so that faults can select nodes by role.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, Role>,
     /// The user who runs the program and owns the node's directory. Default: the user who runs
@@ -176,63 +179,64 @@ pub struct Program {
     pub limits: Limits,
 }
 
-/// The resources that a node may use, and how often its threads lose their CPU.
+/// The resource limits and thread preemption settings of a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Resident memory. A node that exceeds it ends the run with an error. Default: 8GB.
+    /// The limit on resident memory. A node that exceeds it ends the run with an error. Default:
+    /// 8GB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory: Option<Bytes>,
     /// The size of the node's disk. Default: 8GB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk: Option<Bytes>,
-    /// The number of processes and threads. Default: 4096.
+    /// The limit on the number of processes and threads. Default: 4096.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub processes: Option<NonZeroU32>,
     /// The number of CPUs that programs see, at most 64. Threads still run one at a time.
     /// Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpus: Option<NonZeroU32>,
-    /// The probability that the other runnable threads run first, before a syscall and again after
-    /// it. Default: 0%.
+    /// The probability that a thread yields to the other runnable threads, drawn before and after
+    /// each syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preempt: Option<Ratio>,
-    /// The probability that a thread stalls while the others continue, before a syscall and again
-    /// after it. Default: 0%.
+    /// The probability that a thread stalls while the others continue, drawn before and after each
+    /// syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Ratio>,
-    /// The longest stall. Default: 2ms.
+    /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,
 }
 
-/// When a program is ready: it listens on a port, prints a text, or passes a probe.
+/// The readiness condition of a program: it listens on a port, prints a string, or passes a probe.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Ready {
-    /// The program listens on this port.
+    /// The program is ready when it listens on this port.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
-    /// The program prints a line with this text.
+    /// The program is ready when it prints a line that contains this string.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub prints: Option<String>,
-    /// A `GET` of this path on `port` returns a status from 200 to 399.
+    /// The program is ready when a `GET` of this path on `port` returns a status from 200 to 399.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub http: Option<String>,
-    /// This command exits with status 0 on the node.
+    /// The program is ready when this command exits with status 0 on its node.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<Vec<String>>,
-    /// The program calls `setup_complete` of an Antithesis SDK.
+    /// The program is ready when it calls `setup_complete` of an Antithesis SDK.
     #[serde(skip_serializing_if = "is_default")]
     pub setup_complete: bool,
-    /// How long the program may take to become ready. Default: 30s, but at its first start at most
-    /// three quarters of the run, unless `start` is `ready`.
+    /// How long the program may take to become ready. Default: 30s. Unless `start` is `ready`, the
+    /// default for the first start is capped at three quarters of the run's duration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,
 }
 
-/// When a node has a role.
+/// The output lines that mark the start and end of a node's role.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Role {
@@ -261,7 +265,7 @@ pub(crate) const ROLES: &[&str] = &[
 ];
 
 impl Config {
-    /// Checks the rules that do not depend on the rest of the scenario.
+    /// Validates the settings that do not depend on the rest of the scenario.
     pub(crate) fn check(&self) -> Result<(), ConfigError> {
         for (kind, program) in &self.programs {
             program.check(kind).map_err(|message| ConfigError::new("programs", message))?;
@@ -285,8 +289,8 @@ impl Config {
         self.programs.contains_key(kind).then_some(kind)
     }
 
-    /// Returns the setup commands, drivers and final checks. Each has the key of its list, its
-    /// index there, its `on` and its words.
+    /// Returns the setup commands, drivers and final checks, each as a tuple of its configuration
+    /// key, its index in that list, its `on` selector and its command line.
     pub(crate) fn cluster_commands(&self) -> Vec<(&'static str, usize, &str, &[String])> {
         let mut commands = Vec::new();
         for (index, Setup { on, command, .. }) in self.setup.iter().enumerate() {
@@ -325,7 +329,7 @@ impl Config {
 }
 
 impl Program {
-    /// Returns the words of the program, of `init` and of the readiness probe.
+    /// Returns the command lines of the program, its `init` commands and its readiness probe.
     pub(crate) fn commands(&self) -> impl Iterator<Item = &[String]> {
         let probe = self.ready.as_ref().and_then(|ready| ready.command.as_ref());
         let commands = [&self.command].into_iter().chain(&self.init).chain(probe);

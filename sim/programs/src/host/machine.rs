@@ -1,17 +1,16 @@
-//! The machine of a node: its clocks and power state, which outlive its program.
+//! A node's simulated machine: the clocks and power state, which persist when its program exits.
 
 use super::Run;
 use squall::prelude::*;
 use squall_tracer::ipc::{Clock, Connection, Input, Packet, Request, Response, Survival};
 
-/// What `CLOCK_MONOTONIC` reads when the run begins, in nanoseconds. Programs do not expect a
-/// machine that has only just booted.
+/// The value of `CLOCK_MONOTONIC` when the run begins, in nanoseconds. It is large because programs
+/// do not expect an uptime near zero.
 const INITIAL_UPTIME: u64 = 100_000_000_000_000;
-/// The bound on the offset of a machine's clocks, in nanoseconds. Programs seed random numbers from
-/// the wall clock or, like `java.util.Random`, the monotonic clock, so no two nodes should read the
-/// same.
+/// The upper bound of a machine's random clock offset, in nanoseconds. Programs such as Java's seed
+/// random generators from the clock, so no two nodes should read the same time.
 const MAX_CLOCK_OFFSET: u64 = 10_000_000;
-/// How many lost changes the note of a crash lists.
+/// The maximum number of lost writes that the trace note of a power loss lists.
 const MAX_LISTED_LOSSES: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +18,7 @@ enum State {
     NeverBooted,
     /// The program is running or paused, or has exited.
     Booted,
-    /// All processes are gone, but the network stack is running.
+    /// All processes have been killed, but the network stack is still running.
     Killed,
     PoweredOff,
 }
@@ -29,30 +28,35 @@ pub(crate) struct Machine {
     state: State,
     clock: Clock,
     wall_offset: u64,
-    /// Added to the monotonic clock in requests; times outside the tracer exclude it. Only a
-    /// machine that boots in the prelude has one: a node's own clock starts at a random value.
+    /// The offset that is added to the monotonic time in tracer requests only. It is zero unless
+    /// the machine booted before time 0; otherwise the engine's node clock already starts at a
+    /// random value.
     monotonic_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
-    /// The length of the prelude, in nanoseconds. The wall clock is ahead by as much.
+    /// How long the programs ran before time 0, in nanoseconds. This is added to the wall clock.
     prelude: u64,
-    /// What the monotonic clock reads when the node's clock reads 0, modulo 2^64. After a prelude,
-    /// the first reading sets it, so that the clock does not jump.
+    /// The difference between the monotonic clock and the engine's node clock, modulo 2^64. After a
+    /// prelude it is `None` until the first clock reading, which sets it so that the monotonic
+    /// clock does not jump.
     uptime: Option<u64>,
     /// Whether the node has halted itself since the last boot.
     pub(crate) has_halted: bool,
-    /// Whether its program has ever been started.
+    /// Whether the node's program has ever been started.
     has_started: bool,
-    /// The monotonic time at which `init` succeeded on this disk.
+    /// The monotonic time at which the `init` commands succeeded. A disk wipe can clear it.
     initialized_at: Option<u64>,
-    /// The packets and syncs that were under way at the end of the prelude.
+    /// The packet arrivals and sync completions that were pending at time 0. They go into the next
+    /// tracer request.
     deferred: Vec<Input>,
-    /// What happened while the program was paused, other than packets being sent.
+    /// The tracer responses that accumulated while the program was paused, without their packets,
+    /// which were sent immediately.
     backlog: Option<Response>,
     pub(crate) is_disk_full: bool,
 }
 
-/// What a machine did while its program was not running.
+/// The packets and other effects that a machine's kernel produced while its program was paused or
+/// dead.
 #[derive(Default)]
 pub(super) struct KernelActivity {
     pub(super) packets: Vec<Vec<Packet>>,
@@ -102,7 +106,7 @@ impl Machine {
         self.state == State::Booted
     }
 
-    /// Sets the clocks, and returns the monotonic time.
+    /// Updates the machine's clocks from the engine's node clock, and returns the monotonic time.
     pub(crate) fn set_clock(&mut self, now: LocalTime, wall: WallTime) -> u64 {
         let uptime = *self.uptime.get_or_insert(self.run_start.wrapping_sub(now.as_nanos()));
         self.clock.monotonic = uptime.wrapping_add(now.as_nanos());
@@ -110,14 +114,14 @@ impl Machine {
         self.clock.monotonic
     }
 
-    /// Like [`Machine::boot`], before time 0.
+    /// Records a boot before time 0. See [`Machine::boot`].
     pub(super) fn boot_in_prelude(&mut self, random: &mut Stream) {
         self.wall_offset = random.below(MAX_CLOCK_OFFSET);
         self.monotonic_offset = self.wall_offset;
         (self.state, self.run_start) = (State::Booted, u64::MAX);
     }
 
-    /// Like [`Machine::set_clock`], before time 0.
+    /// Updates the machine's clocks before time 0, and returns the monotonic time.
     pub(super) fn set_prelude_clock(&mut self, elapsed: Span, wall_start: u64) -> u64 {
         self.clock.monotonic = INITIAL_UPTIME + elapsed.as_nanos();
         self.clock.wall = wall_start + elapsed.as_nanos();
@@ -131,17 +135,18 @@ impl Machine {
         }
     }
 
-    /// Adds inputs to the next request.
+    /// Queues `inputs` for the next tracer request.
     pub(super) fn defer_inputs(&mut self, inputs: Vec<Input>) {
         self.deferred.extend(inputs);
     }
 
-    /// Reports these connections in the next response, unless they change again.
+    /// Stores a list of open connections for the next tracer response, unless that response has a
+    /// newer list.
     pub(super) fn defer_connections(&mut self, connections: Vec<Connection>) {
         self.backlog.get_or_insert_default().connections = Some(connections);
     }
 
-    /// Records a start of the program, and returns true if there was an earlier one.
+    /// Records a start of the program. Returns true if the program had been started before.
     pub(crate) fn record_start(&mut self) -> bool {
         std::mem::replace(&mut self.has_started, true)
     }
@@ -177,9 +182,9 @@ impl Machine {
         KernelActivity { packets, wake, ..KernelActivity::default() }
     }
 
-    /// Kills the program or cuts the power, as `unsynced` and `seed` decide.
+    /// Simulates a crash as either a SIGKILL or a power loss, depending on `unsynced` and `seed`.
     pub(super) fn crash(&mut self, run: &Run, unsynced: Unsynced, seed: u64) -> KernelActivity {
-        match survival(unsynced, seed) {
+        match choose_survival(unsynced, seed) {
             None => self.kill(run),
             Some(survival) if self.has_power() => {
                 let lost = self.power_off(run, Input::PowerLoss { survival, seed }).lost;
@@ -244,8 +249,9 @@ impl Machine {
     }
 }
 
-/// Returns which unsynced changes survive a crash, or `None` if the crash only kills the program.
-fn survival(unsynced: Unsynced, seed: u64) -> Option<Survival> {
+/// Chooses which unsynced writes survive a power loss. Returns `None` if the crash is a SIGKILL
+/// instead.
+fn choose_survival(unsynced: Unsynced, seed: u64) -> Option<Survival> {
     match unsynced {
         Unsynced::Keep => None,
         Unsynced::Drop => Some(Survival::None),
@@ -278,7 +284,7 @@ mod tests {
 
     #[test]
     fn half_of_random_crashes_are_kills() {
-        let kills = (0..600).filter(|seed| survival(Unsynced::Random, *seed).is_none());
+        let kills = (0..600).filter(|seed| choose_survival(Unsynced::Random, *seed).is_none());
         assert_eq!(kills.count(), 300);
     }
 

@@ -1,4 +1,5 @@
-//! The [`Host`] of real programs. It owns all state of a run, including the tracer.
+//! The [`Host`] implementation for real programs, which owns the tracer and all other state of a
+//! run.
 
 mod machine;
 pub(crate) mod prelude;
@@ -8,7 +9,7 @@ mod run;
 mod settings;
 
 pub(crate) use machine::Machine;
-pub(crate) use progress::{ClusterProgress, DEFAULT_COMMAND_TIMEOUT, Purpose, Status};
+pub(crate) use progress::{ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Status};
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
 
@@ -21,7 +22,7 @@ use squall::prelude::*;
 use squall_tracer::ipc;
 use std::rc::Rc;
 
-/// The message of the panic in [`Protocol::node`], which has no access to a tracer.
+/// The panic message of [`Protocol::node`], which cannot create a node because it has no tracer.
 pub(crate) const NEEDS_SUBJECT: &str = "real programs can only be run through their `subject()`";
 
 pub(crate) struct ProgramHost<P: ProgramProtocol> {
@@ -64,12 +65,13 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
             Input::Disk { ticket, result } => node.on_disk(&mut cx, ticket, result),
             Input::Session { peer, session } => node.on_session(&mut cx, peer, session),
         }
-        // This ends the run. The subject then returns the error instead of the outcome.
+        // A `HostError` stops the run, and `ProgramSubject` then returns the run's error instead of
+        // an outcome.
         self.run.error().map_or(Ok(()), |error| Err(HostError(error.0)))
     }
 
-    /// The processes are killed in the call of [`Host::run_machine`] that follows, or when the
-    /// tracer exits.
+    /// Drops the node's state. Its processes are killed by the following [`Host::run_machine`]
+    /// call, or when the tracer exits.
     fn crash(&mut self, node: NodeId) {
         self.nodes[node.index()] = None;
     }

@@ -1,7 +1,8 @@
-//! `start = "ready"`: runs the nodes before time 0, until they are ready and set up.
+//! The prelude, which implements `start = "ready"`: it runs the nodes before time 0, until all
+//! programs are ready and the setup commands have succeeded.
 //!
-//! The prelude is a small simulation without faults. It creates no events: what a node has printed,
-//! and how it has failed, is reported at its first event.
+//! The prelude is a small simulation without faults. It creates no engine events, so each node's
+//! output and failures are reported at the node's first event.
 
 use super::Run;
 use crate::config::{Client, Config, kind_of};
@@ -15,18 +16,19 @@ use std::collections::BTreeMap;
 
 const PACKET_LATENCY: Span = Span::micros(500);
 const SYNC_LATENCY: Span = Span::millis(1);
-/// What a wall clock without an offset reads at time 0, in nanoseconds: 2025-01-01T00:00:00Z.
+/// The wall time at time 0 before any clock offset, in Unix nanoseconds: 2025-01-01T00:00:00Z.
 const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
 
 struct Prelude<'r> {
     run: &'r Run,
     tracker: Option<&'r dyn HandlerTracker>,
     elapsed: Span,
-    /// What the wall clocks read at first. With the lowest offset, none jumps back at time 0.
+    /// The wall time at the start of the prelude. It uses the plan's lowest clock offset, so that
+    /// no node's clock jumps back at time 0.
     wall_start: u64,
     supervisors: BTreeMap<NodeId, Supervisor>,
     wakes: BTreeMap<NodeId, Span>,
-    /// Packets in flight and syncs in progress, by their time of arrival and node.
+    /// Packets in flight and syncs in progress, keyed by completion time and receiving node.
     pending: BTreeMap<(Span, NodeId), Vec<Input>>,
 }
 
@@ -54,7 +56,7 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn 
     while !prelude.is_over() {
         prelude.advance();
     }
-    prelude.hand_over();
+    prelude.transfer_state_to_run();
 }
 
 impl Prelude<'_> {
@@ -64,13 +66,13 @@ impl Prelude<'_> {
             || self.supervisors.values().any(Supervisor::has_failed)
     }
 
-    /// Handles the next arrival or wake-up.
+    /// Advances to the next packet arrival, sync completion or timer, and runs that node.
     fn advance(&mut self) {
         let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
         let next = self.pending.keys().next().copied().into_iter().chain(wakes).min();
         let is_stalled = self.run.cluster().is_stalled();
         let Some((at, node)) = next.filter(|_| !is_stalled) else {
-            let obstacles = self.run.cluster().describe_obstacles(&self.run.roster);
+            let obstacles = self.run.cluster().describe_unready_nodes(&self.run.roster);
             return self.run.abort(&format!("the programs are never ready together{obstacles}"));
         };
         self.elapsed = at;
@@ -81,7 +83,7 @@ impl Prelude<'_> {
 
     fn step(&mut self, node: NodeId, mut inputs: Vec<Input>) {
         let run = self.run;
-        // Packets for a spare are lost.
+        // Spare nodes have no supervisor yet, so packets sent to them are dropped.
         let Some(supervisor) = self.supervisors.get_mut(&node) else { return };
         let monotonic = run.machine(node).set_prelude_clock(self.elapsed, self.wall_start);
         let now = Now { monotonic, fault_time: Span::ZERO };
@@ -115,7 +117,7 @@ impl Prelude<'_> {
         }
     }
 
-    fn hand_over(self) {
+    fn transfer_state_to_run(self) {
         for node in self.run.roster.nodes() {
             self.run.machine(node).end_prelude(self.elapsed);
         }

@@ -1,26 +1,26 @@
-//! How far the cluster has come: which nodes are ready, and which setup commands, drivers and final
-//! checks have run. It outlives reboots, and decides which command is due on which node.
+//! Tracks which nodes are ready, and which setup commands, drivers and final checks have run. This
+//! state survives node reboots, and decides which command each node starts next.
 
-use crate::config::{Config, Driver, FinalCheck, Setup, founders_of, select_nodes};
+use crate::config::{Config, Driver, FinalCheck, Setup, initial_nodes_of, select_nodes};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
 
-/// How long a command may take if it has no `within`.
+/// The timeout of a command that does not set `within`.
 pub(crate) const DEFAULT_COMMAND_TIMEOUT: Span = Span::secs(60);
-/// A node that has been down for this long in the calm will not come back.
-const GONE_AFTER: Span = Span::secs(2);
+/// After the faults have ended, a node that stays down for this long is assumed not to return.
+const PERMANENTLY_DOWN_AFTER: Span = Span::secs(2);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
-    /// A spare that has not joined.
+    /// The node is a spare that has not joined the cluster.
     Absent,
     Down,
     Starting,
     Ready,
 }
 
-struct Member {
+struct NodeProgress {
     status: Status,
     since: Span,
     has_been_ready: bool,
@@ -28,25 +28,25 @@ struct Member {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum CommandPurpose {
     Setup,
     Driver,
     FinalCheck,
 }
 
-impl Purpose {
+impl CommandPurpose {
     /// Returns the name of the property that a failed driver or final check violates.
     pub(crate) fn property(self) -> &'static str {
-        if self == Purpose::Driver { "drivers" } else { "final-checks" }
+        if self == CommandPurpose::Driver { "drivers" } else { "final-checks" }
     }
 }
 
-/// A command on one node.
-pub(crate) struct Assignment {
-    pub(crate) purpose: Purpose,
-    /// The prefix of its log lines.
+/// A setup command, driver or final check that is assigned to one node.
+pub(crate) struct AssignedCommand {
+    pub(crate) purpose: CommandPurpose,
+    /// The name that prefixes the command's log lines.
     pub(crate) name: String,
-    /// Its subject in sentences, such as ``the driver `orders` ``.
+    /// How messages refer to the command, such as ``the driver `orders` ``.
     pub(crate) title: String,
     pub(crate) words: Vec<String>,
     node: NodeId,
@@ -54,13 +54,19 @@ pub(crate) struct Assignment {
     within: Option<Span>,
     is_running: bool,
     has_started: bool,
-    /// When it last exited by itself.
+    /// When the command last exited, not counting kills by a fault.
     exited_at: Option<Span>,
 }
 
-impl Assignment {
-    fn new(purpose: Purpose, name: &str, title: String, node: NodeId, words: &[String]) -> Self {
-        Assignment {
+impl AssignedCommand {
+    fn new(
+        purpose: CommandPurpose,
+        name: &str,
+        title: String,
+        node: NodeId,
+        words: &[String],
+    ) -> Self {
+        AssignedCommand {
             purpose,
             name: name.to_string(),
             title,
@@ -75,25 +81,27 @@ impl Assignment {
     }
 }
 
-/// All times count from the first boot, so they include the prelude.
+/// The readiness of all nodes and the state of their commands. All times count from the first boot,
+/// so they include the prelude before time 0.
 pub(crate) struct ClusterProgress {
     now: Span,
-    /// Time 0 of the run, or `None` during the prelude.
+    /// The time at which the run itself began, or `None` during the prelude.
     origin: Option<Span>,
     duration: Span,
     storm: Span,
-    members: Vec<Member>,
+    members: Vec<NodeProgress>,
     /// The setup commands, the drivers and the final checks, in this order.
-    assignments: Vec<Assignment>,
+    assignments: Vec<AssignedCommand>,
     is_set_up: bool,
     last_progress: Span,
-    /// No start of a program takes longer than this.
+    /// How long the cluster may go without progress before it counts as stalled. This exceeds every
+    /// readiness timeout.
     stall_timeout: Span,
 }
 
 impl ClusterProgress {
     pub(crate) fn new(plan: &Plan, config: &Config, roster: &Roster) -> ClusterProgress {
-        let member = |node| Member {
+        let member = |node| NodeProgress {
             status: if roster.is_spare(node) { Status::Absent } else { Status::Down },
             since: Span::ZERO,
             has_been_ready: false,
@@ -107,10 +115,10 @@ impl ClusterProgress {
             duration: plan.scenario.duration,
             storm: plan.scenario.duration.saturating_sub(plan.scenario.calm),
             members: roster.nodes().map(member).collect(),
-            assignments: assign(config, roster),
+            assignments: assign_commands(config, roster),
             is_set_up: false,
             last_progress: Span::ZERO,
-            stall_timeout: longest_start + DEFAULT_COMMAND_TIMEOUT + GONE_AFTER,
+            stall_timeout: longest_start + DEFAULT_COMMAND_TIMEOUT + PERMANENTLY_DOWN_AFTER,
         }
     }
 
@@ -118,13 +126,13 @@ impl ClusterProgress {
         self.now = elapsed;
     }
 
-    /// Makes the present time 0 of the run.
+    /// Ends the prelude, and records the current time as time 0 of the run.
     pub(crate) fn begin_run(&mut self) {
         self.origin = Some(self.now);
     }
 
-    /// Advances to the time of the current event.
-    pub(crate) fn follow_run(&mut self) {
+    /// Sets `now` to the time of the engine's current event.
+    pub(crate) fn sync_time_with_engine(&mut self) {
         if let Some((origin, current)) = self.origin.zip(squall::current()) {
             self.now = origin + Span::nanos(current.time.as_nanos());
         }
@@ -140,12 +148,12 @@ impl ClusterProgress {
         if status == Status::Ready && !std::mem::replace(&mut member.has_been_ready, true) {
             self.record_progress();
         }
-        self.update_set_up();
+        self.update_is_set_up();
     }
 
     /// Records that all processes of a node have been killed.
     pub(super) fn record_crash(&mut self, node: NodeId) {
-        self.follow_run();
+        self.sync_time_with_engine();
         let own = self.assignments.iter_mut().filter(|it| it.node == node);
         own.for_each(|assignment| assignment.is_running = false);
         if matches!(self.members[node.index()].status, Status::Starting | Status::Ready) {
@@ -153,11 +161,12 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if a node may start its program. Only its first start waits for `after`.
-    pub(crate) fn admit(&mut self, node: NodeId, after: &[String], roster: &Roster) -> bool {
-        let mut dependencies = after.iter().flat_map(|kind| founders_of(kind, roster));
+    /// Returns true if `node` may start its program. The first start waits for the nodes of the
+    /// kinds in `after`; restarts do not.
+    pub(crate) fn admit_start(&mut self, node: NodeId, after: &[String], roster: &Roster) -> bool {
+        let mut dependencies = after.iter().flat_map(|kind| initial_nodes_of(kind, roster));
         let is_admitted = self.members[node.index()].has_started
-            || dependencies.all(|other| self.is_settled(&self.members[other.index()]));
+            || dependencies.all(|other| self.is_ready_or_absent(&self.members[other.index()]));
         self.members[node.index()].has_started = is_admitted;
         is_admitted
     }
@@ -171,30 +180,34 @@ impl ClusterProgress {
         self.is_set_up
     }
 
-    /// Returns true if nothing has happened for so long that what is left will never happen.
+    /// Returns true if no command is running and the cluster has made no progress for
+    /// `stall_timeout`. Time before the run's planned end does not count.
     pub(crate) fn is_stalled(&self) -> bool {
         let end = self.origin.map_or(Span::ZERO, |origin| origin + self.duration);
         self.now > self.last_progress.max(end) + self.stall_timeout
             && !self.assignments.iter().any(|assignment| assignment.is_running)
     }
 
-    /// Returns true if the run must go on for a command that has not finished.
-    pub(crate) fn has_work(&self) -> bool {
+    /// Returns true if a command is unfinished and the cluster is not stalled, so the run must
+    /// continue.
+    pub(crate) fn has_unfinished_commands(&self) -> bool {
         self.assignments.iter().any(|it| !self.has_finished(it)) && !self.is_stalled()
     }
 
-    /// Returns true if a command of `node` only waits for other nodes.
+    /// Returns true if `node` has a command that will start as soon as other nodes have made
+    /// progress.
     pub(crate) fn is_waiting(&self, node: NodeId) -> bool {
         let mut own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
         own.any(|assignment| match assignment.purpose {
-            Purpose::Setup => assignment.exited_at.is_none(),
-            Purpose::Driver => !assignment.has_started,
-            Purpose::FinalCheck => assignment.exited_at.is_none() && self.is_calm(),
+            CommandPurpose::Setup => assignment.exited_at.is_none(),
+            CommandPurpose::Driver => !assignment.has_started,
+            CommandPurpose::FinalCheck => assignment.exited_at.is_none() && self.is_calm(),
         })
     }
 
-    /// Returns how long it is until the calm begins or a driver of `node` is repeated.
-    pub(crate) fn time_until_next(&self, node: NodeId) -> Option<Span> {
+    /// Returns the time until a command of `node` can next become due, because a driver repeats or
+    /// the faults end.
+    pub(crate) fn time_until_next_command(&self, node: NodeId) -> Option<Span> {
         let calm = self.origin? + self.storm;
         let own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
         let times = own.map(|it| it.exited_at.zip(it.every).map_or(calm, |(at, every)| at + every));
@@ -203,23 +216,24 @@ impl ClusterProgress {
 
     /// Marks the next command that is due on `node` as running. Returns its index and its timeout.
     pub(crate) fn start_next(&mut self, node: NodeId) -> Option<(usize, Span)> {
-        self.update_set_up();
+        self.update_is_set_up();
         let index = (0..self.assignments.len())
             .find(|index| self.assignments[*index].node == node && self.is_due(*index))?;
         let remaining =
             self.origin.map_or(Span::ZERO, |it| (it + self.duration).saturating_sub(self.now));
         let assignment = &mut self.assignments[index];
         (assignment.is_running, assignment.has_started) = (true, true);
-        let slack = if assignment.purpose == Purpose::Driver { remaining } else { Span::ZERO };
+        let slack =
+            if assignment.purpose == CommandPurpose::Driver { remaining } else { Span::ZERO };
         Some((index, assignment.within.unwrap_or(DEFAULT_COMMAND_TIMEOUT + slack)))
     }
 
-    pub(crate) fn assignment(&self, index: usize) -> &Assignment {
+    pub(crate) fn assignment(&self, index: usize) -> &AssignedCommand {
         &self.assignments[index]
     }
 
-    /// Returns the words of all commands that run on `node`.
-    pub(crate) fn words_on(&self, node: NodeId) -> impl Iterator<Item = &String> {
+    /// Returns the executables and arguments of all commands that are assigned to `node`.
+    pub(crate) fn command_words_on(&self, node: NodeId) -> impl Iterator<Item = &String> {
         self.assignments.iter().filter(move |it| it.node == node).flat_map(|it| &it.words)
     }
 
@@ -227,24 +241,25 @@ impl ClusterProgress {
         let assignment = &mut self.assignments[index];
         (assignment.is_running, assignment.exited_at) = (false, Some(self.now));
         self.record_progress();
-        self.update_set_up();
+        self.update_is_set_up();
     }
 
-    /// Describes the first command without which the run has no verdict.
+    /// Describes the first required command that did not finish, if any. Such a run has no verdict.
     pub(crate) fn describe_unfinished(&self, roster: &Roster) -> Option<String> {
-        let is_missing = |it: &&Assignment| match it.purpose {
-            Purpose::Driver => it.is_running || !self.has_started_anywhere(it),
-            Purpose::Setup | Purpose::FinalCheck => it.exited_at.is_none(),
+        let is_missing = |it: &&AssignedCommand| match it.purpose {
+            CommandPurpose::Driver => it.is_running || !self.has_started_anywhere(it),
+            CommandPurpose::Setup | CommandPurpose::FinalCheck => it.exited_at.is_none(),
         };
         let missing = self.assignments.iter().find(is_missing)?;
         let verb = if missing.has_started { "did not finish" } else { "never ran" };
         let message = format!("{} {verb} on {}", missing.title, roster.name(missing.node));
-        Some(message + &self.describe_obstacles(roster))
+        Some(message + &self.describe_unready_nodes(roster))
     }
 
-    /// Returns a suffix such as `; db1 is down; web1 is not ready`.
-    pub(crate) fn describe_obstacles(&self, roster: &Roster) -> String {
-        let describe = |(node, member): (NodeId, &Member)| match member.status {
+    /// Lists the nodes that are down or not ready, as a message suffix such as
+    /// `; db1 is down; web1 is not ready`.
+    pub(crate) fn describe_unready_nodes(&self, roster: &Roster) -> String {
+        let describe = |(node, member): (NodeId, &NodeProgress)| match member.status {
             Status::Down => Some(format!("; {} is down", roster.name(node))),
             Status::Starting => Some(format!("; {} is not ready", roster.name(node))),
             Status::Absent | Status::Ready => None,
@@ -252,16 +267,16 @@ impl ClusterProgress {
         roster.nodes().zip(&self.members).filter_map(describe).collect()
     }
 
-    /// Describes the drivers that never ran to their end on a node.
+    /// Returns a warning for each driver that a fault kept from ever finishing on its node.
     pub(crate) fn describe_interrupted(&self, roster: &Roster) -> Vec<String> {
-        let describe = |it: &Assignment| {
+        let describe = |it: &AssignedCommand| {
             format!("a fault kept {} from finishing on {}", it.title, roster.name(it.node))
         };
-        let drivers = self.assignments.iter().filter(|it| it.purpose == Purpose::Driver);
+        let drivers = self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Driver);
         drivers.filter(|it| it.exited_at.is_none()).map(describe).collect()
     }
 
-    fn has_started_anywhere(&self, driver: &Assignment) -> bool {
+    fn has_started_anywhere(&self, driver: &AssignedCommand) -> bool {
         self.assignments.iter().any(|other| other.title == driver.title && other.has_started)
     }
 
@@ -269,30 +284,32 @@ impl ClusterProgress {
         self.origin.is_some_and(|origin| self.now >= origin + self.storm)
     }
 
-    fn is_gone(&self, member: &Member) -> bool {
-        let is_overdue = |origin| self.now >= member.since.max(origin + self.storm) + GONE_AFTER;
+    fn is_permanently_down(&self, member: &NodeProgress) -> bool {
+        let is_overdue =
+            |origin| self.now >= member.since.max(origin + self.storm) + PERMANENTLY_DOWN_AFTER;
         member.status == Status::Down && self.origin.is_some_and(is_overdue)
     }
 
-    /// Returns true if there is no reason to wait for a node.
-    fn is_settled(&self, member: &Member) -> bool {
-        matches!(member.status, Status::Absent | Status::Ready) || self.is_gone(member)
+    /// Returns true if commands need not wait for a node: it is ready, an unused spare, or
+    /// permanently down.
+    fn is_ready_or_absent(&self, member: &NodeProgress) -> bool {
+        matches!(member.status, Status::Absent | Status::Ready) || self.is_permanently_down(member)
     }
 
-    fn update_set_up(&mut self) {
-        let mut setup = self.assignments.iter().filter(|it| it.purpose == Purpose::Setup);
+    fn update_is_set_up(&mut self) {
+        let mut setup = self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Setup);
         self.is_set_up = self.is_set_up
             || setup.all(|it| it.exited_at.is_some())
-                && self.members.iter().all(|it| it.has_been_ready || self.is_settled(it));
+                && self.members.iter().all(|it| it.has_been_ready || self.is_ready_or_absent(it));
     }
 
-    fn has_finished(&self, assignment: &Assignment) -> bool {
-        if assignment.purpose != Purpose::Driver {
+    fn has_finished(&self, assignment: &AssignedCommand) -> bool {
+        if assignment.purpose != CommandPurpose::Driver {
             return assignment.exited_at.is_some();
         }
         let member = &self.members[assignment.node.index()];
         let is_over = assignment.has_started && (assignment.every.is_none() || self.is_calm());
-        !assignment.is_running && (is_over || self.is_gone(member))
+        !assignment.is_running && (is_over || self.is_permanently_down(member))
     }
 
     fn is_due(&self, index: usize) -> bool {
@@ -302,41 +319,41 @@ impl ClusterProgress {
         }
         let is_next = || {
             self.assignments[..index].iter().all(|earlier| self.has_finished(earlier))
-                && self.members.iter().all(|member| self.is_settled(member))
+                && self.members.iter().all(|member| self.is_ready_or_absent(member))
         };
         match assignment.purpose {
-            Purpose::Setup => is_next(),
-            Purpose::Driver => {
+            CommandPurpose::Setup => is_next(),
+            CommandPurpose::Driver => {
                 let next = assignment.exited_at.zip(assignment.every).map(|(at, every)| at + every);
                 self.is_set_up && !self.is_in_prelude() && next.is_none_or(|at| at <= self.now)
             }
-            Purpose::FinalCheck => self.is_calm() && is_next(),
+            CommandPurpose::FinalCheck => self.is_calm() && is_next(),
         }
     }
 }
 
-fn assign(config: &Config, roster: &Roster) -> Vec<Assignment> {
+fn assign_commands(config: &Config, roster: &Roster) -> Vec<AssignedCommand> {
     let mut assignments = Vec::new();
     for (index, Setup { on, command, within }) in config.setup.iter().enumerate() {
         for node in select_nodes(on, roster).into_iter().take(1) {
             let title = format!("setup command {}", index + 1);
-            let new = Assignment::new(Purpose::Setup, "setup", title, node, command);
-            assignments.push(Assignment { within: within.map(Span::from), ..new });
+            let new = AssignedCommand::new(CommandPurpose::Setup, "setup", title, node, command);
+            assignments.push(AssignedCommand { within: within.map(Span::from), ..new });
         }
     }
     for Driver { name, on, command, every, within } in &config.drivers {
         for node in select_nodes(on, roster) {
             let title = format!("the driver `{name}`");
-            let new = Assignment::new(Purpose::Driver, name, title, node, command);
+            let new = AssignedCommand::new(CommandPurpose::Driver, name, title, node, command);
             let (every, within) = (every.map(Span::from), within.map(Span::from));
-            assignments.push(Assignment { every, within, ..new });
+            assignments.push(AssignedCommand { every, within, ..new });
         }
     }
     for FinalCheck { name, on, command, within } in &config.final_checks {
         for node in select_nodes(on, roster).into_iter().take(1) {
             let title = format!("the final check `{name}`");
-            let new = Assignment::new(Purpose::FinalCheck, name, title, node, command);
-            assignments.push(Assignment { within: within.map(Span::from), ..new });
+            let new = AssignedCommand::new(CommandPurpose::FinalCheck, name, title, node, command);
+            assignments.push(AssignedCommand { within: within.map(Span::from), ..new });
         }
     }
     assignments

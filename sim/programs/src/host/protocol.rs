@@ -1,4 +1,4 @@
-//! What a protocol of real programs provides in addition to [`Protocol`].
+//! The [`ProgramProtocol`] trait, which extends [`Protocol`] for nodes that are real programs.
 
 use super::Run;
 use crate::config::Config;
@@ -17,18 +17,19 @@ pub(crate) type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
 /// A protocol whose nodes are real programs.
 pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
-    /// The protocol's own state of a run, which its nodes and monitors share.
+    /// The protocol-specific state that the nodes and monitors of a run share.
     type Shared: 'static;
 
     const STDOUT: StdoutUse;
 
-    /// The subject that takes over the scenarios and plans that set `config.workload`.
+    /// The subject that handles scenarios and plans with `config.workload`, in place of this
+    /// protocol.
     const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = None;
 
-    /// Returns the configuration in the form that the `programs` protocol has.
+    /// Converts this protocol's configuration to that of the `programs` protocol.
     fn programs(config: &Self::Config) -> Config;
 
-    /// Returns the JSON pointer to the command of a kind of node within the configuration.
+    /// Returns the JSON pointer, within the configuration, to the command that nodes of `kind` run.
     fn command_pointer(kind: &str) -> String;
 
     /// Returns the documentation of the tables within `[config]`.
@@ -36,12 +37,12 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
 
     fn validate(scenario: &Scenario, config: &Self::Config) -> Result<(), InvalidSetting>;
 
-    /// Fills in the settings that the document leaves open.
+    /// Fills in defaults for the settings that the scenario file omits.
     fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Self::Config);
 
     fn shared_state(plan: &Plan, config: &Self::Config) -> Self::Shared;
 
-    /// Replaces [`Protocol::node`].
+    /// Creates a node. `ProgramHost` calls this instead of [`Protocol::node`].
     fn create_node(
         config: &Self::Config,
         boot: &Boot,
@@ -51,23 +52,27 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
 
     fn process(node: &mut Self::Node) -> &mut Process;
 
-    /// Replaces [`Protocol::properties`], and adds to the `properties` that all programs have.
+    /// Adds this protocol's properties to those that all programs have. `ProgramHost` calls this
+    /// instead of [`Protocol::properties`].
     fn monitors(properties: Properties<Self>, shared: Rc<Self::Shared>) -> Properties<Self>;
 
-    /// Replaces [`Protocol::network`].
+    /// Returns the protocol's network model. `ProgramHost` calls this instead of
+    /// [`Protocol::network`].
     fn network_model(shared: &Self::Shared) -> Option<Box<dyn NetworkModel<MessageOf<Self>>>>;
 
-    /// Replaces [`Node::is_datagram`].
+    /// Returns true if `message` is sent outside the engine's sessions. `ProgramHost` calls this
+    /// instead of [`Node::is_datagram`].
     fn bypasses_sessions(_: &Self::Shared, message: &MessageOf<Self>) -> bool {
         Self::Node::is_datagram(message)
     }
 
-    /// Replaces [`Protocol::adapt_operation`].
+    /// Finalizes a generated operation. `ProgramHost` calls this instead of
+    /// [`Protocol::adapt_operation`].
     fn complete_operation(_: &Self::Shared, operation: OperationOf<Self>) -> OperationOf<Self> {
         operation
     }
 
-    /// Returns the last error that a client received, and forgets it.
+    /// Returns and clears the last error that a client received.
     fn take_last_error(_: &Self::Shared) -> Option<String> {
         None
     }
@@ -77,7 +82,8 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
         None
     }
 
-    /// Returns the packets in a message, which are none unless it is from [`Self::wrap_packets`].
+    /// Returns the packets in a message from [`Self::wrap_packets`], and an empty slice for any
+    /// other message.
     fn packets(_: &MessageOf<Self>) -> &[Packet] {
         &[]
     }

@@ -29,33 +29,35 @@ pub(crate) struct Run {
     pub(crate) duration: Span,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
-    /// What distinguishes the latest violation of `runs` from others with its reason code.
+    /// The cause of the latest violation of `runs`. Sweeps use it to tell apart crashes with the
+    /// same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
-    /// The first command that has violated each of `drivers` and `final-checks`.
+    /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
     pub(crate) failed_commands: RefCell<BTreeMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
-    /// The supervisors from the prelude, until the first events of their nodes.
+    /// The supervisors that the prelude created. Each node takes its own at its first event.
     pub(crate) supervisors: RefCell<BTreeMap<NodeId, Supervisor>>,
     cluster: RefCell<ClusterProgress>,
     last_job: Cell<u32>,
-    /// The name and seed of the plan, for errors.
+    /// The plan's name and seed, which prefix error messages.
     label: String,
     machines: Vec<RefCell<Machine>>,
     transcript: Option<RefCell<Transcript>>,
     warnings: RefCell<BTreeSet<(NodeId, Warning)>>,
     /// The first error, which ends the run without a verdict.
     error: OnceCell<PlanError>,
-    progress: Arc<Progress>,
+    hang_info: Arc<HangInfo>,
     handle: TracerHandle,
     tracer: RefCell<Tracer>,
-    /// Declared after the tracer, so that it stays registered until the tracer has exited.
+    /// Terminates the tracer if the watchdog ends the process. This field is declared after
+    /// `tracer`, so that it is dropped only after the tracer has exited.
     _cleanup: Option<cleanup::Guard>,
 }
 
-/// What the watchdog's thread needs to describe a hang.
-struct Progress {
+/// The state that the watchdog thread reads to describe a hang.
+struct HangInfo {
     /// The index of the node that received the latest request.
     node: AtomicUsize,
     /// The last line in each node's log.
@@ -112,7 +114,7 @@ impl Run {
             transcript: transcript.map(RefCell::new),
             warnings: RefCell::default(),
             error: OnceCell::new(),
-            progress: Arc::new(Progress { node: AtomicUsize::new(0), last_lines }),
+            hang_info: Arc::new(HangInfo { node: AtomicUsize::new(0), last_lines }),
             handle,
             tracer: RefCell::new(tracer),
             _cleanup: cleanup,
@@ -128,19 +130,20 @@ impl Run {
         self.cluster.borrow_mut()
     }
 
-    /// Returns an id that no other job of the run has. It is never 0.
+    /// Returns a nonzero job id that is unique within the run.
     pub(crate) fn next_job_id(&self) -> JobId {
         self.last_job.set(self.last_job.get() + 1);
         JobId(self.last_job.get())
     }
 
-    /// Sends a request to the tracer. After an error, all responses are empty.
+    /// Sends a request to the tracer. Once the run has recorded an error, this returns an empty
+    /// response.
     pub(super) fn request(&self, request: &Request) -> Response {
         if self.error.get().is_some() {
             return Response::default();
         }
         let node = NodeId::node(request.node);
-        self.progress.node.store(node.index(), Ordering::Relaxed);
+        self.hang_info.node.store(node.index(), Ordering::Relaxed);
         let result = self.tracer.borrow_mut().request(request);
         let mut response = result.unwrap_or_else(|error| {
             self.record_tracer_error(node, &error);
@@ -159,7 +162,7 @@ impl Run {
         response
     }
 
-    /// Returns the node that packets are for. Packets for any other address are dropped.
+    /// Returns the node that `packets` are addressed to, or `None` if no node has that address.
     pub(crate) fn destination(&self, packets: &[Packet]) -> Option<NodeId> {
         let address = *packets.first()?.destination().ip();
         participant_at(address, &self.roster).filter(|id| !id.is_client())
@@ -220,7 +223,8 @@ impl Run {
         self.warnings.borrow().iter().filter_map(convert).collect()
     }
 
-    /// Turns a pass into an error if a setup command, a driver or a final check could not run.
+    /// Records an error if a setup command, driver or final check did not finish, so that the run
+    /// cannot pass.
     pub(crate) fn check_commands_finished(&self) {
         if let Some(problem) = self.cluster().describe_unfinished(&self.roster) {
             self.abort(&format!("the run has no verdict: {problem}"));
@@ -235,19 +239,19 @@ impl Run {
         self.cluster().describe_interrupted(&self.roster).into_iter().map(convert).collect()
     }
 
-    /// Remembers a node's last line for the diagnosis of a hang.
-    pub(crate) fn set_last_line(&self, node: NodeId, line: &str) {
-        let mut lines = self.progress.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Stores a node's last log line, which is quoted if the run hangs.
+    pub(crate) fn set_last_log_line(&self, node: NodeId, line: &str) {
+        let mut lines = self.hang_info.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
         line.clone_into(&mut lines[node.index()]);
     }
 
     /// Returns a function that describes, from any thread, what the running node is doing.
     pub(crate) fn diagnosis(&self) -> Box<dyn Fn() -> String + Send> {
-        let (tracer, progress) = (self.handle.clone(), self.progress.clone());
+        let (tracer, hang_info) = (self.handle.clone(), self.hang_info.clone());
         let names = self.roster.node_names();
         Box::new(move || {
-            let (state, node) = (tracer.diagnose(), progress.node.load(Ordering::Relaxed));
-            let lines = progress.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
+            let (state, node) = (tracer.diagnose(), hang_info.node.load(Ordering::Relaxed));
+            let lines = hang_info.last_lines.lock().unwrap_or_else(PoisonError::into_inner);
             if lines[node].is_empty() {
                 return state;
             }

@@ -9,7 +9,7 @@ use squall::engine::units::NonZeroSpan;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The kind of all nodes.
+/// The kind name that all Maelstrom nodes have.
 pub(super) const KIND: &str = "node";
 /// The upper bound of `max_txn_length` and `max_writes_per_key`.
 const MAX_TXN_SETTING: u32 = 1000;
@@ -18,36 +18,38 @@ const MAX_TXN_SETTING: u32 = 1000;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Config {
-    /// What clients do, and how their history is checked.
+    /// The workload, which selects the client operations and the checker.
     pub workload: Workload,
-    /// The program that every node runs, and its arguments, as typed in a shell; no shell is
-    /// involved.
+    /// The program that every node runs, and its arguments; no shell is involved.
     pub command: Vec<String>,
     /// Environment variables, in addition to `PATH`, `HOME` and `LANG`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[serde(deserialize_with = "config::environment::deserialize")]
     #[schemars(with = "BTreeMap<String, config::environment::EnvironmentValue>")]
     pub environment: BTreeMap<String, String>,
-    /// Files for the node's own directory, in which the program starts.
+    /// Files to create in the node's working directory, as a map from path to contents.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
-    /// Roles that are read from its standard error, so that faults can select nodes by role.
+    /// Roles that are detected in the program's standard error, so that faults can select nodes by
+    /// role.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, Role>,
-    /// Which nodes are neighbours, for `broadcast`.
+    /// The topology that nodes receive in the `broadcast` workload.
     pub topology: Topology,
-    /// The isolation of transactions: a level of `squall check`. Default: `strict-serializable`.
+    /// The isolation level that transactions must satisfy, named as in `squall check`. Default:
+    /// `strict-serializable`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub consistency_model: Option<String>,
     /// The largest number of operations in a transaction.
     pub max_txn_length: u32,
     /// How many times transactions write a key before they switch to another one.
     pub max_writes_per_key: u32,
-    /// How long nodes have to converge after all faults have ended. Later reads must be correct.
+    /// How long nodes may take to converge after the faults have ended. Reads after that must be
+    /// correct.
     pub recovery: Span,
-    /// Which thread runs next if several are runnable.
+    /// The scheduling policy: which thread runs next if several are runnable.
     pub threads: Threads,
-    /// Which changes a sync makes durable.
+    /// The filesystem model, which decides what a sync makes durable.
     #[serde(skip_serializing_if = "is_default")]
     pub filesystem: Filesystem,
     /// The age at which unsynced changes are written back and become durable, or `false` for
@@ -80,13 +82,13 @@ impl Default for Config {
     }
 }
 
-/// Which nodes are neighbours.
+/// The neighbour graph that nodes receive in the `broadcast` workload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum Topology {
     /// Each node is connected to the one before and the one after it.
     Line,
-    /// Rows and columns: up to four neighbours.
+    /// A square grid, in which each node has up to four neighbours.
     #[default]
     Grid,
     /// The same as `tree2`.
@@ -102,7 +104,8 @@ pub enum Topology {
 }
 
 impl Topology {
-    /// Returns true if two of `count` nodes are neighbours.
+    /// Returns true if the nodes at indices `one` and `other` are neighbours in a cluster of
+    /// `count` nodes.
     pub(super) fn are_neighbours(self, one: usize, other: usize, count: usize) -> bool {
         let (low, high) = (one.min(other), one.max(other));
         if low == high {

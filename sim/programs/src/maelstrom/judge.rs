@@ -2,7 +2,7 @@
 
 use super::Maelstrom;
 use super::operation::{Answer, Operation};
-use super::shared::RunFacts;
+use super::shared::RunInfo;
 use super::workload::Workload;
 use squall::check_histories::txn::{Assumptions, Level, LevelVerdict, check_level, from_history};
 use squall::check_histories::{
@@ -14,8 +14,8 @@ use squall::engine::monitor::{HistoryVerdict, RunHistory};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A history in the types of a workload's model. Every operation converts, so indices are
-/// preserved.
+/// A history of the model `M`. Conversion keeps every operation of the workload, so indices match
+/// those of the run's history.
 type HistoryFor<M> = History<<M as Model>::Operation, <M as Model>::Answer>;
 
 const MAX_ANSWER_CHARS: usize = 40;
@@ -23,7 +23,7 @@ const MAX_ANSWER_CHARS: usize = 40;
 /// Runs the workload's checker.
 pub(super) fn check(
     run_history: &RunHistory<'_, Maelstrom>,
-    facts: &RunFacts,
+    facts: &RunInfo,
     gauge: &mut Gauge,
 ) -> HistoryVerdict {
     let config = run_history.config;
@@ -94,8 +94,9 @@ fn convert_history<M: Model>(
     History { operations: run_history.history.operations.iter().filter_map(translate).collect() }
 }
 
-/// After an operation with an unknown outcome, the consumer is reset as if it had crashed, because
-/// the lost response may have advanced its position.
+/// Converts the history for the Kafka checker. After an operation with an unknown outcome, the
+/// consumer is reset as if it had crashed, because the lost response may have advanced its
+/// position.
 fn kafka_history(run_history: &RunHistory<'_, Maelstrom>) -> HistoryFor<Kafka> {
     let mut history = convert_history::<Kafka>(
         run_history,
@@ -156,8 +157,8 @@ fn from_verdict(run_history: &RunHistory<'_, Maelstrom>, verdict: Verdict) -> Hi
     }
 }
 
-/// Truncates the results in a checker's message, where operations appear as ``c1's `Poll` = answer
-/// (#7)``.
+/// Truncates the operation results in a checker's message, which have the form
+/// ``c1's `Poll` = RESULT (#7)``.
 fn truncate_answers(message: &str) -> String {
     let mut parts = message.split("` = ");
     let mut text = parts.next().unwrap_or_default().to_string();
@@ -191,7 +192,7 @@ fn check_isolation<M: Model>(
 }
 
 /// The successful operations, each with its index and result.
-fn answers<'p>(
+fn successful_operations<'p>(
     run_history: &'p RunHistory<'_, Maelstrom>,
 ) -> impl Iterator<Item = (usize, &'p Entry<Operation, Answer>, &'p Answer)> {
     let entries = run_history.history.operations.iter().enumerate();
@@ -199,7 +200,7 @@ fn answers<'p>(
 }
 
 fn check_echo(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
-    for (index, entry, answer) in answers(run_history) {
+    for (index, entry, answer) in successful_operations(run_history) {
         let (Operation::Echo(number), Answer::Said(echoed)) = (&entry.operation, answer) else {
             continue;
         };
@@ -215,7 +216,7 @@ fn check_echo(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
 fn check_unique_ids(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
     let mut ids: BTreeMap<&str, (usize, Process)> = BTreeMap::new();
     let mut duplicate = None;
-    for (index, entry, answer) in answers(run_history) {
+    for (index, entry, answer) in successful_operations(run_history) {
         let Answer::Said(id) = answer else { continue };
         if let Some(first) = ids.insert(id, (index, entry.process)) {
             duplicate.get_or_insert((id, first, (index, entry.process)));
@@ -233,7 +234,7 @@ fn check_unique_ids(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
 /// Checks that no element is lost, and records the statistics of Jepsen's `set-full` checker.
 fn check_set(
     run_history: &RunHistory<'_, Maelstrom>,
-    facts: &RunFacts,
+    facts: &RunInfo,
     gauge: &mut Gauge,
 ) -> HistoryVerdict {
     let history = convert_history::<GrowingSet>(
@@ -262,19 +263,19 @@ fn check_set(
         gauge.count(measure, survival.with_outcome(outcome).count() as u64);
     }
     gauge.count("stale-count", survival.stale().count() as u64);
-    // With times in place of event ids, the same analysis yields latencies.
-    let timed = check_survival::<GrowingSet>(&with_times(history.clone(), run_history.times));
+    // Running the same analysis on timestamps instead of event ids yields the latencies.
+    let timed = check_survival::<GrowingSet>(&with_timestamps(history.clone(), run_history.times));
     for element in timed.iter().flat_map(|timed| timed.with_outcome(ElementOutcome::Stable)) {
         gauge.sample("stable-latencies", element.latency.unwrap_or(0));
     }
     check_final_reads(run_history, facts, &history)
 }
 
-/// Every element known to be present before the faults ended must be in every read after the
-/// recovery period.
+/// Checks that each read after the recovery period contains every element that was known to be
+/// present before the faults ended.
 fn check_final_reads(
     run_history: &RunHistory<'_, Maelstrom>,
-    facts: &RunFacts,
+    facts: &RunInfo,
     history: &HistoryFor<GrowingSet>,
 ) -> HistoryVerdict {
     let settled = facts.calm + run_history.config.recovery;
@@ -332,7 +333,10 @@ fn check_final_reads(
     }
 }
 
-fn with_times(mut history: HistoryFor<GrowingSet>, times: &[[Time; 2]]) -> HistoryFor<GrowingSet> {
+fn with_timestamps(
+    mut history: HistoryFor<GrowingSet>,
+    times: &[[Time; 2]],
+) -> HistoryFor<GrowingSet> {
     for (entry, [invoked, ended]) in history.operations.iter_mut().zip(times) {
         entry.invoked = invoked.as_nanos();
         if let Completion::Ok { at, .. } = &mut entry.completion {
@@ -342,9 +346,9 @@ fn with_times(mut history: HistoryFor<GrowingSet>, times: &[[Time; 2]]) -> Histo
     history
 }
 
-/// Every final read must equal the sum of the acknowledged deltas plus some subset of the
-/// indeterminate ones.
-fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunFacts) -> HistoryVerdict {
+/// Checks that every final read of the counter equals the sum of the acknowledged deltas plus some
+/// subset of the indeterminate ones.
+fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunInfo) -> HistoryVerdict {
     let settled = facts.calm + run_history.config.recovery;
     let (mut sum, mut indeterminate) = (0, Vec::new());
     for (entry, [_, ended]) in run_history.history.operations.iter().zip(run_history.times) {
@@ -356,7 +360,8 @@ fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunFacts) -> H
         }
     }
     let possible = possible_sums(sum, &indeterminate);
-    let reads = answers(run_history).filter(|(index, ..)| run_history.times[*index][0] >= settled);
+    let reads = successful_operations(run_history)
+        .filter(|(index, ..)| run_history.times[*index][0] >= settled);
     let mut has_final_read = false;
     for (index, entry, answer) in reads {
         let Answer::Sum(value) = answer else { continue };
@@ -384,7 +389,7 @@ fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunFacts) -> H
     }
 }
 
-/// `certain` plus the sum of each subset of `indeterminate`.
+/// Returns every value that is `certain` plus the sum of a subset of `indeterminate`.
 fn possible_sums(certain: i64, indeterminate: &[i64]) -> BTreeSet<i64> {
     let mut sums = BTreeSet::from([certain]);
     for delta in indeterminate {

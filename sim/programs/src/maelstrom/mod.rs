@@ -22,7 +22,7 @@ use crate::process::{self, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
 use crate::validate::{InvalidSetting, invalid, validate_faults};
 use crate::{assertions, role_names};
-use shared::{RunFacts, Shared};
+use shared::{RunInfo, Shared};
 use squall::engine::plan::Plan;
 use squall::engine::processes::Processes;
 use squall::engine::scenario::Document;
@@ -45,13 +45,16 @@ Left out: computing takes no time, and programs cannot reach each other through 
 #[derive(Debug)]
 pub struct Maelstrom;
 
-/// Returns the `maelstrom` protocol for a command line.
+/// Returns the type-erased `maelstrom` protocol. Its simulator is compiled here and not in the
+/// caller.
 #[must_use]
+#[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &ProgramSubject::<Maelstrom>(ProtocolSubject::new()) }
 }
 
-/// Delivers the messages between a client and its node at once, unless a cut names the client.
+/// A network model that delivers messages between a client and its node without delay, unless a
+/// fault cuts the client's link.
 struct ColocatedClients;
 
 impl NetworkModel<Message> for ColocatedClients {
@@ -83,11 +86,14 @@ impl Protocol for Maelstrom {
             about: "how long after an element was acknowledged some read still missed it",
             unit: Unit::Span,
         },
-        count("stable-count", "elements that every read found from some point on"),
-        count("stale-count", "such elements that a read missed after they were acknowledged"),
-        count("lost-count", "elements that no read found from some point on"),
-        count("never-read-count", "elements that nobody could have read"),
-        count("server-messages", "messages between nodes, and between nodes and services"),
+        count_measure("stable-count", "elements that every read found from some point on"),
+        count_measure(
+            "stale-count",
+            "such elements that a read missed after they were acknowledged",
+        ),
+        count_measure("lost-count", "elements that no read found from some point on"),
+        count_measure("never-read-count", "elements that nobody could have read"),
+        count_measure("server-messages", "messages between nodes, and between nodes and services"),
     ];
     const DERIVED: &'static [DerivedMeasure] = &[
         DerivedMeasure {
@@ -154,7 +160,7 @@ impl ProgramProtocol for Maelstrom {
 
     fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
         let Config { workload, recovery, .. } = config;
-        if workload.settles() && scenario.scenario.calm <= *recovery {
+        if workload.is_eventually_consistent() && scenario.scenario.calm <= *recovery {
             let message = format!(
                 "`{workload}` is judged by what is read {recovery} after the last fault: let \
                  `scenario.calm` be longer, or `config.recovery` shorter"
@@ -206,14 +212,16 @@ impl ProgramProtocol for Maelstrom {
     }
 }
 
-fn properties(common: Properties<Maelstrom>, facts: Rc<RunFacts>) -> Properties<Maelstrom> {
+fn properties(common: Properties<Maelstrom>, facts: Rc<RunInfo>) -> Properties<Maelstrom> {
     let runs = "every program starts, answers `init` and keeps running";
     let messages = "every line on standard output is a message, and every answer has its shape";
     let workload = "clients get answers that the workload allows";
     let measured = facts.clone();
     common
         .always("runs", runs, |world, moment| {
-            moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
+            moment
+                .node_at_rest(world)
+                .map_or(Ok(()), |(_, node)| node.process.check_runs_property())
         })
         .always("messages", messages, |world, moment| {
             match moment.node_at_rest(world).and_then(|(_, node)| node.protocol_error.as_ref()) {
@@ -235,11 +243,12 @@ fn node_index(process: Process, node_count: usize) -> usize {
     (process.client as usize - 1) % node_count
 }
 
-const fn count(name: &'static str, about: &'static str) -> Measure {
+const fn count_measure(name: &'static str, about: &'static str) -> Measure {
     Measure { name, about, unit: Unit::Number }
 }
 
-/// Divides the calm into a quiet recovery period, one final read by each client, and a quiet end.
+/// Divides the fault-free end of the run into three workload phases: a recovery period, one final
+/// read by each client, and an idle end.
 fn final_phases(scenario: &Scenario, config: &Config) -> Vec<Phase> {
     let (calm, recovery) = (scenario.scenario.calm, config.recovery);
     let start = scenario.scenario.duration.saturating_sub(calm);
@@ -249,7 +258,7 @@ fn final_phases(scenario: &Scenario, config: &Config) -> Vec<Phase> {
         at,
         lasts,
         arrivals: rate(operations, lasts).map(Arrivals::Even),
-        mix: BTreeMap::from([(config.workload.last().to_string(), 1)]),
+        mix: BTreeMap::from([(config.workload.final_operation().to_string(), 1)]),
     };
     vec![
         phase("recovery", start, recovery, 1),

@@ -24,7 +24,7 @@ const SETUP_CLIENT: &str = "c0";
 /// A message between nodes, or between a node and a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A message from one node to another, as it was printed.
+    /// A message from one node to another: the JSON line that the sender printed.
     Line(Rc<str>),
     /// A client's request.
     Ask(Request<Clients>),
@@ -35,7 +35,7 @@ pub enum Message {
 impl Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Message::Line(line) => f.write_str(&preview::short(&wire::summarize(line))),
+            Message::Line(line) => f.write_str(&preview::shorten(&wire::summarize(line))),
             Message::Ask(request) => request.fmt(f),
             Message::Answer(reply) => reply.fmt(f),
         }
@@ -46,38 +46,41 @@ impl Debug for Message {
 enum Rpc {
     Init,
     Topology,
-    /// Fetches the committed offsets for a new consumer, before its poll.
+    /// Fetches the committed offsets before a new consumer's first poll.
     ListOffsets(Request<Clients>),
     Operation(Request<Clients>),
-    /// Commits a consumer's offsets. Its poll then completes with this result.
+    /// Commits a consumer's offsets after a poll. Holds the poll's result, which the client
+    /// receives once the commit succeeds.
     Commit(Request<Clients>, Answer),
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
-    /// The node has not responded to `init`, and receives nothing else.
+    /// The node has not answered `init` yet, so all other messages are deferred.
     Started,
-    /// It receives messages from other nodes.
+    /// The node has answered `init` and receives messages from other nodes, but no client requests
+    /// yet.
     Initialized,
-    /// It also receives clients' requests.
+    /// The node has finished initializing, and receives client requests as well as messages from
+    /// other nodes.
     Ready,
 }
 
-/// A Maelstrom program as a node.
+/// A simulated node that runs a Maelstrom program.
 pub struct Node {
     pub(super) process: Process,
-    /// The first line of its output that broke the protocol.
+    /// The first protocol error in the program's standard output.
     pub(super) protocol_error: Option<ProtocolError>,
     shared: Rc<Shared>,
     workload: Workload,
     topology: Topology,
     phase: Phase,
-    /// Messages that must wait for a later phase.
+    /// Incoming messages that the program cannot receive in its current [`Phase`].
     deferred: Vec<Message>,
-    /// Lines for its standard input.
+    /// Lines that are queued for the program's standard input.
     stdin: VecDeque<String>,
     last_rpc_id: u64,
-    /// RPCs without a response, with their request bodies.
+    /// The unanswered RPCs by message id, with their request bodies.
     pending: BTreeMap<u64, (Rpc, Value)>,
     lines_printed: u64,
 }
@@ -120,7 +123,8 @@ impl Node {
         self.process.finish(cx, &response, &log);
     }
 
-    /// Writes the queued lines one at a time, and lets the program handle each before the next.
+    /// Writes the queued lines to the program's standard input, and runs the program after each
+    /// line.
     fn flush_stdin(&mut self, cx: &mut Context<'_, Self>) {
         while let Some(line) = self.stdin.pop_front() {
             self.run(cx, vec![self.process.stdin_line(line)]);
@@ -145,7 +149,7 @@ impl Node {
         }
         let body = envelope.body(line)?;
         let Some(id) = body.get("in_reply_to").and_then(Value::as_u64) else {
-            return Err(ProtocolError::no_reply(&envelope, &body));
+            return Err(ProtocolError::missing_in_reply_to(&envelope, &body));
         };
         // Duplicate responses are ignored.
         match self.pending.remove(&id) {
@@ -160,8 +164,8 @@ impl Node {
         service: Service,
         body: Value,
     ) -> Result<(), ProtocolError> {
-        if let Some(problem) = service.refuses(&body) {
-            return Err(ProtocolError::refused(&body, &problem));
+        if let Some(problem) = service.find_request_error(&body) {
+            return Err(ProtocolError::invalid_service_request(&body, &problem));
         }
         let [there, back] = [(); 2].map(|()| self.shared.latency.sample(cx.random().next_u32()));
         let arrival = cx.now().as_nanos() + there;
@@ -193,7 +197,7 @@ impl Node {
             let body = json!({ "type": "list_committed_offsets", "keys": keys });
             return self.send_rpc(&process.to_string(), Rpc::ListOffsets(request), body);
         }
-        let body = rpc::request(operation, self.workload, &offsets.unwrap_or_default());
+        let body = rpc::encode_request(operation, self.workload, &offsets.unwrap_or_default());
         self.send_rpc(&process.to_string(), Rpc::Operation(request), body);
     }
 
@@ -210,7 +214,12 @@ impl Node {
             Err(problem) => Err(problem),
         };
         result.map_err(|problem| {
-            ProtocolError::shape(request, body, &problem, &rpc::example(request, self.workload))
+            ProtocolError::wrong_shape(
+                request,
+                body,
+                &problem,
+                &rpc::example_response(request, self.workload),
+            )
         })
     }
 
@@ -222,7 +231,8 @@ impl Node {
     ) -> Result<(), String> {
         match rpc {
             Rpc::Init if self.workload.needs_topology() => {
-                let topology = rpc::topology(self.topology, &self.process.run.roster.node_names());
+                let topology =
+                    rpc::encode_topology(self.topology, &self.process.run.roster.node_names());
                 let body = json!({ "type": "topology", "topology": topology });
                 self.send_rpc(SETUP_CLIENT, Rpc::Topology, body);
                 self.enter_phase(Phase::Initialized);
@@ -232,13 +242,13 @@ impl Node {
                 self.enter_phase(Phase::Ready);
             }
             Rpc::ListOffsets(request) => {
-                let offsets = rpc::committed(body, self.shared.keys)?;
+                let offsets = rpc::parse_committed_offsets(body, self.shared.keys)?;
                 self.shared.consumers.borrow_mut().insert(request.process, offsets);
                 self.start_operation(request);
             }
             Rpc::Operation(request) => {
-                let answer = rpc::answer(request.operation(), self.workload, body)?;
-                let processed = rpc::processed(&answer);
+                let answer = rpc::parse_answer(request.operation(), self.workload, body)?;
+                let processed = rpc::highest_polled_offsets(&answer);
                 if processed.is_empty() {
                     respond(cx, &request, request.reply(answer));
                 } else {
@@ -249,7 +259,7 @@ impl Node {
             Rpc::Commit(request, answer) => {
                 let mut consumers = self.shared.consumers.borrow_mut();
                 let offsets = consumers.entry(request.process).or_default();
-                for (key, last) in rpc::processed(&answer) {
+                for (key, last) in rpc::highest_polled_offsets(&answer) {
                     let next = offsets.entry(key).or_default();
                     *next = (*next).max(last + 1);
                 }
@@ -278,7 +288,8 @@ impl Node {
     }
 }
 
-/// Returns the code of an `error` response, or `None` for the `_ok` type that matches the request.
+/// Returns the code of an `error` response, or `None` if the response is a success. Fails if the
+/// response's `type` does not match the request.
 fn error_code(request: &Value, response: &Value) -> Result<Option<u64>, String> {
     match &response["type"] {
         Value::Null => Err("`type` is missing".to_string()),
@@ -295,7 +306,8 @@ fn on_error(cx: &mut Context<'_, Node>, rpc: Rpc, code: u64) -> Result<(), Strin
     match rpc {
         Rpc::Init | Rpc::Topology => Err("it refuses to take part".to_string()),
         Rpc::ListOffsets(request) | Rpc::Operation(request) | Rpc::Commit(request, _) => {
-            let reply = if rpc::is_definite(code) { request.failed() } else { request.unknown() };
+            let reply =
+                if rpc::is_definite_error(code) { request.failed() } else { request.unknown() };
             respond(cx, &request, reply);
             Ok(())
         }

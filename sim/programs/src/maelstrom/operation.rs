@@ -1,6 +1,6 @@
 //! The operations and results of all Maelstrom workloads.
 
-use crate::workloads::Pool;
+use crate::workloads::KeyPool;
 use serde::{Deserialize, Serialize};
 use squall::check_histories::{
     Kafka, KafkaAnswer, KafkaOp, KafkaStep, List, Single, TransactAnswer, TransactOp, TransactStep,
@@ -13,17 +13,17 @@ use std::fmt::{self, Display};
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Operation {
-    /// Echo this number.
+    /// Asks the node to echo this number.
     Echo(u64),
-    /// Generate a unique id.
+    /// Asks the node for a unique id.
     Generate,
-    /// Broadcast this message.
+    /// Broadcasts this message.
     Broadcast(u64),
-    /// Add this element to the set.
+    /// Adds this element to the set.
     Add(u64),
-    /// Add this delta to the counter.
+    /// Adds this delta to the counter.
     Count(i64),
-    /// Read all messages, all elements or the counter.
+    /// Reads all broadcast messages, all set elements or the counter, depending on the workload.
     Read,
     /// A key-value operation.
     Key(KvOp),
@@ -153,7 +153,8 @@ impl Generate for Clients {
             "poll-all" => {
                 Operation::Log(KafkaOp(vec![KafkaStep::Assign(Vec::new()), KafkaStep::Poll]))
             }
-            // The keys depend on the run's earlier transactions; see `expand`.
+            // This is a placeholder that `expand` replaces, because a transaction's keys depend on
+            // earlier transactions.
             _ => Operation::Txn(TransactOp(vec![TransactStep::Write {
                 key: Key(source.below(u32::MAX)),
                 value: source.unique_value(),
@@ -162,9 +163,9 @@ impl Generate for Clients {
     }
 }
 
-/// Turns a generated transaction into one on the active keys. The generated one is a single write
-/// whose key is a random seed and whose value is unique. Other operations are unchanged.
-pub(super) fn expand(operation: Operation, pool: &mut Pool) -> Operation {
+/// Replaces a placeholder transaction by a real one on the pool's active keys. The placeholder is a
+/// single write whose key serves as a random seed. Other operations are returned unchanged.
+pub(super) fn expand(operation: Operation, pool: &mut KeyPool) -> Operation {
     let Operation::Txn(TransactOp(steps)) = &operation else { return operation };
     let [TransactStep::Write { key: Key(seed), value }] = steps[..] else { return operation };
     Operation::Txn(pool.transaction(seed, value))

@@ -13,8 +13,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// A consumer's next offset in each log.
 pub(crate) type Offsets = BTreeMap<String, u64>;
 
-/// The body of the request for an operation; a consumer polls from its offsets.
-pub(super) fn request(operation: &Operation, workload: Workload, offsets: &Offsets) -> Value {
+/// Returns the JSON request body for `operation`. A Kafka poll starts from `offsets`.
+pub(super) fn encode_request(
+    operation: &Operation,
+    workload: Workload,
+    offsets: &Offsets,
+) -> Value {
     match operation {
         Operation::Echo(number) => {
             json!({ "type": "echo", "echo": format!("Please echo {number}") })
@@ -48,8 +52,8 @@ pub(super) fn request(operation: &Operation, workload: Workload, offsets: &Offse
     }
 }
 
-/// A valid response to a request, quoted in errors.
-pub(super) fn example(request: &Value, workload: Workload) -> Value {
+/// Returns an example of a valid response to `request`, for use in error messages.
+pub(super) fn example_response(request: &Value, workload: Workload) -> Value {
     let kind = request["type"].as_str().unwrap_or_default();
     let mut example = json!({ "type": format!("{kind}_ok") });
     let (key, value) = match (kind, workload) {
@@ -69,72 +73,76 @@ pub(super) fn example(request: &Value, workload: Workload) -> Value {
     example
 }
 
-fn field<'b>(body: &'b Value, key: &str) -> Result<&'b Value, String> {
+fn require_field<'b>(body: &'b Value, key: &str) -> Result<&'b Value, String> {
     body.get(key).ok_or_else(|| format!("`{key}` is missing"))
 }
 
-fn number(value: &Value, label: &str) -> Result<u64, String> {
+fn parse_number(value: &Value, label: &str) -> Result<u64, String> {
     value.as_u64().ok_or_else(|| format!("{label} is {value}, not a number from 0"))
 }
 
-fn list<'v>(value: &'v Value, label: &str) -> Result<&'v Vec<Value>, String> {
+fn parse_list<'v>(value: &'v Value, label: &str) -> Result<&'v Vec<Value>, String> {
     value.as_array().ok_or_else(|| format!("{label} is {value}, not a list"))
 }
 
-fn map<'v>(value: &'v Value, label: &str) -> Result<&'v Map<String, Value>, String> {
+fn parse_object<'v>(value: &'v Value, label: &str) -> Result<&'v Map<String, Value>, String> {
     value.as_object().ok_or_else(|| format!("{label} is {value}, not an object"))
 }
 
-fn optional_number(value: &Value, label: &str) -> Result<Option<u64>, String> {
-    if value.is_null() { Ok(None) } else { number(value, label).map(Some) }
+fn parse_optional_number(value: &Value, label: &str) -> Result<Option<u64>, String> {
+    if value.is_null() { Ok(None) } else { parse_number(value, label).map(Some) }
 }
 
-fn numbers<T: FromIterator<u64>>(value: &Value, label: &str) -> Result<T, String> {
+fn parse_numbers<T: FromIterator<u64>>(value: &Value, label: &str) -> Result<T, String> {
     let element = format!("something in {label}");
-    list(value, label)?.iter().map(|item| number(item, &element)).collect()
+    parse_list(value, label)?.iter().map(|item| parse_number(item, &element)).collect()
 }
 
 /// Parses the body of a successful response.
 ///
 /// # Errors
 /// The body does not match the operation's schema.
-pub(super) fn answer(
+pub(super) fn parse_answer(
     operation: &Operation,
     workload: Workload,
     body: &Value,
 ) -> Result<Answer, String> {
     Ok(match operation {
-        Operation::Echo(_) => Answer::Said(field(body, "echo")?.to_string()),
-        Operation::Generate => Answer::Said(field(body, "id")?.to_string()),
+        Operation::Echo(_) => Answer::Said(require_field(body, "echo")?.to_string()),
+        Operation::Generate => Answer::Said(require_field(body, "id")?.to_string()),
         Operation::Broadcast(_) | Operation::Add(_) | Operation::Count(_) => Answer::Done,
         Operation::Read => match workload {
-            Workload::Broadcast => elements(field(body, "messages")?, "`messages`")?,
-            Workload::GSet => elements(field(body, "value")?, "`value`")?,
+            Workload::Broadcast => parse_elements(require_field(body, "messages")?, "`messages`")?,
+            Workload::GSet => parse_elements(require_field(body, "value")?, "`value`")?,
             _ => {
-                let value = field(body, "value")?;
+                let value = require_field(body, "value")?;
                 let sum = value.as_i64().or_else(|| to_integer(value.as_f64()?));
                 Answer::Sum(sum.ok_or_else(|| format!("`value` is {value}, not a number"))?)
             }
         },
-        Operation::Key(KvOp::Read { .. }) => {
-            Answer::Key(KvAnswer::Value(optional_number(field(body, "value")?, "`value`")?))
-        }
+        Operation::Key(KvOp::Read { .. }) => Answer::Key(KvAnswer::Value(parse_optional_number(
+            require_field(body, "value")?,
+            "`value`",
+        )?)),
         Operation::Key(KvOp::Write { .. }) => Answer::Key(KvAnswer::Written),
         Operation::Key(KvOp::Cas { .. }) => Answer::Key(KvAnswer::Swapped(true)),
         Operation::Log(request) => {
             let result = |step: &KafkaStep| {
                 Ok(match step {
-                    KafkaStep::Send { .. } => {
-                        KafkaStepResult::Sent(Some(number(field(body, "offset")?, "`offset`")?))
+                    KafkaStep::Send { .. } => KafkaStepResult::Sent(Some(parse_number(
+                        require_field(body, "offset")?,
+                        "`offset`",
+                    )?)),
+                    KafkaStep::Poll => {
+                        KafkaStepResult::Polled(parse_polled(require_field(body, "msgs")?)?)
                     }
-                    KafkaStep::Poll => KafkaStepResult::Polled(parse_polled(field(body, "msgs")?)?),
                     KafkaStep::Assign(_) | KafkaStep::Subscribe(_) => KafkaStepResult::Assigned,
                 })
             };
             Answer::Log(KafkaAnswer(request.0.iter().map(result).collect::<Result<_, String>>()?))
         }
         Operation::Txn(TransactOp(steps)) => {
-            let results = list(field(body, "txn")?, "`txn`")?;
+            let results = parse_list(require_field(body, "txn")?, "`txn`")?;
             if results.len() != steps.len() {
                 let noun = if results.len() == 1 { "step" } else { "steps" };
                 return Err(format!("`txn` has {} {noun}, not {}", results.len(), steps.len()));
@@ -154,63 +162,67 @@ pub(super) fn answer(
             if workload == Workload::TxnListAppend {
                 let read = |value: &Value| match value {
                     Value::Null => Ok(Vec::new()),
-                    value => numbers(value, label),
+                    value => parse_numbers(value, label),
                 };
                 let found = reads().map(read).collect::<Result<_, _>>()?;
                 Answer::Lists(TransactAnswer { found })
             } else {
-                let found =
-                    reads().map(|value| optional_number(value, label)).collect::<Result<_, _>>()?;
+                let found = reads()
+                    .map(|value| parse_optional_number(value, label))
+                    .collect::<Result<_, _>>()?;
                 Answer::Registers(TransactAnswer { found })
             }
         }
     })
 }
 
-/// Some languages print every number with decimals.
+/// Converts a float such as `7.0` to an integer, since some languages print every number with
+/// decimals.
 fn to_integer(number: f64) -> Option<i64> {
     (number.fract() == 0.0 && number.abs() < 9e15).then_some(number as i64)
 }
 
-/// Duplicate elements are allowed and ignored.
-fn elements(value: &Value, label: &str) -> Result<Answer, String> {
-    numbers::<BTreeSet<u64>>(value, label).map(Answer::Elements)
+/// Parses a JSON list of set elements, ignoring duplicates.
+fn parse_elements(value: &Value, label: &str) -> Result<Answer, String> {
+    parse_numbers::<BTreeSet<u64>>(value, label).map(Answer::Elements)
 }
 
-/// A key with its messages, each with its offset.
+/// The polled entries of one Kafka log: its key, and pairs of offset and message.
 type Log = (Datum, Vec<(u64, Datum)>);
 
 fn parse_polled(value: &Value) -> Result<Vec<Log>, String> {
     let mut logs = Vec::new();
-    for (key, entries) in map(value, "`msgs`")? {
+    for (key, entries) in parse_object(value, "`msgs`")? {
         let key_number =
             key.parse::<u64>().map_err(|_| format!("`{key}` in `msgs` was not asked for"))?;
         let entry = |entry: &Value| {
             let label = "an entry of `msgs`";
-            let [offset, message] = &list(entry, label)?[..] else {
+            let [offset, message] = &parse_list(entry, label)?[..] else {
                 return Err(format!("{label} is {entry}, not an offset and a message"));
             };
-            Ok((number(offset, "an offset")?, number(message, "a message")?.into()))
+            Ok((parse_number(offset, "an offset")?, parse_number(message, "a message")?.into()))
         };
-        let entries = list(entries, "a log of `msgs`")?.iter().map(entry);
+        let entries = parse_list(entries, "a log of `msgs`")?.iter().map(entry);
         logs.push((key_number.into(), entries.collect::<Result<_, String>>()?));
     }
     Ok(logs)
 }
 
-/// The offsets at which a consumer resumes: the committed ones, or 0.
-pub(super) fn committed(body: &Value, keys: u32) -> Result<Offsets, String> {
-    let offsets = map(field(body, "offsets")?, "`offsets`")?;
+/// Parses a `list_committed_offsets` response into the offsets at which a consumer resumes. A log
+/// without a committed offset starts at 0.
+pub(super) fn parse_committed_offsets(body: &Value, keys: u32) -> Result<Offsets, String> {
+    let offsets = parse_object(require_field(body, "offsets")?, "`offsets`")?;
     let start = |key: String| {
-        let offset =
-            offsets.get(&key).map_or(Ok(None), |offset| optional_number(offset, "an offset"))?;
+        let offset = offsets
+            .get(&key)
+            .map_or(Ok(None), |offset| parse_optional_number(offset, "an offset"))?;
         Ok((key, offset.unwrap_or(0)))
     };
     (0..keys).map(|key| start(key.to_string())).collect()
 }
 
 /// The highest offset that a poll returned for each log that had messages.
-pub(super) fn processed(answer: &Answer) -> Offsets {
+pub(super) fn highest_polled_offsets(answer: &Answer) -> Offsets {
     let Answer::Log(KafkaAnswer(results)) = answer else { return Offsets::new() };
     let logs = results.iter().flat_map(|result| match result {
         KafkaStepResult::Polled(logs) => &logs[..],
@@ -224,12 +236,12 @@ pub(super) fn processed(answer: &Answer) -> Offsets {
 }
 
 /// Whether a Maelstrom error code means that the operation did not take effect.
-pub(super) fn is_definite(code: u64) -> bool {
+pub(super) fn is_definite_error(code: u64) -> bool {
     matches!(code, 1 | 10..=12 | 14 | 20..=22 | 30)
 }
 
 /// Maps each node to its neighbours.
-pub(super) fn topology(shape: super::Topology, names: &[String]) -> Value {
+pub(super) fn encode_topology(shape: super::Topology, names: &[String]) -> Value {
     let neighbours = |node: usize| -> Vec<&String> {
         let others =
             (0..names.len()).filter(|other| shape.are_neighbours(node, *other, names.len()));

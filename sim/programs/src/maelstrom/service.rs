@@ -44,7 +44,7 @@ impl Service {
     }
 
     /// Returns the reason why a request is invalid, if it is.
-    pub(super) fn refuses(self, body: &Value) -> Option<String> {
+    pub(super) fn find_request_error(self, body: &Value) -> Option<String> {
         let (known, expected): (&[&str], &[&str]) = match (self, body["type"].as_str()) {
             (Service::LinTso, Some("ts")) => (&["ts"], &[]),
             (Service::LinTso, _) => (&["ts"], &["type"]),
@@ -96,7 +96,8 @@ impl Services {
         }
     }
 
-    /// Queues a request and returns its number for [`Services::answer`].
+    /// Queues a request to a service, and returns the number to pass to
+    /// [`Services::take_response`].
     pub(super) fn submit(
         &mut self,
         service: Service,
@@ -131,7 +132,8 @@ impl Services {
                 json!({ "type": "ts_ok", "ts": self.timestamp - 1 })
             }
             Service::LinKv => {
-                let (answer, change) = handle(|key| self.linearizable.get(key), body, true);
+                let (answer, change) =
+                    evaluate_kv_request(|key| self.linearizable.get(key), body, true);
                 self.linearizable.extend(change);
                 answer
             }
@@ -146,7 +148,8 @@ impl Services {
         let merged = self.replicas[source].merged(&self.replicas[target]);
         self.replicas[target] = merged;
         let Replica { clock, values } = &mut self.replicas[serving];
-        let (answer, change) = handle(|key| values.get(key).map(|(_, value)| value), body, false);
+        let (answer, change) =
+            evaluate_kv_request(|key| values.get(key).map(|(_, value)| value), body, false);
         if let Some((key, value)) = change {
             values.insert(key, (*clock, value));
             *clock += 1;
@@ -156,7 +159,11 @@ impl Services {
 }
 
 /// Evaluates a key-value request without applying its write.
-fn handle<'m>(get: impl Fn(&str) -> Option<&'m Value>, body: &Value, may_create: bool) -> Response {
+fn evaluate_kv_request<'m>(
+    get: impl Fn(&str) -> Option<&'m Value>,
+    body: &Value,
+    may_create: bool,
+) -> Response {
     let key = body["key"].to_string();
     let error =
         |code: u32, text: String| (json!({ "type": "error", "code": code, "text": text }), None);
@@ -177,13 +184,14 @@ fn requests_creation(body: &Value) -> bool {
     !matches!(body.get("create_if_not_exists"), None | Some(Value::Null | Value::Bool(false)))
 }
 
-/// A sequentially consistent store: requests that change nothing may see an old state, but no
-/// client sees an older state than it saw before.
+/// The sequentially consistent store behind `seq-kv`. Read-only requests may see a stale state, but
+/// never one older than the same client saw before.
 struct Sequential {
     /// Recent states, oldest first.
     states: VecDeque<Rc<Map>>,
-    /// The version of the newest state. `seen` holds the version that each client saw last.
+    /// The version number of the newest state.
     last: u64,
+    /// The version that each client saw last.
     seen: BTreeMap<String, u64>,
 }
 
@@ -196,18 +204,18 @@ impl Default for Sequential {
 impl Sequential {
     fn serve(&mut self, client: &str, body: &Value, random: &mut Stream) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0);
-        // As in Maelstrom, only the client that wrote the newest state sees it, so a client that
-        // only reads may never see the last write.
+        // As in Maelstrom, only the client that wrote the newest state can read it, so a client
+        // that only reads may never see the last write.
         let version = seen + random.below((self.last - seen).max(1));
         let age = (self.last - version) % MAX_STATES;
         let state = &self.states[self.states.len() - 1 - age as usize];
-        let (answer, change) = handle(|key| state.get(key), body, true);
+        let (answer, change) = evaluate_kv_request(|key| state.get(key), body, true);
         if change.is_none_or(|(key, value)| state.get(&key) == Some(&value)) {
             self.seen.insert(client.to_string(), version);
             return answer;
         }
         let newest = self.states.back().expect("the history is never empty");
-        let (answer, change) = handle(|key| newest.get(key), body, true);
+        let (answer, change) = evaluate_kv_request(|key| newest.get(key), body, true);
         let mut next = Map::clone(newest);
         next.extend(change);
         self.states.push_back(Rc::new(next));

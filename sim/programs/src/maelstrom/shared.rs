@@ -3,7 +3,7 @@
 use super::Config;
 use super::rpc::Offsets;
 use super::service::Services;
-use crate::workloads::Pool;
+use crate::workloads::KeyPool;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
@@ -19,17 +19,18 @@ pub(crate) struct Shared {
     pub(super) consumers: RefCell<BTreeMap<Process, Offsets>>,
     /// The number of logs in the `kafka` workload.
     pub(super) keys: u32,
-    pub(super) pool: RefCell<Pool>,
-    pub(super) facts: Rc<RunFacts>,
+    pub(super) pool: RefCell<KeyPool>,
+    pub(super) facts: Rc<RunInfo>,
 }
 
-/// What the monitors know about a run in addition to its history.
+/// Information about a run that the monitors need besides its history.
 #[derive(Default)]
-pub(super) struct RunFacts {
-    /// When the last fault ends.
+pub(super) struct RunInfo {
+    /// The time by which all faults have ended.
     pub(super) calm: Time,
     node_names: Vec<String>,
-    /// Messages between nodes, and between nodes and services, since they were last measured.
+    /// The number of messages between nodes, or between nodes and services, since the last
+    /// measurement.
     pub(super) server_messages: Cell<u64>,
 }
 
@@ -41,8 +42,12 @@ impl Shared {
             latency: LatencyTable::new(&plan.network.latency),
             consumers: RefCell::default(),
             keys,
-            pool: RefCell::new(Pool::new(keys, config.max_txn_length, config.max_writes_per_key)),
-            facts: Rc::new(RunFacts {
+            pool: RefCell::new(KeyPool::new(
+                keys,
+                config.max_txn_length,
+                config.max_writes_per_key,
+            )),
+            facts: Rc::new(RunInfo {
                 calm: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
                 node_names: Roster::new(&plan.cluster, &[]).node_names(),
                 server_messages: Cell::new(0),
@@ -55,7 +60,7 @@ impl Shared {
     }
 }
 
-impl RunFacts {
+impl RunInfo {
     /// Returns the name of the node that a client sends its requests to.
     pub(super) fn node_name(&self, process: Process) -> &str {
         &self.node_names[super::node_index(process, self.node_names.len())]

@@ -4,7 +4,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use std::borrow::Cow;
 
-/// A message's envelope.
+/// The top-level fields of a Maelstrom message.
 #[derive(Deserialize)]
 pub(super) struct Envelope<'l> {
     #[serde(borrow)]
@@ -15,7 +15,7 @@ pub(super) struct Envelope<'l> {
     _body: Body,
 }
 
-/// Any object.
+/// A message body. Deserializing it only checks that it is a JSON object.
 #[derive(Deserialize)]
 struct Body {}
 
@@ -26,7 +26,7 @@ pub(super) struct ProtocolError {
     pub(super) message: String,
 }
 
-/// A valid message, quoted in errors.
+/// An example of a valid message, for use in error messages.
 const EXAMPLE: &str =
     r#"{"src":"n1","dest":"c1","body":{"type":"echo_ok","in_reply_to":1,"echo":"hi"}}"#;
 
@@ -36,7 +36,7 @@ impl<'l> Envelope<'l> {
     /// # Errors
     /// The line is not a message.
     pub(super) fn parse(line: &'l str) -> Result<Envelope<'l>, ProtocolError> {
-        serde_json::from_str(line).map_err(|_| ProtocolError::line(line))
+        serde_json::from_str(line).map_err(|_| ProtocolError::not_a_message(line))
     }
 
     /// Parses the body of the line.
@@ -45,7 +45,7 @@ impl<'l> Envelope<'l> {
     /// The line is not valid JSON.
     pub(super) fn body(&self, line: &str) -> Result<Value, ProtocolError> {
         let mut message: Value =
-            serde_json::from_str(line).map_err(|_| ProtocolError::line(line))?;
+            serde_json::from_str(line).map_err(|_| ProtocolError::not_a_message(line))?;
         Ok(message["body"].take())
     }
 }
@@ -56,8 +56,8 @@ impl ProtocolError {
     }
 
     /// Explains why a line is not a message.
-    fn line(line: &str) -> ProtocolError {
-        let preview = crate::preview::short(line);
+    fn not_a_message(line: &str) -> ProtocolError {
+        let preview = crate::preview::shorten(line);
         let message: Value = match serde_json::from_str(line) {
             Ok(message @ Value::Object(_)) => message,
             Ok(_) => {
@@ -92,7 +92,7 @@ impl ProtocolError {
         ProtocolError::new("not-a-message", format!("has no object as its `body`: `{preview}`."))
     }
 
-    /// A message to an unknown destination.
+    /// Returns the error for a message to an unknown destination.
     pub(super) fn unknown_destination(envelope: &Envelope<'_>, nodes: &[String]) -> ProtocolError {
         let node_range = match nodes {
             [first, .., last] => format!("{first} to {last}"),
@@ -106,8 +106,8 @@ impl ProtocolError {
         ProtocolError::new("no-such-node", message)
     }
 
-    /// A message to a client without `in_reply_to`.
-    pub(super) fn no_reply(envelope: &Envelope<'_>, body: &Value) -> ProtocolError {
+    /// Returns the error for a message to a client that lacks `in_reply_to`.
+    pub(super) fn missing_in_reply_to(envelope: &Envelope<'_>, body: &Value) -> ProtocolError {
         let message = format!(
             "tells {} {body} without `in_reply_to`, the `msg_id` of the request that it answers.",
             envelope.dest
@@ -115,13 +115,13 @@ impl ProtocolError {
         ProtocolError::new("answers-nothing", message)
     }
 
-    /// A request that a service does not support.
-    pub(super) fn refused(body: &Value, problem: &str) -> ProtocolError {
+    /// Returns the error for a request that a built-in service does not support.
+    pub(super) fn invalid_service_request(body: &Value, problem: &str) -> ProtocolError {
         ProtocolError::new("refused-by-service", format!("asks a service for {body}: {problem}."))
     }
 
-    /// A response that does not match its request's schema.
-    pub(super) fn shape(
+    /// Returns the error for a response that does not match its request's schema.
+    pub(super) fn wrong_shape(
         request: &Value,
         body: &Value,
         problem: &str,

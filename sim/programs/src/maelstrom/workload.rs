@@ -47,9 +47,9 @@ impl Workload {
         }
     }
 
-    /// The operation that clients issue after the faults have ended: the final read, if there is
-    /// one.
-    pub(crate) fn last(self) -> &'static str {
+    /// Returns the name of the operation that clients issue after the faults have ended. This is
+    /// the final read in workloads that have one.
+    pub(crate) fn final_operation(self) -> &'static str {
         match self {
             Workload::LinKv => "get",
             Workload::Kafka => "poll-all",
@@ -58,7 +58,7 @@ impl Workload {
     }
 
     /// Whether the workload is eventually consistent, and so is checked by its final reads.
-    pub(crate) fn settles(self) -> bool {
+    pub(crate) fn is_eventually_consistent(self) -> bool {
         use Workload::{Broadcast, GCounter, GSet, PnCounter};
         matches!(self, Broadcast | GSet | GCounter | PnCounter)
     }

@@ -31,18 +31,20 @@ const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR 
     STREAM_CLOSED FRAME_SIZE_ERROR REFUSED_STREAM CANCEL COMPRESSION_ERROR CONNECT_ERROR \
     ENHANCE_YOUR_CALM INADEQUATE_SECURITY HTTP_1_1_REQUIRED";
 
-/// One direction of a connection.
+/// Decodes one direction of an HTTP/2 connection.
 pub(super) struct Http2 {
     expects_preface: bool,
-    /// `None` once a header block was undecodable, as later blocks may refer to it.
+    /// The HPACK decoder. It becomes `None` after an undecodable header block, since later blocks
+    /// may refer to that one.
     hpack: Option<loona_hpack::Decoder<'static>>,
-    /// The fragments of a header block that has not ended.
+    /// The fragments received so far of an incomplete header block.
     block: Vec<u8>,
     is_grpc: bool,
 }
 
 impl Http2 {
-    /// Recognises a client's preface, or the `SETTINGS` frame with which a server starts.
+    /// Returns a decoder if a stream's first bytes are an HTTP/2 client preface or a server's
+    /// initial `SETTINGS` frame.
     pub(super) fn detect(first: &[u8]) -> Option<Http2> {
         let expects_preface = first.starts_with(PREFACE);
         let is_server = matches!(first, [0, 0, size, SETTINGS, 0, 0, 0, 0, 0, ..] if size % 6 == 0);
@@ -53,7 +55,8 @@ impl Http2 {
         })
     }
 
-    /// `fragment` is `None` if it was malformed or cut off.
+    /// Adds a fragment to the current header block, and describes the block once it is complete.
+    /// `fragment` is `None` if the frame was malformed or truncated.
     fn decode_headers(&mut self, stream: u32, flags: u8, fragment: Option<&[u8]>) -> Frame {
         match fragment {
             Some(bytes) if self.block.len() < MAX_HEADER_BYTES => self.block.extend(bytes),
@@ -76,7 +79,7 @@ impl Http2 {
         }
         let text = match (get("grpc-status"), get(":path"), get(":status")) {
             (Some(code), ..) => {
-                let name = code.parse().map(|code| name_of(STATUSES, code)).unwrap_or(code);
+                let name = code.parse().map(|code| code_name(STATUSES, code)).unwrap_or(code);
                 let message = percent_decode(&get("grpc-message").unwrap_or_default());
                 format!("gRPC {name} {message}").trim_end().to_string()
             }
@@ -92,14 +95,14 @@ impl Http2 {
         if data.is_empty() {
             return Frame::Control("HTTP/2 DATA");
         }
-        // An uncompressed gRPC message has a zero and its size before it.
+        // An uncompressed gRPC message starts with a zero flag byte and a 4-byte length.
         let message = match data.split_first_chunk() {
             Some((&[0, a, b, c, d], rest)) if self.is_grpc => {
                 rest.get(..u32::from_be_bytes([a, b, c, d]) as usize).and_then(protobuf::describe)
             }
             _ => None,
         };
-        Frame::Content(message.map_or_else(|| super::describe(data), |text| super::short(&text)))
+        Frame::Content(message.map_or_else(|| super::describe(data), |text| super::shorten(&text)))
     }
 }
 
@@ -119,7 +122,7 @@ impl Decoder for Http2 {
         let is_whole = self.frame_size(frame) == Some(frame.len());
         let (kind, flags, payload) = (frame[3], frame[4], &frame[HEADER_SIZE..]);
         let stream = read_u32(frame, 5) & !(1 << 31);
-        let error = |offset| name_of(ERRORS, read_u32(payload, offset));
+        let error = |offset| code_name(ERRORS, read_u32(payload, offset));
         match kind {
             DATA => self.decode_data(without_padding(payload, flags).unwrap_or_default()),
             HEADERS | PUSH_PROMISE | CONTINUATION => {
@@ -154,7 +157,7 @@ fn read_u32(bytes: &[u8], offset: usize) -> u32 {
     chunk.map_or(u32::MAX, |chunk| u32::from_be_bytes(*chunk))
 }
 
-fn name_of(names: &str, code: u32) -> String {
+fn code_name(names: &str, code: u32) -> String {
     names.split(' ').nth(code as usize).map_or_else(|| code.to_string(), str::to_string)
 }
 

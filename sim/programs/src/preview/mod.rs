@@ -12,40 +12,42 @@ use squall::logs::{self, Level};
 use std::borrow::Cow;
 use std::ops::RangeInclusive;
 
-/// The length of a preview, in characters.
+/// The maximum length of a preview, in characters.
 const MAX_CHARS: usize = 100;
 /// The log target of the lines that programs print.
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
-/// The log target of failed responses, which the summary of a run tallies.
+/// The log target for error responses to clients. The run summary counts these records.
 const CLIENT_ERROR_TARGET: &str = "client-error";
 
-/// Logs a response that a client received in place of a result.
+/// Logs an error response that a client received.
 pub(crate) fn record_client_error(response: &[u8]) {
     if logs::enabled(Level::Info, CLIENT_ERROR_TARGET) {
         logs::record(Level::Info, CLIENT_ERROR_TARGET, &describe_error(response));
     }
 }
 
-/// Of a client program's JSON response, leaves out the id, which differs each time.
+/// Describes an error response. The `id` field of a JSON response is omitted, so that equal errors
+/// get equal descriptions.
 fn describe_error(response: &[u8]) -> String {
     let Ok(Value::Object(mut object)) = serde_json::from_slice(response) else {
         return describe(response);
     };
     object.remove("id");
     match object.get("error") {
-        Some(Value::String(error)) => short(error),
-        _ => short(&Value::Object(object).to_string()),
+        Some(Value::String(error)) => shorten(error),
+        _ => shorten(&Value::Object(object).to_string()),
     }
 }
 
 /// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
 pub(crate) fn describe(bytes: &[u8]) -> String {
-    let preview = redis(bytes).or_else(|| http(bytes)).or_else(|| plain_text(bytes));
-    preview.map_or_else(|| hex_dump(bytes), |preview| short(&preview))
+    let preview =
+        describe_redis(bytes).or_else(|| describe_http(bytes)).or_else(|| describe_text(bytes));
+    preview.map_or_else(|| hex_dump(bytes), |preview| shorten(&preview))
 }
 
-/// Removes escape sequences and truncates to the length of a preview.
-pub(crate) fn short(text: &str) -> String {
+/// Removes terminal escape sequences from `text`, and truncates it to [`MAX_CHARS`].
+pub(crate) fn shorten(text: &str) -> String {
     truncate(&without_escapes(text), MAX_CHARS)
 }
 
@@ -58,16 +60,17 @@ pub(crate) fn without_escapes(text: &str) -> Cow<'_, str> {
     let mut plain = parts.next().unwrap_or_default().to_string();
     for part in parts {
         plain += match part.as_bytes().first() {
-            Some(b'[') => after_final_byte(&part[1..], ' '..='?'),
-            // A control string ends with BEL, or with `ESC \`, which is the next part.
+            Some(b'[') => skip_escape_sequence(&part[1..], ' '..='?'),
+            // A control string ends with BEL or with `ESC \`. In the second case, the terminator is
+            // in the next `part`.
             Some(b']' | b'P' | b'X' | b'^' | b'_') => part.split_once('\x07').unwrap_or_default().1,
-            _ => after_final_byte(part, ' '..='/'),
+            _ => skip_escape_sequence(part, ' '..='/'),
         };
     }
     Cow::Owned(plain)
 }
 
-fn after_final_byte(sequence: &str, parameters: RangeInclusive<char>) -> &str {
+fn skip_escape_sequence(sequence: &str, parameters: RangeInclusive<char>) -> &str {
     let rest = sequence.trim_start_matches(|character| parameters.contains(&character));
     rest.strip_prefix(|character: char| character.is_ascii_graphic()).unwrap_or(rest)
 }
@@ -97,7 +100,7 @@ pub(crate) fn without_timestamp(line: &str) -> &str {
 }
 
 /// The elements of a RESP command or reply, without their length prefixes.
-fn redis(bytes: &[u8]) -> Option<String> {
+fn describe_redis(bytes: &[u8]) -> Option<String> {
     if !matches!(bytes.first()?, b'*' | b'$' | b'+' | b'-' | b':') || !bytes.ends_with(b"\r\n") {
         return None;
     }
@@ -112,7 +115,7 @@ fn redis(bytes: &[u8]) -> Option<String> {
 }
 
 /// The start line of an HTTP message, and its body if that is text.
-fn http(bytes: &[u8]) -> Option<String> {
+fn describe_http(bytes: &[u8]) -> Option<String> {
     let text = String::from_utf8_lossy(&bytes[..bytes.len().min(2000)]);
     let (first, rest) = text.split_once("\r\n")?;
     if !first.starts_with("HTTP/1.") && !first.ends_with("HTTP/1.1") {
@@ -121,14 +124,14 @@ fn http(bytes: &[u8]) -> Option<String> {
     let first = first.trim_start_matches("HTTP/1.1 ").trim_start_matches("HTTP/1.0 ");
     let first = first.trim_end_matches(" HTTP/1.1");
     let body = rest.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    // HTML bodies are noise.
+    // Omit HTML and binary bodies, which are unreadable in a one-line preview.
     let plain = body.chars().all(|character| !character.is_control() || character.is_whitespace())
         && !body.trim_start().starts_with('<');
     Some(if plain { format!("{first} {}", body.trim()).trim().to_string() } else { first.into() })
 }
 
-/// Printable text, with lines joined by ` / `.
-fn plain_text(bytes: &[u8]) -> Option<String> {
+/// Returns the payload with its lines joined by ` / `, if it is printable text.
+fn describe_text(bytes: &[u8]) -> Option<String> {
     let text = std::str::from_utf8(&bytes[..bytes.len().min(1000)]).ok()?;
     let plain =
         text.chars().all(|character| !character.is_control() || "\r\n\t".contains(character));

@@ -9,10 +9,10 @@ const MAX_STATEMENTS: usize = 1024;
 const MAX_QUERY_CHARS: usize = 160;
 /// How many parameters or columns are shown.
 const MAX_VALUES: usize = 8;
-/// The size of a frame that never ends.
-const ENDLESS: usize = usize::MAX;
+/// The frame size that marks the rest of a stream as undecodable.
+const UNDECODABLE_SIZE: usize = usize::MAX;
 
-/// One direction of a connection.
+/// Decodes one direction of a PostgreSQL connection.
 pub(super) struct Postgres {
     state: State,
     /// The queries of prepared statements, by name.
@@ -23,16 +23,18 @@ pub(super) struct Postgres {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// A client's first messages have no type.
+    /// The client is sending its startup messages, which have no type byte.
     ClientStartup,
     Client,
-    /// A server may first refuse encryption, with one byte.
+    /// The server has not sent a regular message yet. It may first send the single byte `N` to
+    /// refuse encryption.
     ServerStartup,
     Server,
 }
 
 impl Postgres {
-    /// Recognises the first message of a client or a server.
+    /// Returns a decoder if a stream's first bytes are the first message of a PostgreSQL client or
+    /// server.
     pub(super) fn detect(first: &[u8]) -> Option<Postgres> {
         let state = match first {
             [0, 0, _, _, 0, 3, 0, 0..=2, .., 0] if read_size(first) == Some(first.len()) => {
@@ -94,14 +96,16 @@ impl Decoder for Postgres {
             (State::Client | State::Server, _) | (State::ServerStartup, b'R' | b'E' | b'v') => {
                 Some(1 + read_size(&bytes[1..])?.max(4))
             }
-            // TLS has begun, or this is another protocol after all.
-            (State::ClientStartup | State::ServerStartup, _) => Some(ENDLESS),
+            // Either TLS has begun, or the stream is not PostgreSQL.
+            (State::ClientStartup | State::ServerStartup, _) => Some(UNDECODABLE_SIZE),
         }
     }
 
     fn decode(&mut self, frame: &[u8]) -> Frame {
         match self.state {
-            _ if self.frame_size(frame) == Some(ENDLESS) => Frame::Control("undecodable data"),
+            _ if self.frame_size(frame) == Some(UNDECODABLE_SIZE) => {
+                Frame::Control("undecodable data")
+            }
             State::ClientStartup if frame.len() == 8 => Frame::Control("asks for encryption"),
             State::ClientStartup => {
                 self.state = State::Client;
@@ -116,8 +120,8 @@ impl Decoder for Postgres {
         }
     }
 
-    fn is_lost(&self, bytes: &[u8]) -> bool {
-        self.frame_size(bytes) == Some(ENDLESS)
+    fn is_undecodable(&self, bytes: &[u8]) -> bool {
+        self.frame_size(bytes) == Some(UNDECODABLE_SIZE)
     }
 }
 
@@ -142,8 +146,8 @@ fn read_query(bytes: &mut &[u8]) -> String {
     super::truncate(&query.split_whitespace().collect::<Vec<_>>().join(" "), MAX_QUERY_CHARS)
 }
 
-/// Describes the parameters of a `Bind`, or the columns of a row. A binary value of the size of an
-/// integer is shown as one.
+/// Describes the parameters of a `Bind` message or the columns of a row. Binary values of 2, 4 or 8
+/// bytes are shown as integers.
 fn describe_values(mut bytes: &[u8]) -> String {
     let count = read_count(&mut bytes);
     let mut values = Vec::new();
@@ -156,7 +160,7 @@ fn describe_values(mut bytes: &[u8]) -> String {
         }
         let Some(value) = bytes.split_off(..size) else { break };
         values.push(match (std::str::from_utf8(value), value) {
-            (Ok(text), _) if !text.contains(char::is_control) => super::short(text),
+            (Ok(text), _) if !text.contains(char::is_control) => super::shorten(text),
             (_, &[a, b]) => i16::from_be_bytes([a, b]).to_string(),
             (_, &[a, b, c, d]) => i32::from_be_bytes([a, b, c, d]).to_string(),
             _ => match value.try_into() {

@@ -1,6 +1,6 @@
 //! Describes a Protocol Buffers message without its schema, by field numbers.
 
-/// How deeply nested messages are decoded.
+/// The maximum depth to which nested messages are decoded.
 const MAX_DEPTH: u32 = 4;
 /// How many fields of a message are decoded.
 const MAX_FIELDS: usize = 16;
@@ -37,7 +37,7 @@ fn describe_bytes(bytes: &[u8], depth: u32) -> String {
     if let Ok(text) = std::str::from_utf8(bytes)
         && !text.contains(char::is_control)
     {
-        return format!("\"{}\"", super::short(text));
+        return format!("\"{}\"", super::shorten(text));
     }
     let nested = depth.checked_sub(1).and_then(|depth| describe_message(bytes, depth));
     nested.unwrap_or_else(|| format!("{} bytes", bytes.len()))

@@ -1,7 +1,7 @@
-//! Follows the TCP streams that a node sends, to label the segments of HTTP/2 and PostgreSQL.
+//! Decodes the TCP streams that a node sends, to label HTTP/2 and PostgreSQL segments in traces.
 //!
-//! These protocols have state, so each byte is decoded once, in order, when it is first sent. That
-//! happens whether or not the run is observed, so a message has the same text in both cases.
+//! These protocols are stateful, so each byte is decoded once, in order, when it is first sent.
+//! Decoding also happens in runs without a trace, so that a message always has the same text.
 
 use super::http2::Http2;
 use super::postgres::Postgres;
@@ -12,40 +12,43 @@ use std::net::SocketAddrV4;
 use std::ops::Range;
 use std::rc::Rc;
 
-/// How many streams a node follows. The one that was idle for longest makes room for a new one.
+/// The maximum number of streams that are decoded for one node. The least recently used stream is
+/// evicted.
 const MAX_STREAMS: usize = 1024;
-/// How many labels a stream remembers for retransmissions.
+/// How many recent labels a stream keeps, to describe retransmitted segments.
 const MAX_RECENT_LABELS: usize = 64;
 /// How many bytes at the start of a frame are decoded.
 const MAX_FRAME_PREFIX: usize = 32 << 10;
 /// How many frames of a segment are described.
 const MAX_FRAMES: usize = 16;
-/// The length of a label, in characters.
+/// The maximum length of a label, in characters.
 const MAX_LABEL_CHARS: usize = 240;
 
-/// One direction of a protocol that consists of length-prefixed frames.
+/// Decodes one direction of a connection whose protocol consists of length-prefixed frames.
 pub(super) trait Decoder {
-    /// Returns the size of the frame that starts with `bytes`, once its header is complete.
+    /// Returns the size of the frame that starts with `bytes`, or `None` if its header is
+    /// incomplete.
     fn frame_size(&self, bytes: &[u8]) -> Option<usize>;
 
-    /// Describes a frame, which is cut off after [`MAX_FRAME_PREFIX`] bytes.
+    /// Describes a frame. `frame` holds at most its first [`MAX_FRAME_PREFIX`] bytes.
     fn decode(&mut self, frame: &[u8]) -> Frame;
 
     /// Returns true if the stream cannot be decoded from `bytes` on, as when TLS begins.
-    fn is_lost(&self, _bytes: &[u8]) -> bool {
+    fn is_undecodable(&self, _bytes: &[u8]) -> bool {
         false
     }
 }
 
 /// The description of a frame.
 pub(super) enum Frame {
-    /// What the application said.
+    /// Application data, such as a query or an RPC.
     Content(String),
-    /// The name of a frame that is shown only if its segment has no content.
+    /// The name of a control frame. It is shown only if the segment carries no application data.
     Control(&'static str),
 }
 
-/// The labels of a message's packets. They are no part of its identity, and so not of the digest.
+/// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore them, so they
+/// do not affect the run's digest.
 #[derive(Clone, Default)]
 pub(crate) struct Labels(Vec<(usize, Rc<str>)>);
 
@@ -71,7 +74,7 @@ impl Hash for Labels {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
-/// The streams in a known protocol that a node sends, by source and destination.
+/// The HTTP/2 and PostgreSQL streams that one node sends, keyed by source and destination address.
 #[derive(Default)]
 pub(crate) struct Streams {
     streams: BTreeMap<(SocketAddrV4, SocketAddrV4), Stream>,
@@ -79,7 +82,8 @@ pub(crate) struct Streams {
 }
 
 impl Streams {
-    /// Labels packets. It must see all that the node sends, in order.
+    /// Returns the labels for `packets`. The caller must pass every packet that the node sends, in
+    /// order.
     pub(crate) fn label(&mut self, packets: &[Packet]) -> Labels {
         let mut labels = Vec::new();
         for (index, packet) in packets.iter().enumerate() {
@@ -111,7 +115,10 @@ impl Streams {
             self.streams.insert(ends, stream);
         }
         let stream = self.streams.get_mut(&ends)?;
-        if sequence == stream.next && stream.buffer.is_empty() && stream.decoder.is_lost(payload) {
+        if sequence == stream.next
+            && stream.buffer.is_empty()
+            && stream.decoder.is_undecodable(payload)
+        {
             self.streams.remove(&ends);
             return None;
         }
@@ -125,9 +132,9 @@ struct Stream {
     decoder: Box<dyn Decoder>,
     /// The sequence number of the first byte that has not been sent.
     next: u64,
-    /// The start of the current frame.
+    /// The bytes received so far of an incomplete frame.
     buffer: Vec<u8>,
-    /// How many bytes of a long frame remain after its prefix.
+    /// How many bytes remain to be skipped of a frame that is longer than [`MAX_FRAME_PREFIX`].
     skip: usize,
     recent: VecDeque<(Range<u64>, Rc<str>)>,
     last_used: u64,
@@ -166,7 +173,7 @@ impl Stream {
         Some(super::truncate(&label, MAX_LABEL_CHARS).into())
     }
 
-    /// Describes the frames that `bytes` complete.
+    /// Appends `bytes` to the stream, and describes the frames that are now complete.
     fn decode(&mut self, bytes: &[u8]) -> String {
         let skipped = self.skip.min(bytes.len());
         self.skip -= skipped;

@@ -3,8 +3,9 @@
 use crate::preview;
 use squall::prelude::Span;
 
-/// How long before an exit a line may explain it, in nanoseconds. Shutdown hooks take some time.
-const RECENT: u64 = Span::secs(1).as_nanos();
+/// The maximum age, in nanoseconds, of a log line that can explain an exit. It allows time for
+/// shutdown hooks.
+const MAX_LINE_AGE: u64 = Span::secs(1).as_nanos();
 /// How many characters of a line are quoted.
 const MAX_QUOTE_CHARS: usize = 200;
 
@@ -13,25 +14,28 @@ const MAX_QUOTE_CHARS: usize = 200;
 enum Severity {
     /// A log record of level `fatal`.
     Fatal,
-    /// `KeyError: 'x'`. Programs also log exceptions that they have handled.
+    /// An exception such as `KeyError: 'x'`. This is weaker evidence than a panic, because programs
+    /// also log exceptions that they handle.
     Exception,
     /// A panic, an uncaught exception or a failed assertion.
     Panic,
 }
 
 #[derive(Debug)]
-struct Headline {
+struct CrashLine {
     severity: Severity,
     at: u64,
     text: String,
-    /// The message follows on the next line, as after Rust's `panicked at src/main.rs:4:9:`.
+    /// Whether the message continues on the next line, as after Rust's
+    /// `panicked at src/main.rs:4:9:`.
     continues: bool,
 }
 
-/// What a program's latest output says about a crash. Times are nanoseconds of its node's clock.
+/// Tracks the log lines that could explain a crash of a program. Times are in nanoseconds on the
+/// node's clock.
 #[derive(Debug, Default)]
 pub(crate) struct CrashLog {
-    headline: Option<Headline>,
+    crash_line: Option<CrashLine>,
     last_line: String,
     last_at: u64,
 }
@@ -43,47 +47,53 @@ impl CrashLog {
             return;
         }
         (self.last_line, self.last_at) = (preview::truncate(text, MAX_QUOTE_CHARS), at);
-        if let Some(headline) = &mut self.headline
-            && std::mem::take(&mut headline.continues)
+        if let Some(crash_line) = &mut self.crash_line
+            && std::mem::take(&mut crash_line.continues)
         {
-            headline.text =
-                preview::truncate(&format!("{} {text}", headline.text), MAX_QUOTE_CHARS);
+            crash_line.text =
+                preview::truncate(&format!("{} {text}", crash_line.text), MAX_QUOTE_CHARS);
             return;
         }
         // Indented lines are stack frames and quoted source code.
         if line.starts_with([' ', '\t']) {
             return;
         }
-        let Some(severity) = severity(&preview::truncate(line, 2 * MAX_QUOTE_CHARS)) else {
+        let Some(severity) = line_severity(&preview::truncate(line, 2 * MAX_QUOTE_CHARS)) else {
             return;
         };
-        if self.headline.as_ref().is_none_or(|old| old.at < at || old.severity <= severity) {
+        if self.crash_line.as_ref().is_none_or(|old| old.at < at || old.severity <= severity) {
             let continues = text.contains("panicked at ") && text.ends_with(':');
-            self.headline =
-                Some(Headline { severity, at, text: self.last_line.clone(), continues });
+            self.crash_line =
+                Some(CrashLine { severity, at, text: self.last_line.clone(), continues });
         }
     }
 
-    /// The panic, exception or assertion that explains an exit at `now`.
-    pub(crate) fn headline(&self, now: u64) -> Option<&str> {
-        let headline = self.headline.as_ref()?;
-        let explains = match headline.severity {
-            Severity::Panic => self.last_at - headline.at <= RECENT,
-            Severity::Fatal => now - headline.at <= RECENT,
-            Severity::Exception => self.last_at == headline.at && now - headline.at <= RECENT,
+    /// Returns the logged panic, exception or failed assertion that explains an exit at `now`, if
+    /// any.
+    pub(crate) fn crash_line(&self, now: u64) -> Option<&str> {
+        let crash_line = self.crash_line.as_ref()?;
+        let explains = match crash_line.severity {
+            Severity::Panic => self.last_at - crash_line.at <= MAX_LINE_AGE,
+            Severity::Fatal => now - crash_line.at <= MAX_LINE_AGE,
+            Severity::Exception => {
+                self.last_at == crash_line.at && now - crash_line.at <= MAX_LINE_AGE
+            }
         };
-        explains.then_some(&headline.text)
+        explains.then_some(&crash_line.text)
     }
 
-    /// The headline or else the last line, without what differs between runs of the same crash.
-    /// Older output is left out, as it would split one silent crash into many.
+    /// Returns a crash message without run-specific numbers, so that sweeps can group equal
+    /// crashes.
+    ///
+    /// The message is the line that explains the crash, or else a line printed at the time of the
+    /// exit. Older lines are ignored, because they vary between runs of the same silent crash.
     pub(crate) fn normalized_message(&self, now: u64) -> Option<String> {
         let last = (self.last_at == now).then_some(self.last_line.as_str());
-        self.headline(now).or(last).map(normalize).filter(|message| !message.is_empty())
+        self.crash_line(now).or(last).map(normalize).filter(|message| !message.is_empty())
     }
 }
 
-fn severity(line: &str) -> Option<Severity> {
+fn line_severity(line: &str) -> Option<Severity> {
     const PANICS: [&str; 8] = [
         "panic: ",
         "fatal error: ",
@@ -95,18 +105,19 @@ fn severity(line: &str) -> Option<Severity> {
         "ERROR: AddressSanitizer",
     ];
     const LEVELS: [&str; 6] = ["FATAL", "PANIC", "CRITICAL", "=fatal", ":\"fatal\"", " C | "];
-    // The exception that was thrown says more than its causes.
+    // Skip Java's `Caused by` lines, because the outermost exception is the most informative.
     if line.starts_with("Caused by") {
         return None;
     }
     let lower = line.to_lowercase();
-    // Redis has a banner, `=== ASSERTION FAILED ===`, and then `==> x.c:9 'a' is not true`.
+    // Redis prints the banner `=== ASSERTION FAILED ===`, followed by a line such as
+    // `==> x.c:9 'a' is not true`.
     let assertion =
         lower.contains("assertion") && lower.contains("failed") && !line.contains("AssertionError")
             || line.contains("==> ") && line.ends_with("is not true");
     if assertion || PANICS.iter().any(|marker| line.contains(marker)) {
         Some(Severity::Panic)
-    } else if names_exception(line) {
+    } else if is_exception_line(line) {
         Some(Severity::Exception)
     } else {
         LEVELS.iter().any(|level| line.contains(level)).then_some(Severity::Fatal)
@@ -114,16 +125,16 @@ fn severity(line: &str) -> Option<Severity> {
 }
 
 /// Whether a line starts with an exception's class (Python, Java, Node) or ends with it (Ruby).
-fn names_exception(line: &str) -> bool {
+fn is_exception_line(line: &str) -> bool {
     let is_class = |word: &str| word.ends_with("Error") || word.ends_with("Exception");
     let first = line.split(':').next().unwrap_or_default();
-    // Node adds a code: `AssertionError [ERR_ASSERTION]: `.
+    // Node.js appends an error code to the class, as in `AssertionError [ERR_ASSERTION]: `.
     let first = first.split(" [").next().unwrap_or_default();
     (is_class(first) && !first.contains(' ')) || line.strip_suffix(')').is_some_and(is_class)
 }
 
-/// Replaces each word with a digit (numbers, addresses, times, node names) by `…`, and merges those
-/// that only punctuation separates.
+/// Replaces each word that contains a digit (numbers, addresses, times, node names) with `…`.
+/// Adjacent replacements that are separated only by punctuation become one.
 fn normalize(message: &str) -> String {
     let is_word = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
     let mut normalized = String::new();
@@ -141,7 +152,8 @@ fn normalize(message: &str) -> String {
         }
         normalized += &piece[word.len()..];
     }
-    // Where a long line was truncated depends on the length of its numbers.
+    // Keep only the first half of a long message: it was truncated earlier at a point that depends
+    // on the lengths of its numbers.
     let words: Vec<&str> = normalized.split_whitespace().collect();
     preview::truncate(&words.join(" "), MAX_QUOTE_CHARS / 2)
 }
@@ -157,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn the_headline_is_found_among_stack_frames() {
+    fn the_crash_line_is_found_among_stack_frames() {
         for (before, expected, after) in [
             ("up\n", "panic: charged twice", "\n\ngoroutine 7 [running]:\nmain.f()\n\t/a.go:9"),
             ("", "fatal error: concurrent map writes", "\npanic({0x1, 0x2})\nexit status 2"),
@@ -178,17 +190,17 @@ mod tests {
             ("=== ASSERTION FAILED ===\n", "==> db.c:9 'de != NULL' is not true", "\nstack"),
             ("", "FATAL: no such table", "\nshutting down"),
         ] {
-            assert_eq!(log(&format!("{before}{expected}{after}")).headline(0), Some(expected));
+            assert_eq!(log(&format!("{before}{expected}{after}")).crash_line(0), Some(expected));
         }
         let rust = log("thread 'main' panicked at src/a.rs:4:9:\nqueue full\nnote: run with …");
-        assert_eq!(rust.headline(0), Some("thread 'main' panicked at src/a.rs:4:9: queue full"));
+        assert_eq!(rust.crash_line(0), Some("thread 'main' panicked at src/a.rs:4:9: queue full"));
     }
 
     #[test]
     fn old_output_does_not_explain_an_exit() {
         let mut log = log("java.io.IOException: handled");
         log.push("served request 7", 5);
-        assert_eq!(log.headline(5), None);
+        assert_eq!(log.crash_line(5), None);
         assert_eq!(log.normalized_message(5).as_deref(), Some("served request …"));
         assert_eq!(log.normalized_message(6), None);
     }

@@ -2,7 +2,8 @@
 
 use squall::prelude::Span;
 
-/// Keeps a timer from spinning while a fault lasts.
+/// The minimum amount by which a deadline is extended, so that its timer does not fire in a tight
+/// loop during a fault.
 const MIN_EXTENSION: Span = Span::millis(100);
 
 /// The readings of a node's clocks.
@@ -10,7 +11,7 @@ const MIN_EXTENSION: Span = Span::millis(100);
 pub(crate) struct Now {
     /// `CLOCK_MONOTONIC`, in nanoseconds.
     pub(crate) monotonic: u64,
-    /// How long faults have been active.
+    /// The total time during which faults have been active so far.
     pub(crate) fault_time: Span,
 }
 
@@ -24,9 +25,9 @@ impl Now {
 #[derive(Debug)]
 pub(super) struct Deadline {
     pub(super) timeout: Span,
-    /// The monotonic time at which it expires or is extended.
+    /// The monotonic time at which the deadline either expires or is extended.
     pub(super) at: u64,
-    /// The time under faults at the start, or at the last extension.
+    /// The value of [`Now::fault_time`] when the deadline was created or last extended.
     fault_time: Span,
 }
 
@@ -35,7 +36,8 @@ impl Deadline {
         Deadline { timeout, at: now.after(timeout), fault_time: now.fault_time }
     }
 
-    /// Returns true if the deadline has expired. Otherwise, `at` is in the future afterwards.
+    /// Returns true if the deadline has expired. If it is due but faults were active in the
+    /// meantime, this extends it and returns false.
     pub(super) fn poll_expired(&mut self, now: Now) -> bool {
         if now.monotonic < self.at {
             return false;

@@ -1,18 +1,19 @@
-//! One command of a node: assembles its output into lines, and limits its size.
+//! Splits the output of a running command into lines, and enforces the output size limit.
 
 use squall_tracer::ipc::{ExitStatus, JobId, Output, Response, Stream};
 
 /// How much a command may print, in bytes.
 pub(super) const MAX_OUTPUT: usize = 64 << 20;
-/// How much of the end of the output is kept once that limit is exceeded, in bytes.
-const FLOOD_TAIL: usize = 4096;
+/// How many trailing bytes of output are kept once a command exceeds [`MAX_OUTPUT`].
+const OVERFLOW_TAIL_BYTES: usize = 4096;
 
-/// What a program's standard output carries.
+/// How a program uses its standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StdoutUse {
-    /// Its log, possibly mixed with responses to clients.
+    /// Standard output carries log lines, possibly mixed with responses to clients.
     Log,
-    /// Only messages. As their volume grows with the run, the output limit applies to each event.
+    /// Standard output carries only protocol messages. Their volume grows with the run, so the
+    /// output limit applies per event.
     Messages,
 }
 
@@ -45,12 +46,12 @@ impl Job {
         response.exits.iter().find(|(job, _)| *job == self.id).map(|(_, status)| status)
     }
 
-    /// Stops counting completed lines towards the output limit.
+    /// Resets the byte count for the output limit, keeping only the bytes of unterminated lines.
     pub(super) fn reset_output_size(&mut self) {
         self.output_size = self.partial.iter().map(|(_, bytes)| bytes.len()).sum();
     }
 
-    /// Returns the lines that this job's part of `output` completes.
+    /// Appends this job's chunks of `output`, and returns the lines that are now complete.
     pub(super) fn assemble_lines(&mut self, output: &[Output]) -> Vec<OutputLine> {
         let id = self.id;
         let mut own = output.iter().filter(|chunk| chunk.job == id);
@@ -59,7 +60,11 @@ impl Job {
         if !self.exceeds_output_limit() {
             own.for_each(|chunk| self.push(chunk.stream, &chunk.bytes, &mut lines));
         } else if let Some(Output { stream, bytes, .. }) = own.next_back() {
-            self.push(*stream, &bytes[bytes.len().saturating_sub(FLOOD_TAIL)..], &mut lines);
+            self.push(
+                *stream,
+                &bytes[bytes.len().saturating_sub(OVERFLOW_TAIL_BYTES)..],
+                &mut lines,
+            );
         }
         lines
     }
@@ -78,7 +83,7 @@ impl Job {
         self.partial.iter().any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
     }
 
-    /// Ends the unterminated lines that `is_complete` accepts, and returns them.
+    /// Removes and returns each unterminated line for which `is_complete` returns true.
     pub(super) fn flush(&mut self, is_complete: impl Fn(&[u8]) -> bool) -> Vec<OutputLine> {
         let mut lines = Vec::new();
         for (stream, partial) in &mut self.partial {
@@ -90,7 +95,7 @@ impl Job {
     }
 }
 
-/// Continues a sentence about a command that has exited.
+/// Describes an exit status as a verb phrase, such as `ended with status 1`.
 pub(super) fn describe_exit(status: &ExitStatus) -> String {
     match status {
         ExitStatus::Code(code) => format!("ended with status {code}"),

@@ -14,7 +14,8 @@ use std::{fs, io};
 
 const DEFAULT_MAX_STALL: Span = Span::millis(2);
 
-/// Returns a command that has the environment of `program`.
+/// Builds a tracer command from `words` and the environment of `program`, with placeholders
+/// expanded for `node`.
 pub(super) fn command(
     words: &[String],
     program: &Program,
@@ -43,7 +44,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.user.clone_from(&program.user);
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
-    boot.referenced.extend(run.cluster().words_on(node).map(expand));
+    boot.referenced.extend(run.cluster().command_words_on(node).map(expand));
     let limits = &mut boot.limits;
     limits.memory = program.limits.memory.map_or(limits.memory, Bytes::count);
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);

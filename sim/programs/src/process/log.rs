@@ -1,4 +1,4 @@
-//! The tail of a program's log, and the role that the log announces.
+//! Keeps the last lines of a program's log, and detects role changes in it.
 
 use super::crash::CrashLog;
 use crate::config::Role;
@@ -7,16 +7,17 @@ use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
 
-/// The view's fields for the last lines, newest first.
+/// The names of the view fields that show the last log lines, newest first.
 const TAIL_FIELDS: [&str; 3] = ["printed last", "printed before", "printed earlier"];
-/// Separates lines that are shown on one line.
+/// The separator between log lines that are joined into a single line.
 const SEPARATOR: &str = " / ";
 
 #[derive(Default)]
 pub(super) struct Log {
-    /// The last lines, oldest first.
+    /// The last few log lines, oldest first.
     tail: VecDeque<String>,
-    /// The lines of the current event, joined by [`SEPARATOR`]. `when.prints` matches these.
+    /// The lines printed during the current event, joined by [`SEPARATOR`]. The fault trigger
+    /// `when.prints` matches this text.
     current: String,
     pub(super) role: &'static str,
     pub(super) crash: CrashLog,
@@ -27,13 +28,14 @@ impl Log {
         self.current.clear();
     }
 
-    /// Appends a line without escape sequences that was printed at `now`, in nanoseconds.
+    /// Appends a log line, and updates the node's role if the line matches one of `roles`. `line`
+    /// must be free of escape sequences, and `now` is in nanoseconds.
     pub(super) fn push(&mut self, line: &str, now: u64, roles: &BTreeMap<String, Role>) {
         self.crash.push(line, now);
         if self.tail.len() == TAIL_FIELDS.len() {
             self.tail.pop_front();
         }
-        self.tail.push_back(preview::short(preview::without_timestamp(line)));
+        self.tail.push_back(preview::shorten(preview::without_timestamp(line)));
         self.push_current(line);
         for (name, role) in roles {
             if line.contains(&role.since) {
@@ -44,7 +46,8 @@ impl Log {
         }
     }
 
-    /// Adds a line to those of the current event only.
+    /// Appends a line to the current event's output, without affecting the tail, the role or crash
+    /// detection.
     pub(super) fn push_current(&mut self, line: &str) {
         if !self.current.is_empty() {
             self.current += SEPARATOR;
@@ -52,12 +55,13 @@ impl Log {
         self.current += line;
     }
 
-    /// Returns the position at which the current event's next line will be stored.
+    /// Returns the current end of this event's output, to pass to [`Log::excerpt_since`] later.
     pub(super) fn position(&self) -> usize {
         self.current.len()
     }
 
-    /// Returns the current event's lines after `position` for a note, or `None` if they are empty.
+    /// Returns a preview of the lines that the current event has printed since `position`, or
+    /// `None` if there are none.
     pub(super) fn excerpt_since(&self, position: usize) -> Option<impl Display> {
         let lines = &self.current[position..];
         (!lines.is_empty()).then(|| Excerpt(lines.strip_prefix(SEPARATOR).unwrap_or(lines)))
@@ -69,8 +73,8 @@ impl Log {
 
     /// Quotes the line that explains an exit at `now`, or else the last lines.
     pub(super) fn describe_output(&self, now: u64) -> String {
-        match self.crash.headline(now) {
-            Some(headline) => format!("it printed: {headline}"),
+        match self.crash.crash_line(now) {
+            Some(crash_line) => format!("it printed: {crash_line}"),
             None => self.describe_tail(),
         }
     }
@@ -91,12 +95,13 @@ impl Log {
     }
 }
 
-/// Shortens joined lines only when they are formatted, which happens only in an observed run.
+/// Formats joined log lines as a short preview. The work is deferred to `Display`, so that runs
+/// without a trace skip it.
 struct Excerpt<'l>(&'l str);
 
 impl Display for Excerpt<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let lines: Vec<&str> = self.0.split(SEPARATOR).map(preview::without_timestamp).collect();
-        f.write_str(&preview::short(&lines.join(SEPARATOR)))
+        f.write_str(&preview::shorten(&lines.join(SEPARATOR)))
     }
 }

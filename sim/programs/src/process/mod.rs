@@ -1,5 +1,5 @@
-//! The life of a node's program from boot to exit, as the simulator sees it: timers,
-//! syncs, shutdown and failure.
+//! Manages a node's program from boot to exit on the simulator's side: timers, disk syncs, shutdown
+//! and failure.
 //!
 //! A node's handler calls [`Process::run`], passes on the messages in the result, and then calls
 //! [`Process::finish`].
@@ -19,7 +19,7 @@ pub(crate) use job::{OutputLine, StdoutUse};
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
-use crate::host::{Purpose, Run};
+use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
 use squall::prelude::*;
@@ -28,7 +28,8 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
-/// A file on the simulated disk. Appending to it fails while the disk is full.
+/// The name of a file on the engine's simulated disk. A failed append to it shows that a fault has
+/// filled the disk.
 const SPACE_PROBE: &str = "space-probe";
 
 /// A node's timers.
@@ -36,18 +37,18 @@ const SPACE_PROBE: &str = "space-probe";
 pub enum Timer {
     /// A timeout of the program, of its network stack or of its supervisor expires.
     Wake,
-    /// The program should have answered its first requests by now, or have exited after SIGTERM.
+    /// The deadline for the program to finish its handshake, or to exit after SIGTERM, expires.
     Patience,
     /// The program has exited or failed, so the node halts.
     Ended,
-    /// The response of a Maelstrom service with this number arrives.
+    /// The response to the Maelstrom service request with this number arrives.
     Service(u64),
 }
 
 #[derive(Debug)]
 enum State {
     Running,
-    /// The next request will send SIGTERM.
+    /// A graceful stop was requested. The next tracer request sends SIGTERM.
     StopRequested,
     /// SIGTERM has been sent.
     Stopping,
@@ -71,10 +72,11 @@ pub(crate) struct Process {
     state: State,
     supervisor: Supervisor,
     log: Log,
-    /// Present until a program whose protocol has its own readiness condition has met it.
+    /// The deadline of a pending protocol handshake, such as Maelstrom's `init`. The program is not
+    /// ready while this is set.
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
-    failed_commands: Vec<(Purpose, PropertyFailure)>,
+    failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
     syncs: BTreeMap<Ticket, SyncId>,
@@ -103,11 +105,14 @@ impl Process {
         self.supervisor.is_ready && self.handshake.is_none()
     }
 
-    /// Returns true if the run must not end yet: this node is not ready, or any node has a command
-    /// to finish. That other node may be down at the moment, and unable to say so.
+    /// Returns true if the run must not end yet, because this node is still starting or some node
+    /// has an unfinished command.
+    ///
+    /// This covers the commands of all nodes, because the engine cannot ask a node that is down.
     pub(crate) fn is_starting(&self) -> bool {
         let is_pending = self.handshake.is_some() || self.supervisor.is_starting(&self.run);
-        is_pending && matches!(self.state, State::Running) || self.run.cluster().has_work()
+        is_pending && matches!(self.state, State::Running)
+            || self.run.cluster().has_unfinished_commands()
     }
 
     /// Returns true if the program can read its standard input.
@@ -124,7 +129,7 @@ impl Process {
     }
 
     /// Checks the property `runs`.
-    pub(crate) fn check_runs(&self) -> Result<(), PropertyFailure> {
+    pub(crate) fn check_runs_property(&self) -> Result<(), PropertyFailure> {
         match &self.state {
             State::Failed { reason, message } => Err(PropertyFailure::new(reason, message)),
             _ => Ok(()),
@@ -132,7 +137,7 @@ impl Process {
     }
 
     /// Checks the property `drivers` or `final-checks`.
-    pub(crate) fn check_commands(&self, purpose: Purpose) -> Result<(), PropertyFailure> {
+    pub(crate) fn check_commands(&self, purpose: CommandPurpose) -> Result<(), PropertyFailure> {
         let failed = self.failed_commands.iter().find(|(other, _)| *other == purpose);
         failed.map_or(Ok(()), |(_, failure)| Err(failure.clone()))
     }
@@ -147,8 +152,8 @@ impl Process {
         }
     }
 
-    /// Returns the inputs that boot the node, unless it has done so in the prelude. With a
-    /// `handshake_timeout`, the program is not ready before [`Process::set_ready`].
+    /// Returns the tracer inputs that boot the node, or none if it already booted before time 0. If
+    /// `handshake_timeout` is set, the program is not ready until [`Process::set_ready`] is called.
     pub(crate) fn start<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
@@ -160,7 +165,8 @@ impl Process {
                 self.supervisor = earlier;
                 return Vec::new();
             }
-            // A fault has struck before the node's first event.
+            // A fault crashed the node before its first event. Boot it again, but keep its
+            // unreported events.
             self.supervisor.events = earlier.events;
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());
@@ -178,13 +184,13 @@ impl Process {
         Input::Stdin(self.supervisor.job.id, line.into_bytes())
     }
 
-    /// Returns the input that completes a sync.
+    /// Returns the tracer input that completes the disk sync with this ticket.
     pub(crate) fn sync_done(&mut self, ticket: Ticket, ok: bool) -> Option<Input> {
         self.syncs.remove(&ticket).map(|id| Input::SyncDone { id, ok })
     }
 
-    /// Applies inputs and runs the program until it blocks. Returns what it did and the lines that
-    /// it printed, or `None` if it has ended before.
+    /// Applies `inputs` and runs the program until it blocks. Returns the tracer's response and the
+    /// lines that the program printed, or `None` if the program has already ended.
     pub(crate) fn run<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
@@ -206,19 +212,19 @@ impl Process {
         if self.stdout == StdoutUse::Messages {
             self.supervisor.job.reset_output_size();
         }
-        // What happened in the prelude precedes the lines of this response.
+        // Report pending events first, so that output from before time 0 precedes the new lines.
         self.report_events(cx);
         let lines = self.supervisor.assemble_lines(&response);
         Some((response, lines))
     }
 
-    /// Ends the unterminated lines that `is_complete` accepts, and returns them.
+    /// Removes and returns each unterminated output line for which `is_complete` returns true.
     pub(crate) fn flush_output(&mut self, is_complete: fn(&[u8]) -> bool) -> Vec<OutputLine> {
         self.supervisor.job.flush(is_complete)
     }
 
-    /// Handles the rest of a response: the lines of the program's log, readiness, syncs, other
-    /// commands, exits and the next wake-up.
+    /// Processes the parts of a tracer response that all protocols treat alike: log lines,
+    /// readiness, syncs, exits and the next wake-up.
     pub(crate) fn finish<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
@@ -243,7 +249,7 @@ impl Process {
         self.run.log_patterns.check_races(self.id, &self.name);
     }
 
-    /// Marks a program as ready whose protocol has its own readiness condition.
+    /// Records that the program has finished its protocol handshake, such as Maelstrom's `init`.
     pub(crate) fn set_ready<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) {
         self.handshake = None;
         if matches!(self.state, State::Running) {
@@ -256,13 +262,14 @@ impl Process {
         self.wake = None;
     }
 
-    /// Handles [`Timer::Ended`].
+    /// Halts the node. Call this when [`Timer::Ended`] fires.
     pub(crate) fn halt<N: Node>(&self, cx: &mut Context<'_, N>) -> ! {
         self.run.machine(self.id).has_halted = true;
         cx.halt("its program has ended")
     }
 
-    /// Handles [`Timer::Patience`] for a program without a handshake.
+    /// Kills the program if it is still running after SIGTERM. Call this when [`Timer::Patience`]
+    /// fires.
     pub(crate) fn enforce_stop_timeout<N: Node>(&self, cx: &mut Context<'_, N>) {
         if matches!(self.state, State::Stopping) {
             cx.note(format_args!("did not exit within {} of SIGTERM", self.stop_timeout()));
@@ -304,7 +311,7 @@ impl Process {
     }
 
     fn read_clocks<N: Node>(&self, cx: &Context<'_, N>) -> Now {
-        self.run.cluster().follow_run();
+        self.run.cluster().sync_time_with_engine();
         let monotonic = self.run.machine(self.id).set_clock(cx.now(), cx.wall_clock());
         Now { monotonic, fault_time: cx.time_under_faults() }
     }

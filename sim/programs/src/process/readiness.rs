@@ -19,7 +19,8 @@ const PROBE_TIMEOUT: Span = Span::secs(5);
 const STATUS_END: usize = 12;
 
 enum Probe {
-    /// No probe is planned: the condition needs none, or the port is not open yet.
+    /// No probe is scheduled, because the readiness condition needs none or the HTTP port is not
+    /// open yet.
     None,
     /// The next probe starts at this monotonic time.
     Due(u64),
@@ -71,9 +72,9 @@ impl Readiness {
         }
     }
 
-    /// Returns true if the program has opened its port or printed its text, and that is all that
-    /// the condition asks for.
-    pub(super) fn watch(
+    /// Returns true if the program has met a `port` or `prints` readiness condition. For an `http`
+    /// condition, an open port only schedules the first probe.
+    pub(super) fn observe_port_and_output(
         &mut self,
         now: Now,
         response: &Response,
@@ -95,7 +96,8 @@ impl Readiness {
         listens || self.condition.prints.as_deref().is_some_and(printed)
     }
 
-    /// Returns true if a probe has succeeded. Adds the inputs that cancel a failed one to `out`.
+    /// Returns true if the running probe has succeeded. If it has failed, adds the input that
+    /// cancels it to `out` and schedules a retry.
     pub(super) fn observe(&mut self, now: Now, response: &Response, out: &mut Vec<Input>) -> bool {
         let (result, cancel) = match &mut self.probe {
             Probe::None | Probe::Due(_) => return false,
@@ -113,7 +115,7 @@ impl Readiness {
                         _ => {}
                     }
                 }
-                (judge_response(received, is_over), Input::Client(*id, ClientAction::Reset))
+                (http_probe_result(received, is_over), Input::Client(*id, ClientAction::Reset))
             }
         };
         let Some(Err(problem)) = result else { return result.is_some() };
@@ -123,7 +125,7 @@ impl Readiness {
         false
     }
 
-    /// Forgets the current probe, and plans the next one.
+    /// Discards the running probe, if any, and schedules the next one.
     pub(super) fn discard_probe(&mut self, now: Now) {
         if matches!(self.probe, Probe::Http { .. } | Probe::Command(_)) {
             self.probe = Probe::Due(now.after(PROBE_INTERVAL));
@@ -139,7 +141,7 @@ impl Readiness {
         })
     }
 
-    /// Continues a sentence about a program that has missed its deadline.
+    /// Describes a missed readiness deadline as a verb phrase, such as `was not ready within 30s`.
     pub(super) fn describe_timeout(&self) -> String {
         let timeout = self.deadline.timeout;
         if let Some(port) = self.condition.port.filter(|port| !self.ports.contains(port)) {
@@ -160,8 +162,9 @@ impl Readiness {
     }
 }
 
-/// Returns the result of an HTTP probe, if it is known. Statuses from 200 to 399 are a success.
-fn judge_response(received: &[u8], is_over: bool) -> Option<Result<(), String>> {
+/// Returns the result of an HTTP probe, or `None` while it is still pending. A status from 200 to
+/// 399 is a success.
+fn http_probe_result(received: &[u8], is_over: bool) -> Option<Result<(), String>> {
     let start = received.get(..STATUS_END).filter(|start| start.starts_with(b"HTTP/1."));
     match start.map(|start| &start[STATUS_END - 3..]) {
         Some([b'2' | b'3', ..]) => Some(Ok(())),
@@ -177,10 +180,10 @@ mod tests {
 
     #[test]
     fn http_probe_accepts_only_successes_and_redirects() {
-        assert_eq!(judge_response(b"HTTP/1.1 20", false), None);
-        assert_eq!(judge_response(b"HTTP/1.0 204 No Content", false), Some(Ok(())));
-        assert_eq!(judge_response(b"HTTP/1.1 302 Found", true), Some(Ok(())));
-        assert_eq!(judge_response(b"HTTP/1.1 503 No", true), Some(Err("got status 503".into())));
-        assert!(matches!(judge_response(b"-ERR bad 200 command", true), Some(Err(_))));
+        assert_eq!(http_probe_result(b"HTTP/1.1 20", false), None);
+        assert_eq!(http_probe_result(b"HTTP/1.0 204 No Content", false), Some(Ok(())));
+        assert_eq!(http_probe_result(b"HTTP/1.1 302 Found", true), Some(Ok(())));
+        assert_eq!(http_probe_result(b"HTTP/1.1 503 No", true), Some(Err("got status 503".into())));
+        assert!(matches!(http_probe_result(b"-ERR bad 200 command", true), Some(Err(_))));
     }
 }

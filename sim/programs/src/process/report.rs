@@ -10,32 +10,33 @@ use squall_tracer::ipc::ExitStatus;
 use std::fmt::Display;
 
 impl Process {
-    /// Appends lines of the program to its log, where they can change its role.
+    /// Appends the program's output lines to its log, updates its role, and adds a trace note.
     pub(super) fn log_lines<N: Node>(&mut self, cx: &mut Context<'_, N>, lines: &[OutputLine]) {
         let position = self.log.position();
         for line in lines {
             self.log_line(line, cx.now().as_nanos());
         }
-        self.note_lines(cx, position);
+        self.note_printed_lines(cx, position);
     }
 
     pub(super) fn report_events<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) {
         let mut position = self.log.position();
         for event in std::mem::take(&mut self.supervisor.events) {
-            // Consecutive lines share one note.
+            // Consecutive output lines are combined into one trace note.
             let is_line = matches!(event, Event::Printed(_) | Event::CommandPrinted { .. });
             if !is_line {
-                self.note_lines(cx, position);
+                self.note_printed_lines(cx, position);
             }
             self.report_event(cx, event);
             if !is_line {
                 position = self.log.position();
             }
         }
-        self.note_lines(cx, position);
+        self.note_printed_lines(cx, position);
     }
 
-    /// Records a violation of `runs`. `problem` continues a sentence about the program.
+    /// Records a violation of the property `runs`. `problem` is a verb phrase that follows the
+    /// program's name in the message.
     pub(crate) fn fail<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
@@ -53,10 +54,10 @@ impl Process {
             Event::Printed(line) => self.log_line(&line, cx.now().as_nanos()),
             Event::CommandPrinted { name, text } => {
                 self.log.push_current(&text);
-                self.publish(format_args!("[{name}] "), &text);
+                self.record_output_line(format_args!("[{name}] "), &text);
             }
             Event::Note(text) => cx.note(text),
-            Event::Retired(text) => {
+            Event::AllowedExit(text) => {
                 self.log.role = "";
                 cx.note(text);
             }
@@ -74,19 +75,20 @@ impl Process {
     fn log_line(&mut self, line: &OutputLine, now: u64) {
         let text = preview::without_escapes(&line.text);
         self.log.push(&text, now, &self.supervisor.config.roles);
-        self.publish("", &text);
+        self.record_output_line("", &text);
     }
 
-    /// Adds a line without escape sequences to the run's logs, and checks it against `fail_on`.
-    fn publish(&self, prefix: impl Display, line: &str) {
+    /// Writes an output line to the run's logs, and checks it against `fail_on`. `line` must be
+    /// free of escape sequences.
+    fn record_output_line(&self, prefix: impl Display, line: &str) {
         logs::record(Level::Info, preview::OUTPUT_TARGET, &format_args!("{prefix}{line}"));
         self.run.log_patterns.check(&self.name, &self.supervisor.config.fail_on, line);
     }
 
-    fn note_lines<N: Node>(&self, cx: &mut Context<'_, N>, position: usize) {
+    fn note_printed_lines<N: Node>(&self, cx: &mut Context<'_, N>, position: usize) {
         if let Some(excerpt) = self.log.excerpt_since(position) {
             cx.note(format_args!("prints {excerpt}"));
-            self.run.set_last_line(self.id, self.log.last_line());
+            self.run.set_last_log_line(self.id, self.log.last_line());
         }
     }
 

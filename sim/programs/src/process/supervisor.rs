@@ -1,9 +1,9 @@
 //! Decides which commands run on a node during one boot: `init`, the program and its restarts,
 //! setup commands, drivers and final checks.
 //!
-//! It needs no [`Context`], so that it can run in the prelude and continue in the run. Each request
-//! to the tracer is preceded by [`Supervisor::take_inputs`] and followed by
-//! [`Supervisor::observe`].
+//! The supervisor does not use the engine's [`Context`], so the same instance can run before and
+//! after time 0. Call [`Supervisor::take_inputs`] before each tracer request, and
+//! [`Supervisor::observe`] after it.
 
 use super::deadline::Now;
 use super::job::{Job, MAX_OUTPUT, OutputLine, describe_exit};
@@ -11,53 +11,57 @@ use super::launch;
 use super::readiness::Readiness;
 use super::task::{Failure, Task};
 use crate::config::{Program, Restart};
-use crate::host::{DEFAULT_COMMAND_TIMEOUT, Purpose, Run, Status};
+use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Status};
 use squall::prelude::*;
 use squall_tracer::ipc::{ExitStatus, Input, JobId, Response};
 
 const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
 const RESTART_DELAY: Span = Span::secs(1);
-/// How often a node that waits for other nodes looks at their progress.
+/// How often a node polls the cluster's progress while it waits for other nodes.
 const FAST_POLL: Span = Span::millis(50);
-/// How often the other nodes do so while any command is unfinished.
+/// How often a node that is not waiting polls the cluster's progress while any command is
+/// unfinished.
 const SLOW_POLL: Span = Span::secs(1);
 
-/// Something that the node must report.
+/// An output line, exit or failure that the supervisor has observed and the node has yet to report.
 pub(super) enum Event {
     /// The program printed a line.
     Printed(OutputLine),
-    /// The command with this name printed a line, here without escape sequences.
+    /// An `init` command, setup command, driver or final check printed a line. `text` has no escape
+    /// sequences.
     CommandPrinted {
         name: String,
         text: String,
     },
     Note(String),
-    /// The program has exited, and its restart policy allows that.
-    Retired(String),
+    /// The program has exited, which its restart policy allows. Holds the text of the trace note.
+    AllowedExit(String),
     /// The program has exited, and the node must halt.
     Exited {
         status: ExitStatus,
         was_ready: bool,
     },
-    /// The program has violated `runs` without exiting.
+    /// The program has violated the property `runs` without exiting, for example by missing its
+    /// readiness deadline.
     Failed(Failure),
     /// A driver or a final check has failed.
     CommandFailed {
-        purpose: Purpose,
+        purpose: CommandPurpose,
         title: String,
         failure: Failure,
     },
 }
 
 enum Stage {
-    /// The kinds in `after` are not ready.
+    /// The node is waiting for the kinds in its `after` setting to become ready.
     Waiting,
-    /// The command of `init` with this index is next, or is running as this task.
+    /// The node is at the `init` command with this index. The task is present once that command has
+    /// started.
     Initializing(usize, Option<Box<Task>>),
     /// The program starts at this monotonic time.
     Scheduled(u64),
     Running,
-    /// The node has no program, or it has completed.
+    /// The node has no program, or the program has exited and will not be restarted.
     Idle,
 }
 
@@ -66,17 +70,18 @@ pub(crate) struct Supervisor {
     pub(super) config: Program,
     has_stdin: bool,
     stage: Stage,
-    /// The latest start of the program.
+    /// The job of the program's most recent start.
     pub(super) job: Job,
-    /// Present from a start of the program until it is ready.
+    /// The readiness check, which exists from the program's start until it is ready.
     readiness: Option<Readiness>,
     pub(super) is_ready: bool,
-    /// The node is about to halt, so nothing is started or judged any more.
+    /// Whether the node is about to halt. If so, no further commands are started or checked.
     is_halting: bool,
     /// The running setup commands, drivers and final checks, with the indices of their assignments.
     tasks: Vec<(usize, Task)>,
     inputs: Vec<Input>,
-    /// Whether something has ended or become ready since the last call of `take_inputs`.
+    /// Whether a command has ended or readiness has changed since the last `take_inputs`. If so,
+    /// the node wakes again immediately.
     has_changed: bool,
     pub(super) events: Vec<Event>,
 }
@@ -110,7 +115,7 @@ impl Supervisor {
         matches!(self.stage, Stage::Running)
     }
 
-    /// Returns true if the node is on its way to being ready.
+    /// Returns true if the node is not ready yet but can still become ready.
     pub(super) fn is_starting(&self, run: &Run) -> bool {
         let is_stuck = matches!(self.stage, Stage::Waiting) && run.cluster().is_stalled();
         !self.is_ready && !self.is_halting && !is_stuck
@@ -126,7 +131,8 @@ impl Supervisor {
         run.cluster().set_status(self.node, Status::Starting);
     }
 
-    /// Returns the inputs that start what is due, and that stop what has failed.
+    /// Returns the pending tracer inputs, which spawn the commands and probes that are due and
+    /// terminate those that have failed.
     pub(crate) fn take_inputs(&mut self, run: &Run, now: Now) -> Vec<Input> {
         if !self.is_halting {
             self.advance_stage(run, now);
@@ -139,20 +145,22 @@ impl Supervisor {
         std::mem::take(&mut self.inputs)
     }
 
-    /// Returns the lines that the program has completed.
+    /// Returns the complete lines that the program printed in `response`.
     pub(crate) fn assemble_lines(&mut self, response: &Response) -> Vec<OutputLine> {
         self.job.assemble_lines(&response.output)
     }
 
-    /// Keeps lines of the program until the node's first event.
+    /// Stores lines that the program printed before time 0, to be reported at the node's first
+    /// event.
     pub(crate) fn defer_lines(&mut self, run: &Run, lines: &[OutputLine]) {
         if let Some(line) = lines.last() {
-            run.set_last_line(self.node, &crate::preview::short(&line.text));
+            run.set_last_log_line(self.node, &crate::preview::shorten(&line.text));
         }
         self.events.extend(lines.iter().cloned().map(Event::Printed));
     }
 
-    /// Handles a response, in which the program has completed `lines`.
+    /// Updates the state of all commands from a tracer response. `lines` are the lines that the
+    /// program printed in that response.
     pub(crate) fn observe(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
         if !self.is_halting {
             self.observe_init(run, now, seen);
@@ -172,7 +180,7 @@ impl Supervisor {
         }
     }
 
-    /// Returns the monotonic time at which the next request is needed.
+    /// Returns the monotonic time at which the supervisor next needs to run.
     pub(crate) fn next_wake(&self, run: &Run, now: Now) -> Option<u64> {
         if self.is_halting {
             return None;
@@ -180,7 +188,8 @@ impl Supervisor {
         if self.has_changed || !self.inputs.is_empty() {
             return Some(now.monotonic);
         }
-        // Polls fall on multiples of their interval, so that other events do not postpone them.
+        // Align polls to multiples of their interval, so that other events do not keep postponing
+        // them.
         let poll = |interval: Span| (now.monotonic + 1).next_multiple_of(interval.as_nanos());
         let cluster = run.cluster();
         let stage = match &self.stage {
@@ -192,9 +201,9 @@ impl Supervisor {
         let mut wakes: Vec<u64> = stage.into_iter().collect();
         wakes.extend(self.readiness.as_ref().map(Readiness::next_wake));
         wakes.extend(self.tasks.iter().map(|(_, task)| task.deadline.at));
-        if cluster.has_work() {
+        if cluster.has_unfinished_commands() {
             wakes.push(poll(if cluster.is_waiting(self.node) { FAST_POLL } else { SLOW_POLL }));
-            wakes.extend(cluster.time_until_next(self.node).map(|span| now.after(span)));
+            wakes.extend(cluster.time_until_next_command(self.node).map(|span| now.after(span)));
         }
         wakes.into_iter().min()
     }
@@ -209,14 +218,15 @@ impl Supervisor {
 
     fn advance_stage(&mut self, run: &Run, now: Now) {
         if matches!(self.stage, Stage::Waiting)
-            && run.cluster().admit(self.node, &self.config.after, &run.roster)
+            && run.cluster().admit_start(self.node, &self.config.after, &run.roster)
         {
             let is_done = self.config.init.is_empty() || run.machine(self.node).is_initialized();
             self.stage = if is_done { Stage::Scheduled(0) } else { Stage::Initializing(0, None) };
         }
         match self.stage {
             Stage::Initializing(index, None) => {
-                // Without a final sync, a power loss could undo commands that do not run again.
+                // Run `sync` after the last `init` command. Otherwise a power loss could undo the
+                // commands, which are never rerun.
                 let words = self.config.init.get(index).cloned();
                 let id = self.spawn(run, &words.unwrap_or_else(|| vec!["sync".into()]), false);
                 let timeout = self.ready_within().unwrap_or(Span::ZERO);
@@ -242,11 +252,12 @@ impl Supervisor {
             self.stage = Stage::Running;
         }
         let Some(condition) = self.config.ready.clone() else { return self.set_ready(run, true) };
-        // A node that is not ready by then has taken no real part in the run.
+        // The default timeout of the first start is at most three quarters of the run, because a
+        // node that takes longer would hardly be tested.
         let is_first = !run.machine(self.node).record_start() && !run.cluster().is_in_prelude();
         let limit = if is_first { run.duration / 4 * 3 } else { DEFAULT_READY_TIMEOUT };
         let timeout = self.ready_within().unwrap_or(DEFAULT_READY_TIMEOUT.min(limit));
-        // A program that keeps exiting before it is ready gets no new deadline.
+        // Keep an existing readiness deadline, so that a crash loop cannot extend it.
         self.readiness.get_or_insert_with(|| Readiness::new(self.node, condition, now, timeout));
     }
 
@@ -254,7 +265,7 @@ impl Supervisor {
         self.is_ready = is_ready;
         let mut cluster = run.cluster();
         cluster.set_status(self.node, if is_ready { Status::Ready } else { Status::Starting });
-        self.has_changed |= cluster.has_work();
+        self.has_changed |= cluster.has_unfinished_commands();
         if is_ready {
             self.readiness = None;
         }
@@ -305,7 +316,7 @@ impl Supervisor {
             let (purpose, title) = (assignment.purpose, assignment.title.clone());
             match result {
                 Ok(()) => self.events.push(Event::Note(format!("{title} succeeded"))),
-                Err(failure) if purpose == Purpose::Setup => {
+                Err(failure) if purpose == CommandPurpose::Setup => {
                     let title = format!("{title} ({})", assignment.words[0]);
                     self.abort(run, now, &title, &failure);
                 }
@@ -322,12 +333,13 @@ impl Supervisor {
         let Some(readiness) = &mut self.readiness else { return };
         let is_announced = self.config.ready.as_ref().is_some_and(|ready| ready.setup_complete)
             && run.assertions.is_setup_complete(self.node);
-        let is_met = readiness.watch(now, seen, &self.job, lines)
+        let is_met = readiness.observe_port_and_output(now, seen, &self.job, lines)
             | readiness.observe(now, seen, &mut self.inputs);
         if (is_met || is_announced) && is_running {
             self.set_ready(run, true);
         } else if is_met {
-            // A probe has succeeded between two starts of the program.
+            // The probe succeeded while the program was waiting to be restarted, so it does not
+            // count.
             readiness.discard_probe(now);
         }
     }
@@ -340,12 +352,13 @@ impl Supervisor {
             self.stage = Stage::Idle;
             self.halt(run);
         } else if self.config.restart == Restart::OnFailure && *status == ExitStatus::Code(0) {
-            self.events.push(Event::Retired(exit));
+            self.events.push(Event::AllowedExit(exit));
             self.stage = Stage::Idle;
             self.set_ready(run, true);
         } else {
-            self.events.push(Event::Retired(format!("{exit}; starts again in {RESTART_DELAY}")));
-            // The children that it leaves behind could keep its ports open.
+            self.events
+                .push(Event::AllowedExit(format!("{exit}; starts again in {RESTART_DELAY}")));
+            // Terminate the program's remaining child processes, which could keep its ports open.
             self.inputs.push(Input::Terminate(self.job.id));
             self.stage = Stage::Scheduled(now.after(RESTART_DELAY));
             self.set_ready(run, false);
@@ -357,7 +370,7 @@ impl Supervisor {
         self.halt(run);
     }
 
-    /// Ends the run with an error, because a command that prepares it has failed.
+    /// Ends the run with an error because an `init` or setup command has failed.
     fn abort(&self, run: &Run, now: Now, title: &str, failure: &Failure) {
         let hint = if now.fault_time > Span::ZERO && !run.has_prelude {
             "; faults had struck by then, which `start = \"ready\"` prevents"

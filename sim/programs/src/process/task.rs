@@ -1,4 +1,4 @@
-//! A running command that is meant to exit, and is judged by its exit status.
+//! A running command that must exit with status 0 before its deadline.
 
 use super::deadline::{Deadline, Now};
 use super::job::{Job, MAX_OUTPUT, describe_exit};
@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 #[derive(Debug)]
 pub(super) struct Failure {
     pub(super) reason: &'static str,
-    /// Continues a sentence about the command.
+    /// A verb phrase that follows the command's name in messages, such as `ended with status 1`.
     pub(super) problem: String,
 }
 
@@ -31,8 +31,8 @@ impl Task {
         self.job.id
     }
 
-    /// Passes the command's lines to `print`, and returns its result if it is over. After a
-    /// failure, its processes may still be running.
+    /// Passes the command's new output lines to `print`. Returns the result once the command has
+    /// exited, timed out or printed too much; after a failure, its processes may still be running.
     pub(super) fn observe(
         &mut self,
         now: Now,

@@ -23,7 +23,7 @@ struct Connection {
     is_established: bool,
     /// Requests without a response, oldest first.
     pending: VecDeque<Request<Service>>,
-    /// The start of a response that is incomplete.
+    /// The bytes received so far of an incomplete response.
     received: Vec<u8>,
 }
 
@@ -37,8 +37,8 @@ impl Connections {
         self.open.len()
     }
 
-    /// Returns the inputs that send a request, after connecting if necessary. There are none if the
-    /// client does not support the operation.
+    /// Returns the tracer inputs that send `request`, connecting first if necessary. An unsupported
+    /// operation fails immediately and needs no inputs.
     pub(super) fn send(
         &mut self,
         cx: &mut Context<'_, Program>,
@@ -61,7 +61,7 @@ impl Connections {
         inputs
     }
 
-    /// Forgets the connections of a client, and returns the inputs that reset them.
+    /// Removes the connections of `client`, and returns the tracer inputs that reset them.
     pub(super) fn reset(&mut self, client: NodeId) -> Vec<Input> {
         let mut inputs = Vec::new();
         self.ids.retain(|_, id| {
@@ -90,9 +90,13 @@ impl Connections {
                 connection.deliver_responses(cx, self.client, process, shared);
             }
             _ => {
-                // The server cannot have received a request on a connection that it refused.
-                let outcome =
-                    if connection.is_established { Outcome::Unknown } else { Outcome::Elsewhere };
+                // If the connection was never established, the server cannot have received the
+                // requests, so they are safe to retry.
+                let outcome = if connection.is_established {
+                    Outcome::Unknown
+                } else {
+                    Outcome::RetryElsewhere
+                };
                 for request in &connection.pending {
                     respond::<Service>(cx, request, outcome);
                 }

@@ -1,16 +1,19 @@
-//! The hop between a client and its client program, which is not part of the network.
+//! Delivers messages between a simulated client and its client program directly, bypassing the
+//! network.
 //!
-//! Any delay there would lengthen operations in the history, and so hide stale reads.
+//! Any delay on this hop would lengthen operations in the history, which could hide stale reads.
 
 use super::Message;
 use crate::config::{Client, Config};
 use squall::engine::scenario::Scenario;
 use squall::prelude::*;
 
-/// A program that responds at once takes no virtual time, so closed-loop clients need a pace.
+/// The default pause between a client's operations. A program can respond in zero virtual time, so
+/// a closed-loop client without a pause would never advance the clock.
 const PACE: SpanRange = SpanRange::new(Span::millis(1), Span::millis(10));
 
-/// Delivers requests and responses at once, whatever the links and faults are.
+/// A network model that delivers client requests and responses without delay, regardless of links
+/// and faults.
 pub(super) struct DirectHop;
 
 impl NetworkModel<Message> for DirectHop {
@@ -32,7 +35,7 @@ pub(super) fn apply_defaults(scenario: &mut Scenario, config: &Config) {
     if config.client != Client::Lines || scenario.cluster.clients == 0 {
         return;
     }
-    // The programs of a cluster with a single kind are its servers.
+    // In a cluster with a single kind, the programs are the servers, so no kind counts as clients.
     let kind = if config.programs.len() > 1 { config.target_kind() } else { None };
     scenario.cluster.client_kind.get_or_insert_with(|| kind.unwrap_or_default().to_string());
     scenario.workload.pace.get_or_insert(PACE);

@@ -5,19 +5,20 @@ use super::{Program, Service, Shared};
 use crate::client::{Line, LineModel, Outcome, is_incomplete, parse_line};
 use crate::preview;
 use crate::process::{OutputLine, Process};
-use crate::workloads::Operations;
+use crate::workloads::WorkloadModel;
 use squall::prelude::{Context, Request};
 use std::collections::BTreeMap;
 
-/// A run uses one of the two models, according to `config.workload`.
+/// The pending requests for each of the two models. A run uses `workload` if it sets
+/// `config.workload`, and `service` otherwise.
 #[derive(Default)]
 pub(super) struct LineRequests {
-    pub(super) service: Requests<Service>,
-    pub(super) workload: Requests<Operations>,
+    pub(super) service: PendingRequests<Service>,
+    pub(super) workload: PendingRequests<WorkloadModel>,
 }
 
 impl LineRequests {
-    /// Sends the responses among `lines` to their clients, and leaves only the lines of the log.
+    /// Removes the responses from `lines` and sends them to their clients. Only log lines remain.
     pub(super) fn deliver_responses(
         &mut self,
         cx: &mut Context<'_, Program>,
@@ -30,20 +31,20 @@ impl LineRequests {
     }
 }
 
-pub(super) struct Requests<M: LineModel> {
+pub(super) struct PendingRequests<M: LineModel> {
     /// Requests without a response, by id. A client may have several.
     pending: BTreeMap<u64, Request<M>>,
     last_id: u64,
 }
 
-impl<M: LineModel> Default for Requests<M> {
+impl<M: LineModel> Default for PendingRequests<M> {
     fn default() -> Self {
-        Requests { pending: BTreeMap::new(), last_id: 0 }
+        PendingRequests { pending: BTreeMap::new(), last_id: 0 }
     }
 }
 
-impl<M: LineModel> Requests<M> {
-    /// Registers a request and returns its line.
+impl<M: LineModel> PendingRequests<M> {
+    /// Records `request` as pending, and returns its JSON line.
     pub(super) fn add(&mut self, request: Request<M>) -> String {
         self.last_id += 1;
         let line = M::request(self.last_id, request.operation());
@@ -62,16 +63,16 @@ impl<M: LineModel> Requests<M> {
             return;
         }
         if !self.pending.is_empty() {
-            // A response needs no line ending.
+            // Accept a complete JSON response even if the program printed no newline after it.
             lines.extend(process.flush_output(is_complete_object));
         }
-        let mut suspects = Vec::new();
+        let mut ambiguous_lines = Vec::new();
         lines.retain(|OutputLine { text, .. }| {
             let operation = |id| self.pending.get(&id).map(|request| request.operation().clone());
             match parse_line::<M>(text, operation) {
                 Line::Log => return true,
-                Line::Suspect(id, expected) => {
-                    suspects.push((id, text.clone(), expected));
+                Line::Ambiguous(id, expected) => {
+                    ambiguous_lines.push((id, text.clone(), expected));
                     return true;
                 }
                 Line::Response(id, Outcome::Malformed(expected)) => {
@@ -82,15 +83,16 @@ impl<M: LineModel> Requests<M> {
                     let request = self.pending.remove(&id).expect("the parser found it pending");
                     respond::<M>(cx, &request, outcome);
                 }
-                Line::Stray(expected) => {
-                    let text = preview::short(text);
+                Line::Unsolicited(expected) => {
+                    let text = preview::shorten(text);
                     process.reject_response(&format!("printed `{text}`; expected {expected}"));
                 }
             }
             false
         });
-        // A line that only resembles a response is log output if the real response followed it.
-        for (id, text, expected) in suspects {
+        // An ambiguous line is an error only if no valid response to the same request was printed
+        // with it.
+        for (id, text, expected) in ambiguous_lines {
             self.reject(id, &text, expected, process);
         }
     }
@@ -98,7 +100,7 @@ impl<M: LineModel> Requests<M> {
     /// Reports `line` as a malformed response, if the request with this id is still pending.
     fn reject(&self, id: u64, line: &str, expected: &str, process: &Process) {
         let Some(request) = self.pending.get(&id) else { return };
-        let (request, line) = (M::request(id, request.operation()), preview::short(line));
+        let (request, line) = (M::request(id, request.operation()), preview::shorten(line));
         process
             .reject_response(&format!("answered `{request}` with `{line}`; expected {expected}"));
     }

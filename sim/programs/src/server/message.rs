@@ -2,7 +2,7 @@
 
 use super::Service;
 use crate::preview::Labels;
-use crate::workloads::Operations;
+use crate::workloads::WorkloadModel;
 use squall::prelude::*;
 use squall_tracer::ipc::{Packet, SegmentKind};
 use std::fmt::{self, Debug};
@@ -18,8 +18,8 @@ const CLIENT_MESSAGE_SIZE: u64 = 100;
 /// A message between nodes, or between a node and a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// TCP segments that a node sent to another before all of its threads blocked, or a
-    /// request or response of `config.workload`.
+    /// A batch of TCP segments from one node to another, or a request or response of
+    /// `config.workload`.
     Said(Said),
     /// A UDP datagram or an ICMP error.
     Packet(Bytes),
@@ -33,12 +33,13 @@ pub enum Message {
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Said(Content);
 
-/// [`Message`] is public and exhaustive, so further messages are variants of this enum.
+/// The payload of [`Message::Said`]. New kinds of messages go here, because adding a variant to the
+/// public, exhaustive [`Message`] would break users.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Content {
     Segments(Rc<[Packet]>, Labels),
-    Ask(Request<Operations>),
-    Answer(Reply<Operations>),
+    Ask(Request<WorkloadModel>),
+    Answer(Reply<WorkloadModel>),
 }
 
 /// A UDP datagram or an ICMP error.
@@ -59,23 +60,24 @@ impl Message {
         }
     }
 
-    pub(crate) fn from_workload_request(request: Request<Operations>) -> Message {
+    pub(crate) fn from_workload_request(request: Request<WorkloadModel>) -> Message {
         Message::Said(Said(Content::Ask(request)))
     }
 
-    pub(crate) fn from_workload_reply(reply: Reply<Operations>) -> Message {
+    pub(crate) fn from_workload_reply(reply: Reply<WorkloadModel>) -> Message {
         Message::Said(Said(Content::Answer(reply)))
     }
 
-    pub(super) fn workload_request(&self) -> Option<&Request<Operations>> {
+    pub(super) fn workload_request(&self) -> Option<&Request<WorkloadModel>> {
         if let Message::Said(Said(Content::Ask(request))) = self { Some(request) } else { None }
     }
 
-    pub(crate) fn into_workload_reply(self) -> Option<Reply<Operations>> {
+    pub(crate) fn into_workload_reply(self) -> Option<Reply<WorkloadModel>> {
         if let Message::Said(Said(Content::Answer(reply))) = self { Some(reply) } else { None }
     }
 
-    /// Whether this is traffic between programs, rather than a client's request or response.
+    /// Returns true if the message carries packets between programs, rather than a client's request
+    /// or response.
     pub(super) fn has_packets(&self) -> bool {
         matches!(self, Message::Said(Said(Content::Segments(..))) | Message::Packet(_))
     }

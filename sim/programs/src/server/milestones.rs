@@ -1,13 +1,15 @@
-//! What a scenario can require its programs to reach, with `checks.sometimes`.
+//! The milestones `restart` and `leader-change`, which a scenario can require with
+//! `checks.sometimes`.
 
 use super::Program;
 use squall::prelude::*;
 use std::collections::BTreeMap;
 
-/// The roles of the node that takes writes or holds a lock.
-const LEADING: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
-/// The roles of nodes that copy another node, which need not have announced a role of its own.
-const COPYING: [&str; 2] = ["backup", "replica"];
+/// The role names that mark a node as the leader or primary.
+const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
+/// The role names that mark a node as a replica. Its promotion counts as a failover even if the old
+/// primary never announced a role.
+const REPLICA_ROLES: [&str; 2] = ["backup", "replica"];
 
 pub(super) fn with_milestones<P: Protocol<Node = Program>>(
     properties: Properties<P>,
@@ -25,7 +27,7 @@ pub(super) fn with_milestones<P: Protocol<Node = Program>>(
             move |world, moment| {
                 moment
                     .node_at_rest(world)
-                    .is_some_and(|(id, node)| roles.fails_over(id, node.process.role()))
+                    .is_some_and(|(id, node)| roles.detect_failover(id, node.process.role()))
             },
         )
 }
@@ -34,21 +36,21 @@ pub(super) fn with_milestones<P: Protocol<Node = Program>>(
 struct Roles {
     /// The last role that each node announced.
     last: BTreeMap<NodeId, &'static str>,
-    /// The node that last entered each leading role.
+    /// Maps each leader role to the node that most recently took it.
     holders: BTreeMap<&'static str, NodeId>,
 }
 
 impl Roles {
-    fn fails_over(&mut self, node: NodeId, role: &'static str) -> bool {
+    fn detect_failover(&mut self, node: NodeId, role: &'static str) -> bool {
         if role.is_empty() {
             return false;
         }
         let previous = self.last.insert(node, role);
-        if previous == Some(role) || !LEADING.contains(&role) {
+        if previous == Some(role) || !LEADER_ROLES.contains(&role) {
             return false;
         }
         let replaces = self.holders.insert(role, node).is_some_and(|holder| holder != node);
-        replaces || previous.is_some_and(|previous| COPYING.contains(&previous))
+        replaces || previous.is_some_and(|previous| REPLICA_ROLES.contains(&previous))
     }
 }
 
@@ -56,16 +58,16 @@ impl Roles {
 mod tests {
     use super::*;
 
-    fn fails_over(announced: &[(u32, &'static str)]) -> bool {
+    fn detect_failover(announced: &[(u32, &'static str)]) -> bool {
         let mut roles = Roles::default();
-        announced.iter().any(|(node, role)| roles.fails_over(NodeId::node(*node), role))
+        announced.iter().any(|(node, role)| roles.detect_failover(NodeId::node(*node), role))
     }
 
     #[test]
     fn leader_change_needs_a_new_leader_or_a_promoted_replica() {
-        assert!(!fails_over(&[(0, "follower"), (1, "follower"), (0, "leader")]));
-        assert!(!fails_over(&[(0, "leader"), (0, ""), (0, "follower"), (0, "leader")]));
-        assert!(fails_over(&[(0, "leader"), (1, "follower"), (1, "leader")]));
-        assert!(fails_over(&[(1, "replica"), (1, "primary")]));
+        assert!(!detect_failover(&[(0, "follower"), (1, "follower"), (0, "leader")]));
+        assert!(!detect_failover(&[(0, "leader"), (0, ""), (0, "follower"), (0, "leader")]));
+        assert!(detect_failover(&[(0, "leader"), (1, "follower"), (1, "leader")]));
+        assert!(detect_failover(&[(1, "replica"), (1, "primary")]));
     }
 }

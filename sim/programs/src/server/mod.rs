@@ -14,7 +14,7 @@ pub use model::{Answer, Operation, Service};
 pub use node::Program;
 
 use crate::config::{self, Client, Config, DEFAULT_TCP_TIMEOUT, ROLES};
-use crate::host::{NEEDS_SUBJECT, OperationOf, ProgramProtocol, Purpose, Run};
+use crate::host::{CommandPurpose, NEEDS_SUBJECT, OperationOf, ProgramProtocol, Run};
 use crate::process::{Process, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
 use crate::validate::{self, InvalidSetting};
@@ -53,8 +53,10 @@ namespaces and ptrace.";
 #[derive(Debug)]
 pub struct Programs;
 
-/// Returns the `programs` protocol for a command line.
+/// Returns the type-erased `programs` protocol. Its simulator is compiled here and not in the
+/// caller.
 #[must_use]
+#[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &ProgramSubject::<Programs>(ProtocolSubject::new()) }
 }
@@ -62,13 +64,13 @@ pub fn subject() -> &'static dyn Subject {
 /// The state that the nodes and monitors of a run share.
 #[derive(Default)]
 pub(crate) struct Shared {
-    /// Whether messages between a client and its program bypass the network. They do not in plans
-    /// without `cluster.client_kind`, which earlier releases stored.
+    /// Whether messages between a client and its client program bypass the network. False for plans
+    /// from earlier releases, which lack `cluster.client_kind`.
     has_direct_hop: bool,
     errors: ClientErrors,
     /// How many connections built-in clients have opened.
     connections: Cell<u64>,
-    /// Present if the plan has `config.workload`.
+    /// The operation generator, if the plan sets `config.workload`.
     pub(crate) generator: Option<Generator>,
 }
 
@@ -130,9 +132,11 @@ impl Protocol for Programs {
     }
 }
 
-/// The `programs` protocol with one of its two models: [`Service`], or that of `config.workload`.
+/// A variant of the `programs` protocol. There are two: one with the default [`Service`] model, and
+/// one for `config.workload`.
 pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
-    /// See [`ProgramProtocol::WORKLOAD_SUBJECT`].
+    /// The subject that handles scenarios with `config.workload`. See
+    /// [`ProgramProtocol::WORKLOAD_SUBJECT`].
     const FORWARDS_TO: Option<&'static dyn Subject> = None;
 
     fn complete_draft(_: &Shared, draft: OperationOf<Self>) -> OperationOf<Self> {
@@ -148,12 +152,13 @@ impl ServerProtocol for Programs {
     const FORWARDS_TO: Option<&'static dyn Subject> = Some(workloads::SUBJECT);
 }
 
-/// Returns the properties without the state of a run, for their names.
+/// Returns the protocol's properties without connecting them to a run. Only their names and
+/// descriptions are meaningful.
 pub(crate) fn declared_properties<P: ServerProtocol>() -> Properties<P> {
     P::monitors(assertions::properties(Rc::default(), Rc::default()), Rc::default())
 }
 
-/// Returns the node that receives the next request of a client, which is numbered from 1.
+/// Returns the node that receives the next request of `client`. Clients are numbered from 1.
 pub(crate) fn target_node(config: &Config, client: u32, cluster: &Cluster<'_>) -> NodeId {
     let kind = config.target_kind();
     let members = kind.map_or(&[][..], |kind| cluster.members(kind));
@@ -230,11 +235,13 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     fn monitors(properties: Properties<Self>, shared: Rc<Shared>) -> Properties<Self> {
         let about = "every program starts, becomes ready and keeps running";
         let properties = properties.always("runs", about, |world, moment| {
-            moment.node_at_rest(world).map_or(Ok(()), |(_, node)| node.process.check_runs())
+            moment
+                .node_at_rest(world)
+                .map_or(Ok(()), |(_, node)| node.process.check_runs_property())
         });
         let properties = [
-            (Purpose::Driver, "every driver exits with status 0, unless a fault kills it"),
-            (Purpose::FinalCheck, "every final check exits with status 0"),
+            (CommandPurpose::Driver, "every driver exits with status 0, unless a fault kills it"),
+            (CommandPurpose::FinalCheck, "every final check exits with status 0"),
         ]
         .into_iter()
         .fold(properties, |properties, (purpose, about)| {
@@ -281,8 +288,8 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     }
 }
 
-/// Turns on final reads and the recovery check, where the scenario leaves them open and checks the
-/// properties that they serve.
+/// Enables final reads and the recovery check by default, unless the scenario has disabled the
+/// consistency check or the property `serves`, respectively.
 fn enable_end_checks(scenario: &mut Scenario) {
     if scenario.cluster.clients == 0 {
         return;

@@ -17,22 +17,22 @@ pub struct Service;
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Operation {
-    /// On a key.
+    /// An operation on the key-value store.
     Key(KvOp),
-    /// On the set.
+    /// An operation on the set.
     Set(SetOp),
-    /// On the lock.
+    /// An operation on the lock.
     Lock(LockOp),
 }
 
 /// The result of an operation.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub enum Answer {
-    /// On a key.
+    /// The result of a key-value operation.
     Key(KvAnswer),
-    /// On the set.
+    /// The result of a set operation.
     Set(SetAnswer),
-    /// On the lock.
+    /// The result of a lock operation.
     Lock(LockAnswer),
 }
 
@@ -46,7 +46,7 @@ impl Display for Operation {
     }
 }
 
-// Traces print operations with `Debug`, so it is as compact as `Display`.
+// Traces print operations with `Debug`, so delegate to the more compact `Display`.
 impl Debug for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(self, f)
@@ -132,8 +132,10 @@ impl Model for Service {
         match (operation, answer) {
             (Operation::Key(op), None) => Kv::access(op, None),
             (Operation::Key(op), Some(Answer::Key(answer))) => Kv::access(op, Some(answer)),
-            (Operation::Set(op), None) => membership(*op, None),
-            (Operation::Set(op), Some(Answer::Set(answer))) => membership(*op, Some(*answer)),
+            (Operation::Set(op), None) => set_element_access(*op, None),
+            (Operation::Set(op), Some(Answer::Set(answer))) => {
+                set_element_access(*op, Some(*answer))
+            }
             _ => Access::Opaque,
         }
     }
@@ -152,7 +154,7 @@ impl Model for Service {
 
 /// Treats a set element as a register that holds either the element or nothing, so that a report
 /// can name the operation that added a missing element.
-fn membership<'o>(operation: SetOp, answer: Option<SetAnswer>) -> Access<'o> {
+fn set_element_access<'o>(operation: SetOp, answer: Option<SetAnswer>) -> Access<'o> {
     let element = Some(Content::Number(operation.element()));
     let previous = match answer {
         Some(SetAnswer::Was(true)) => Some(element),
@@ -189,8 +191,8 @@ impl Generate for Service {
         match kind {
             0..3 => Operation::Key(Kv::generate(kind, source)),
             3 => Operation::Set(SetOp::Add(source.unique_value())),
-            4 => Operation::Set(SetOp::Remove(earlier_element(source))),
-            5 => Operation::Set(SetOp::Contains(earlier_element(source))),
+            4 => Operation::Set(SetOp::Remove(pick_earlier_element(source))),
+            5 => Operation::Set(SetOp::Contains(pick_earlier_element(source))),
             6 => Operation::Lock(LockOp::Acquire(u64::from(source.client))),
             7 => Operation::Lock(LockOp::Release(u64::from(source.client))),
             _ => panic!("there are kinds 0 to 7, not {kind}"),
@@ -207,8 +209,11 @@ impl Generate for Service {
 }
 
 impl Operation {
-    /// The group of operations of which one has to succeed after the faults. A compare-and-set is
-    /// no write here, since a read-only server can answer one that does not match.
+    /// Returns the operation's class for the recovery check, which requires one success in each
+    /// class after the faults.
+    ///
+    /// Compare-and-set has its own class, because a read-only server can still answer one whose
+    /// comparison fails.
     pub(crate) fn class(&self) -> &'static str {
         match self {
             Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => "read",
@@ -219,7 +224,8 @@ impl Operation {
         }
     }
 
-    /// An operation of the same class for `client`; `value` is one that nothing else writes.
+    /// Returns an operation of the same class, which `client` sends in the recovery check. `value`
+    /// must be unique within the run.
     pub(crate) fn probe(&self, client: u32, value: u64) -> Operation {
         match *self {
             Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => *self,
@@ -229,15 +235,16 @@ impl Operation {
             }
             Operation::Set(SetOp::Add(_)) => Operation::Set(SetOp::Add(value)),
             Operation::Set(SetOp::Remove(_)) => Operation::Set(SetOp::Remove(value)),
-            // Acquiring may block for as long as another client holds the lock.
+            // Probe with a release, because an acquire can block while another client holds the
+            // lock.
             Operation::Lock(_) => Operation::Lock(LockOp::Release(u64::from(client))),
         }
     }
 }
 
-/// Picks the value of any earlier operation of this client, so that old losses are detected too.
-/// That operation need not have been an add.
-fn earlier_element(source: &mut OperationSource<'_>) -> u64 {
+/// Picks the unique value of a random earlier operation of this client, so that the loss of old
+/// elements is detected too. The value may never have been added to the set.
+fn pick_earlier_element(source: &mut OperationSource<'_>) -> u64 {
     let count = u32::try_from(source.index).unwrap_or(u32::MAX);
     u64::from(source.below(count) + 1) * 1000 + u64::from(source.client)
 }

@@ -1,4 +1,5 @@
-//! A program as a node: turns events into inputs for the tracer, and its response into messages.
+//! The node type of the `programs` protocol. It turns engine events into tracer inputs, and tracer
+//! responses into messages.
 
 use super::connections::Connections;
 use super::line_requests::LineRequests;
@@ -10,7 +11,7 @@ use crate::config::{Config, kind_of};
 use crate::host::Run;
 use crate::preview;
 use crate::process::{Process, StdoutUse, Timer};
-use crate::workloads::Operations;
+use crate::workloads::WorkloadModel;
 use squall::engine::digest::FixedHasher;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientEvent, Connection, Input};
@@ -21,20 +22,22 @@ use std::hash::{Hash, Hasher};
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
-/// A program as a node.
+/// A simulated node that runs a real program.
 pub struct Program {
     pub(super) process: Process,
     shared: Rc<Shared>,
-    clients: Clients,
-    /// Its established TCP connections.
+    clients: ClientTransport,
+    /// The node's established TCP connections.
     connections: Vec<Connection>,
-    /// A hash of all that it has sent. If a second run differs, it differs here first.
+    /// A hash of everything that the node has sent. It shows in the node's view, and reveals where
+    /// a rerun first diverges.
     sent: FixedHasher,
     streams: preview::Streams,
 }
 
-/// How requests reach the program.
-enum Clients {
+/// The transport for client requests: TCP connections of a built-in client, or JSON lines on
+/// standard input.
+enum ClientTransport {
     BuiltIn(Connections),
     Lines(LineRequests),
 }
@@ -53,8 +56,8 @@ impl Program {
             process: Process::new(run, boot, program, StdoutUse::Log),
             shared,
             clients: match client::for_kind(config.client) {
-                Some(client) => Clients::BuiltIn(Connections::new(client, config.port)),
-                None => Clients::Lines(LineRequests::default()),
+                Some(client) => ClientTransport::BuiltIn(Connections::new(client, config.port)),
+                None => ClientTransport::Lines(LineRequests::default()),
             },
             connections: Vec::new(),
             sent: FixedHasher::new(),
@@ -68,7 +71,7 @@ impl Program {
 
     fn run(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
         let Some((mut response, mut lines)) = self.process.run(cx, inputs) else { return };
-        if let Clients::Lines(requests) = &mut self.clients {
+        if let ClientTransport::Lines(requests) = &mut self.clients {
             requests.deliver_responses(cx, &mut lines, &mut self.process, &self.shared);
         }
         if let Some(connections) = response.connections.take() {
@@ -81,7 +84,7 @@ impl Program {
                 cx.send(to, Message::from_packets(packets, labels));
             }
         }
-        if let Clients::BuiltIn(connections) = &mut self.clients {
+        if let ClientTransport::BuiltIn(connections) = &mut self.clients {
             for event in &response.clients {
                 if let (_, ClientEvent::Data(bytes)) = event {
                     bytes.hash(&mut self.sent);
@@ -92,38 +95,42 @@ impl Program {
         self.process.finish(cx, &response, &lines);
     }
 
-    fn run_if_any(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
+    fn run_if_inputs(&mut self, cx: &mut Context<'_, Self>, inputs: Vec<Input>) {
         if !inputs.is_empty() {
             self.run(cx, inputs);
         }
     }
 
     fn on_request(&mut self, cx: &mut Context<'_, Self>, request: Request<Service>) {
-        let needs_stdin = matches!(self.clients, Clients::Lines(_));
+        let needs_stdin = matches!(self.clients, ClientTransport::Lines(_));
         if self.process.has_ended() || needs_stdin && !self.process.is_running() {
-            return respond::<Service>(cx, &request, Outcome::Elsewhere);
+            return respond::<Service>(cx, &request, Outcome::RetryElsewhere);
         }
         let inputs = match &mut self.clients {
-            Clients::BuiltIn(connections) => connections.send(cx, request, &self.shared),
-            Clients::Lines(requests) => {
+            ClientTransport::BuiltIn(connections) => connections.send(cx, request, &self.shared),
+            ClientTransport::Lines(requests) => {
                 vec![self.process.stdin_line(requests.service.add(request))]
             }
         };
-        self.run_if_any(cx, inputs);
+        self.run_if_inputs(cx, inputs);
     }
 
-    fn on_workload_request(&mut self, cx: &mut Context<'_, Self>, request: &Request<Operations>) {
-        let Clients::Lines(requests) = &mut self.clients else {
-            return respond::<Operations>(cx, request, Outcome::Refused);
+    fn on_workload_request(
+        &mut self,
+        cx: &mut Context<'_, Self>,
+        request: &Request<WorkloadModel>,
+    ) {
+        let ClientTransport::Lines(requests) = &mut self.clients else {
+            return respond::<WorkloadModel>(cx, request, Outcome::Refused);
         };
         if self.process.has_ended() || !self.process.is_running() {
-            return respond::<Operations>(cx, request, Outcome::Elsewhere);
+            return respond::<WorkloadModel>(cx, request, Outcome::RetryElsewhere);
         }
         let input = self.process.stdin_line(requests.workload.add(request.clone()));
         self.run(cx, vec![input]);
     }
 
-    /// Returns a summary such as `to redis1:6379, 2 from sentinel1`.
+    /// Summarizes the node's TCP connections, as in `to redis1:6379, 2 from sentinel1`.
     fn describe_connections(&self) -> String {
         let mut counts: BTreeMap<(Ipv4Addr, Option<u16>), u32> = BTreeMap::new();
         for Connection { peer, outgoing, .. } in &self.connections {
@@ -148,7 +155,7 @@ impl Node for Program {
     type Timer = Timer;
 
     fn on_start(&mut self, cx: &mut Context<'_, Self>) {
-        let has_stdin = matches!(self.clients, Clients::Lines(_));
+        let has_stdin = matches!(self.clients, ClientTransport::Lines(_));
         let inputs = self.process.start(cx, has_stdin, None);
         self.run(cx, inputs);
     }
@@ -160,7 +167,7 @@ impl Node for Program {
         if let Message::Ask(request) = message {
             return self.on_request(cx, request);
         }
-        self.run_if_any(cx, message.packets().iter().cloned().map(Input::Packet).collect());
+        self.run_if_inputs(cx, message.packets().iter().cloned().map(Input::Packet).collect());
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {
@@ -183,18 +190,18 @@ impl Node for Program {
 
     fn on_session(&mut self, cx: &mut Context<'_, Self>, peer: NodeId, session: Session) {
         if session == Session::Down
-            && let Clients::BuiltIn(connections) = &mut self.clients
+            && let ClientTransport::BuiltIn(connections) = &mut self.clients
         {
             let inputs = connections.reset(peer);
-            self.run_if_any(cx, inputs);
+            self.run_if_inputs(cx, inputs);
         }
     }
 
     fn view(&self, view: &mut View) {
         self.process.view_status(view);
         let clients = match &self.clients {
-            Clients::BuiltIn(connections) => connections.count(),
-            Clients::Lines(_) => 0,
+            ClientTransport::BuiltIn(connections) => connections.count(),
+            ClientTransport::Lines(_) => 0,
         };
         view.field("clients", clients);
         view.field("connections", self.describe_connections());
@@ -202,7 +209,7 @@ impl Node for Program {
         view.field("hash of sent bytes", format_args!("{:016x}", self.sent.finish()));
     }
 
-    /// The tracer implements TCP, so its segments need no reliable session.
+    /// Packets bypass the engine's reliable sessions, because the tracer implements TCP itself.
     fn is_datagram(message: &Message) -> bool {
         message.has_packets()
     }

@@ -1,4 +1,4 @@
-//! Sends the outcomes of operations to clients, and remembers errors for later messages.
+//! Sends the outcomes of operations to clients, and records server errors to quote in violations.
 
 use super::Program;
 use crate::client::{LineModel, Outcome};
@@ -53,7 +53,7 @@ pub(super) fn respond<M: LineModel>(
     let reply = match outcome {
         Outcome::Done(answer) => request.reply(answer),
         Outcome::Refused => request.failed(),
-        Outcome::Elsewhere => request.redirect(None),
+        Outcome::RetryElsewhere => request.redirect(None),
         Outcome::Unknown | Outcome::Malformed(_) => request.unknown(),
     };
     cx.send(sender::<M>(request), M::message(reply));

@@ -1,4 +1,5 @@
-//! Checksums of programs and scripts, by which a repro notices that they have changed.
+//! Checksums of programs and scripts, which let a repro detect that these files have changed since
+//! it was recorded.
 
 use crate::config::Program;
 use crate::copy;
@@ -12,11 +13,13 @@ use std::sync::{Mutex, PoisonError};
 /// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program.
 pub(super) type Checksums = BTreeMap<String, String>;
 
-/// Adds the checksums of a command's program and scripts, and of what is copied to its node.
+/// Adds to `checksums` the executable and scripts of `command`, and the sources that `program`
+/// copies to its node.
 pub(super) fn record(command: &[String], program: &Program, checksums: &mut Checksums) {
     for path in host_files(command, program) {
         let checksum = cached_checksum(&path);
-        // A script that the host lacks is on the node's own disk.
+        // A missing executable is recorded, but a missing script is skipped, since it may exist
+        // only on the node's disk.
         if command.first() == Some(&path) || !checksum.is_empty() {
             checksums.insert(path, checksum);
         }
@@ -47,7 +50,8 @@ fn host_files(command: &[String], program: &Program) -> Vec<String> {
     files
 }
 
-/// Reads each file once per process, because a sweep parses its scenario many times.
+/// Returns the checksum of `path`, or an empty string if it is unreadable. Results are cached per
+/// process, because a sweep parses its scenario many times.
 fn cached_checksum(path: &str) -> String {
     static CACHE: Mutex<Checksums> = Mutex::new(BTreeMap::new());
     if !Path::new(path).is_absolute() {
@@ -57,7 +61,8 @@ fn cached_checksum(path: &str) -> String {
     cache.entry(path.to_string()).or_insert_with(|| checksum(path).unwrap_or_default()).clone()
 }
 
-/// The checksum of a directory also covers the names of its files.
+/// Computes the checksum of a file or directory. For a directory, it covers the names and contents
+/// of all files.
 fn checksum(path: &str) -> io::Result<String> {
     let (path, mut hasher, mut length) = (Path::new(path), crc32fast::Hasher::new(), 0);
     if path.is_dir() {
@@ -71,9 +76,9 @@ fn checksum(path: &str) -> io::Result<String> {
     Ok(format!("crc32:{:08x}:{length}", hasher.finalize()))
 }
 
-/// Returns the length of the file.
+/// Feeds a regular file to `hasher`, and returns its length in bytes.
 fn hash_file(path: &Path, hasher: &mut crc32fast::Hasher) -> io::Result<usize> {
-    // Opening a FIFO would block, and a device may have no end.
+    // Reject special files: opening a FIFO would block, and a device may never reach end of file.
     if !path.is_file() {
         return Err(io::ErrorKind::NotFound.into());
     }

@@ -24,11 +24,11 @@ use std::path::Path;
 use std::rc::Rc;
 use unused_properties::omit_unused_properties;
 
-/// Starting a run's programs takes about as long as this many of its events.
+/// The approximate host time needed to start a run's programs, expressed as a number of events.
 const STARTUP_EVENTS: u64 = 400;
-/// An event of a program takes about as long as this many events of a Rust node.
+/// How many times longer an event of a real program takes on the host than an event of a Rust node.
 const EVENT_COST: u64 = 25;
-/// The keys of `[config]` that describe the whole run, so that no restart can change them.
+/// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
 const RUN_KEYS: [&str; 7] =
     ["needs", "slow", "start", "workload", "setup", "drivers", "final_checks"];
 
@@ -63,7 +63,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         P::validate(&scenario, &config).map_err(locate)?;
         needs::validate(&declared_needs(&untyped), &untyped).map_err(locate)?;
         validate_restarts::<P>(document, &scenario, &untyped)?;
-        // Defaults go into the plan, so that a stored plan without them keeps its behaviour.
+        // Write the current defaults into the new plan. Older stored plans lack these keys, and so
+        // keep their behaviour.
         P::apply_defaults(document, &mut scenario, &mut config);
         scenario.checks.wait_for_ready.get_or_insert(true);
         scenario.budget.at_least.get_or_insert(1);
@@ -133,12 +134,13 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(error) = run.error() {
             return Err(error);
         }
-        run.assertions.complete(&plan, outcome);
+        run.assertions.update_outcome(&plan, outcome);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
-        run.log_patterns.complete(outcome, has_patterns, &run.roster);
+        run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);
         omit_unused_properties(&plan, &programs, outcome);
         if let Ending::Violated(violation) = &outcome.ending {
-            // All Rust code in this run is squall's, even if the panic is located in a library.
+            // Programs run in other processes, so any panic here is a bug in squall and must not be
+            // reported as a violation.
             assert!(violation.property != PANIC.name, "{}", violation.sentence);
             if violation.property == "runs" {
                 outcome.cause = run.failure_cause.take();
@@ -234,7 +236,7 @@ fn workload_subject<P: ProgramProtocol>(plan: &Plan) -> Option<&'static dyn Subj
     if plan.config["workload"].is_null() { None } else { P::WORKLOAD_SUBJECT }
 }
 
-/// Validates the configurations that result from the scenario's restarts.
+/// Validates each configuration that results from applying the overrides of a restart fault.
 fn validate_restarts<P: ProgramProtocol>(
     document: &Document,
     scenario: &Scenario,
@@ -257,8 +259,8 @@ fn validate_restarts<P: ProgramProtocol>(
     Ok(())
 }
 
-/// Makes the host paths in a configuration and in the scenario's restarts absolute. Returns
-/// `plan.config`, with the checksums of those files.
+/// Makes the host paths in `config` and in the scenario's restart faults absolute. Returns the
+/// value for `plan.config`, which includes the checksums of those files.
 fn resolve_host_files<P: ProgramProtocol>(
     scenario: &mut Scenario,
     config: &P::Config,
@@ -289,7 +291,7 @@ fn resolve_host_files<P: ProgramProtocol>(
     Ok(base)
 }
 
-/// Returns the plan without its run-level keys, and its configuration.
+/// Removes the run metadata from `plan` (see [`SplitPlan`]), and parses its configuration.
 fn parse_plan<P: ProgramProtocol>(
     name: &str,
     plan: &Plan,
@@ -304,8 +306,8 @@ fn plan_error(name: &str, message: String) -> ScenarioError {
     ScenarioError { name: name.to_string(), position: None, message, help: None }
 }
 
-/// A retried write can take effect twice, and the history then shows what looks like a bug in the
-/// server.
+/// Returns a warning if a consistency violation may be caused by client retries. A retried write
+/// can take effect twice, which looks like a bug in the server.
 fn retry_warning(outcome: &Outcome) -> Option<ProtocolWarning> {
     let Ending::Violated(violation) = &outcome.ending else { return None };
     if outcome.stats.retries == 0 || Consistency::from_name(&violation.property).is_none() {

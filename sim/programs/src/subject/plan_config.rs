@@ -1,4 +1,5 @@
-//! Reads and completes `plan.config` and the overrides of restarts, which are untyped JSON.
+//! Parses and edits the untyped JSON in `plan.config` and in the `config` overrides of restart
+//! faults.
 
 use super::checksums::Checksums;
 use crate::config::{Config, kind_of, select_nodes};
@@ -19,10 +20,11 @@ use std::path::{Path, PathBuf};
 pub(super) const CHECKSUMS_KEY: &str = "checksums";
 const STRACE_KEY: &str = "strace";
 
-/// The `config` table of a restart.
+/// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan, split into what the protocol parses and the keys of `plan.config` that describe the run.
+/// A plan with its run metadata (`strace` and `checksums`) moved out of `plan.config`, so that the
+/// rest parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     /// The file that receives the syscall log.
@@ -35,7 +37,8 @@ impl SplitPlan {
         let mut plan = plan.clone();
         let strace = take_key(&mut plan.config, STRACE_KEY)?;
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
-        // A stored plan keeps the placeholders, so that it runs wherever the software is installed.
+        // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
+        // wherever the software is installed.
         let needs = declared_needs(&plan.config);
         needs::expand(&mut plan.config, &needs);
         let restarts = plan.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());
@@ -46,7 +49,8 @@ impl SplitPlan {
     }
 }
 
-/// A malformed table counts as empty here, and is reported when the configuration is parsed.
+/// Returns the `needs` table of `config`. A malformed table is treated as empty; parsing the whole
+/// configuration reports the error.
 pub(super) fn declared_needs(config: &Value) -> Needs {
     Needs::deserialize(&config["needs"]).unwrap_or_default()
 }
@@ -91,8 +95,9 @@ pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item =
 }
 
 /// Makes the host paths in `table` absolute, so that the plan can be run from any directory.
-/// `table` is a configuration or the overrides of a restart, and `effective` is the configuration
-/// that results from it.
+///
+/// `table` is either a whole configuration or the overrides of a restart fault. `effective` is the
+/// parsed configuration with `table` applied.
 pub(super) fn resolve_paths<P: ProgramProtocol>(
     table: &mut Value,
     effective: &P::Config,

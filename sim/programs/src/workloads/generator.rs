@@ -1,7 +1,7 @@
 //! Generates the workloads' operations, final reads and recovery probes.
 
-use super::model::{ACCOUNTS, Answer, Operation, Operations};
-use super::{Pool, Workload};
+use super::model::{ACCOUNTS, Answer, Operation, WorkloadModel};
+use super::{KeyPool, Workload};
 use squall::check_histories::{
     BankOp, ContainerOp, CounterOp, GrowingSetOp, ListAppend, LogOp, NextId, Queue, RegisterTxn,
     TransactOp, TransactStep,
@@ -9,21 +9,23 @@ use squall::check_histories::{
 use squall::prelude::*;
 use std::cell::RefCell;
 
-/// The steps of a transaction.
+/// The maximum number of steps in a transaction.
 const MAX_STEPS: u32 = 4;
 const MAX_WRITES_PER_KEY: u32 = 16;
 /// The largest transfer, and the largest addition to the counter.
 const MAX_AMOUNT: u32 = 5;
 
-impl Generate for Operations {
-    /// These match the first kinds of `Service`, from which sweeps take the names in their reports.
+impl Generate for WorkloadModel {
+    /// The operation kinds must match the first two of the default model `Service`, because sweep
+    /// reports take their names from that model.
     const KINDS: &'static [Kind] =
         &[Kind { name: "read", weight: 50 }, Kind { name: "write", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    /// The workload is not known here, so this returns a draft for [`Generator::complete`]: a
-    /// single step whose key is a random seed.
+    /// Returns a draft operation, which [`Generator::complete`] later turns into one of the
+    /// configured workload. The draft is a single transaction step whose key serves as a random
+    /// seed.
     fn generate(kind: usize, source: &mut OperationSource<'_>) -> Operation {
         let key = Key(source.below(u32::MAX));
         let step = match kind {
@@ -56,15 +58,16 @@ impl Generate for Operations {
     }
 }
 
-/// Turns drafts into the operations of one workload.
+/// Turns the draft operations from [`WorkloadModel::generate`] into operations of the configured
+/// workload.
 pub(crate) struct Generator {
     workload: Workload,
-    pool: RefCell<Pool>,
+    pool: RefCell<KeyPool>,
 }
 
 impl Generator {
     pub(crate) fn new(workload: Workload, keys: u32) -> Generator {
-        let pool = Pool::new(keys.max(1), MAX_STEPS, MAX_WRITES_PER_KEY);
+        let pool = KeyPool::new(keys.max(1), MAX_STEPS, MAX_WRITES_PER_KEY);
         Generator { workload, pool: RefCell::new(pool) }
     }
 
@@ -112,7 +115,8 @@ impl Generator {
 }
 
 impl Operation {
-    /// Whether the operation is of the kind `write`. A dequeue is the queue's `read`.
+    /// Returns true if the operation counts as a `write` in `workload.mix`. A dequeue counts as a
+    /// `read`.
     pub(super) fn writes(&self) -> bool {
         match self {
             Operation::Lists(steps) | Operation::Registers(steps) => first_write(steps).is_some(),
@@ -125,12 +129,14 @@ impl Operation {
         }
     }
 
-    /// The group of operations of which one has to succeed after the faults.
+    /// Returns the operation's class for the recovery check, which requires one success in each
+    /// class after the faults.
     pub(super) fn class(&self) -> &'static str {
         if self.writes() { "write" } else { "read" }
     }
 
-    /// An operation of the same class; `value` is one that nothing else writes.
+    /// Returns an operation of the same class for the recovery check. `value` must be unique within
+    /// the run.
     pub(super) fn probe(&self, _client: u32, value: u64) -> Operation {
         let rewrite = |steps: &TransactOp| match first_write(steps) {
             Some(key) => TransactOp(vec![TransactStep::Write { key, value }]),

@@ -1,4 +1,5 @@
-//! The property `workload`: the invariants that hold whatever `checks.consistency` is.
+//! Implements the property `workload`: the invariants of each workload that are checked regardless
+//! of `checks.consistency`.
 
 use super::Workload;
 use super::model::{ACCOUNTS, Answer, INITIAL_BALANCE, Operation};
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 type WorkloadHistory = History<Operation, Answer>;
 
 pub(super) fn check(workload: Workload, history: &WorkloadHistory) -> HistoryVerdict {
-    if !history.operations.iter().any(observes) {
+    if !history.operations.iter().any(has_checkable_result) {
         return HistoryVerdict::Undecided(format!(
             "no operation of the workload `{workload}` read anything, so nothing was checked"
         ));
@@ -26,8 +27,9 @@ pub(super) fn check(workload: Workload, history: &WorkloadHistory) -> HistoryVer
     }
 }
 
-/// Whether the operation returned something that a check can contradict.
-fn observes(entry: &Entry<Operation, Answer>) -> bool {
+/// Returns true if the operation returned data that a checker can verify, rather than only an
+/// acknowledgement.
+fn has_checkable_result(entry: &Entry<Operation, Answer>) -> bool {
     match entry.answer() {
         None => false,
         Some(Answer::Lists(answer)) => !answer.found.is_empty(),
@@ -64,7 +66,8 @@ fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
 fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
     let queue = History { operations: history.operations.iter().filter_map(queue_entry).collect() };
     let delivery = Delivery::new(&queue);
-    // The recovery check can enqueue one value after the drain.
+    // One acknowledged value may remain in the queue, because the recovery check can enqueue it
+    // after the final drain.
     let open = delivery.open.iter().map(|index| &queue.operations[index.get()]);
     let is_drained = open.filter(|entry| entry.answer().is_some()).count() <= 1;
     match delivery.verdict(&queue) {

@@ -1,7 +1,8 @@
 //! The workloads that `config.workload` selects for `lines` clients.
 //!
-//! They share one model, because the engine's generic code is compiled once per model. To add a
-//! workload, add its name here, its model in `model.rs`, and its lines in `wire.rs`.
+//! All workloads share one model type, because the engine's generic code is compiled once per
+//! model. To add a workload, add a variant to [`Workload`], its model to `model.rs`, and its JSON
+//! encoding to `wire.rs`.
 
 mod generator;
 mod judge;
@@ -12,8 +13,8 @@ mod settings;
 mod wire;
 
 pub(crate) use generator::Generator;
-pub(crate) use model::Operations;
-pub(crate) use pool::Pool;
+pub(crate) use model::WorkloadModel;
+pub(crate) use pool::KeyPool;
 pub(crate) use protocol::SUBJECT;
 pub(crate) use settings::{apply_defaults, validate};
 

@@ -1,4 +1,5 @@
-//! The sum of the workloads' models, which forwards each call to the operation's own model.
+//! Combines the models of all workloads into one, which forwards each operation to the model that
+//! it belongs to.
 
 use serde::{Deserialize, Serialize};
 use squall::check_histories::format::Datum;
@@ -9,14 +10,15 @@ use squall::check_histories::{
 };
 use std::fmt::{self, Debug, Display};
 
-/// With these numbers, an exported history fits the model `bank-8x10` of `squall check`.
+/// The number of bank accounts. This and [`INITIAL_BALANCE`] match the model `bank-8x10` of
+/// `squall check`, so that exported histories can be checked there.
 pub(super) const ACCOUNTS: u32 = 8;
 pub(super) const INITIAL_BALANCE: u64 = 10;
 
 type Accounts = Bank<ACCOUNTS, INITIAL_BALANCE>;
 
-/// Ids of any JSON type. It accepts every result, because `judge.rs` finds duplicates without a
-/// search.
+/// The model of the `unique-ids` workload. It accepts every result, because `judge.rs` finds
+/// duplicate ids directly.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Ids;
 
@@ -32,8 +34,9 @@ impl Model for Ids {
     }
 }
 
-/// A model that is part of the sum.
-trait Member: Model {
+/// One of the models that are combined in [`WorkloadModel`], with conversions to and from the
+/// combined types.
+trait ComponentModel: Model {
     fn answer(answer: &Answer) -> Option<&Self::Answer>;
     fn state(state: &State) -> &Self::State;
     fn into_state(state: Self::State) -> State;
@@ -53,7 +56,8 @@ macro_rules! sum_of_models {
             $($variant(<$model as Model>::Answer),)*
         }
 
-        /// Each model is a partition, so at most one field differs from its initial value.
+        /// The combined state of all models. Each model is checked as a separate partition, so at
+        /// most one field differs from its initial value.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub(crate) struct State {
             $($field: <$model as Model>::State,)*
@@ -97,7 +101,7 @@ macro_rules! sum_of_models {
             }
         }
 
-        $(impl Member for $model {
+        $(impl ComponentModel for $model {
             fn answer(answer: &Answer) -> Option<&Self::Answer> {
                 if let Answer::$variant(answer) = answer { Some(answer) } else { None }
             }
@@ -111,7 +115,8 @@ macro_rules! sum_of_models {
             }
         })*
 
-        /// Evaluates `$body` with `$member` as the operation's model and `$inner` as its content.
+        /// Evaluates `$body` with the type `$member` bound to the operation's model, and `$inner`
+        /// to the unwrapped operation.
         macro_rules! forward {
             ($operation:expr, |$member:ident, $inner:ident| $body:expr) => {
                 match $operation {
@@ -136,7 +141,7 @@ sum_of_models! {
     Ids, ids: Ids;
 }
 
-// Traces print operations with `Debug`, so it is as compact as `Display`.
+// Traces print operations with `Debug`, so delegate to the more compact `Display`.
 impl Debug for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(self, f)
@@ -151,18 +156,19 @@ impl Debug for Answer {
 
 /// The model of all workloads.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Operations;
+pub(crate) struct WorkloadModel;
 
-fn inner_answer<M: Member>(answer: &Answer) -> &M::Answer {
+fn inner_answer<M: ComponentModel>(answer: &Answer) -> &M::Answer {
     M::answer(answer).expect("a response is decoded for its operation")
 }
 
-impl Model for Operations {
+impl Model for WorkloadModel {
     type Operation = Operation;
     type Answer = Answer;
     type State = State;
 
-    // These are true of some workloads. `settings.rs` rejects the checks that do not apply.
+    // Each of these constants applies to only some workloads. `settings.rs` rejects checks that do
+    // not apply to the selected one.
     const HOLDS_VALUES: bool = true;
     const SHELF: Option<RemovalOrder> = Queue::SHELF;
     const TRANSACTIONS: bool = true;

@@ -1,13 +1,13 @@
-//! The keys that the transactions of all clients share.
+//! Generates transactions over a pool of keys that all clients share.
 
 use squall::check_histories::{TransactOp, TransactStep};
 use squall::engine::stream::StreamKind;
 use squall::prelude::*;
 
-/// As in Elle, a fixed number of keys is active, and a key is retired after `max_writes` writes,
-/// which keeps lists short.
+/// The keys that transactions currently use. As in Elle, the pool has a fixed size, and a key is
+/// replaced after `max_writes` writes to keep lists short.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Pool {
+pub(crate) struct KeyPool {
     max_steps: u32,
     max_writes: u32,
     next_key: u32,
@@ -15,13 +15,14 @@ pub(crate) struct Pool {
     active: Vec<(Key, u32)>,
 }
 
-impl Pool {
-    pub(crate) fn new(keys: u32, max_steps: u32, max_writes: u32) -> Pool {
+impl KeyPool {
+    pub(crate) fn new(keys: u32, max_steps: u32, max_writes: u32) -> KeyPool {
         let active = (0..keys).map(|key| (Key(key), 0)).collect();
-        Pool { max_steps, max_writes, next_key: keys, active }
+        KeyPool { max_steps, max_writes, next_key: keys, active }
     }
 
-    /// Returns a transaction of reads and writes. Its values are unique if `value` is.
+    /// Returns a random transaction of reads and writes. The written values are unique if `value`
+    /// is unique.
     pub(crate) fn transaction(&mut self, seed: u32, value: u64) -> TransactOp {
         let mut random = Stream::new(u64::from(seed), StreamKind::Workload, value);
         let max_steps = u64::from(self.max_steps);

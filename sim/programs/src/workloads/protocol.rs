@@ -1,7 +1,8 @@
-//! The `programs` protocol with the model of the workloads in place of the default one.
+//! The variant of the `programs` protocol that uses the model of `config.workload` instead of the
+//! default model.
 
 use super::judge;
-use super::model::{Operation, Operations};
+use super::model::{Operation, WorkloadModel};
 use crate::config::Config;
 use crate::process::Timer;
 use crate::server::{
@@ -15,7 +16,7 @@ use squall::prelude::*;
 #[derive(Debug)]
 struct Workloads;
 
-/// The subject to which that of `programs` forwards scenarios with `config.workload`.
+/// The subject that runs `programs` scenarios that set `config.workload`.
 pub(crate) const SUBJECT: &dyn Subject = &ProgramSubject::<Workloads>(ProtocolSubject::new());
 
 impl Protocol for Workloads {
@@ -30,26 +31,26 @@ impl Protocol for Workloads {
 
     type Config = Config;
     type Node = Program;
-    type Model = Operations;
+    type Model = WorkloadModel;
 
     fn node(config: &Config, boot: Boot) -> Program {
         Programs::node(config, boot)
     }
 
-    fn ask(request: Request<Operations>, cluster: &Cluster<'_>) -> (NodeId, Message) {
+    fn ask(request: Request<WorkloadModel>, cluster: &Cluster<'_>) -> (NodeId, Message) {
         Self::ask_with(&Config::default(), request, cluster)
     }
 
     fn ask_with(
         config: &Config,
-        request: Request<Operations>,
+        request: Request<WorkloadModel>,
         cluster: &Cluster<'_>,
     ) -> (NodeId, Message) {
         let to = target_node(config, request.process.client, cluster);
         (to, Message::from_workload_request(request))
     }
 
-    fn answer(message: Message) -> Option<Reply<Operations>> {
+    fn answer(message: Message) -> Option<Reply<WorkloadModel>> {
         message.into_workload_reply()
     }
 

@@ -8,11 +8,12 @@ use squall::engine::scenario::Scenario;
 use squall::engine::scenario::tables::{Consistency, Isolation, Phase, TimeLimit};
 use std::collections::BTreeMap;
 
-/// The name of the phase from which the engine requires reads to have converged.
+/// The name of the workload phase in which the engine requires reads to have converged.
 const SETTLED: &str = "settled";
 
 impl Workload {
-    /// The consistency models that apply, starting with the default.
+    /// Returns the consistency models that this workload can be checked against. The first is the
+    /// default.
     fn consistencies(self) -> &'static [Consistency] {
         use Consistency::{Convergent, Linearizable, None, Sequential};
         match self {
@@ -64,7 +65,8 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     Ok(())
 }
 
-/// Makes the checks explicit, because reports take missing ones from the default model.
+/// Writes the workload's default checks and mix into the scenario. Otherwise reports would show the
+/// defaults of the `Service` model.
 pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
     let checks = &mut scenario.checks;
     let consistency = *checks.consistency.get_or_insert(workload.consistencies()[0]);
@@ -83,8 +85,8 @@ pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
     }
 }
 
-/// Makes the second half of the calm read-only. The planner would do so with the reads of the
-/// default model, which these workloads do not have.
+/// Makes the second half of `scenario.calm` read-only, so that replicas can converge. The planner's
+/// own read-only phases would use operations of the `Service` model, which these workloads lack.
 fn add_read_only_phases(scenario: &mut Scenario) {
     let phases = &mut scenario.workload.phases;
     if phases.iter().any(|phase| phase.name == SETTLED) {

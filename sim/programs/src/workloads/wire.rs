@@ -1,7 +1,7 @@
-//! The workloads' requests as JSON, and the strict decoding of `ok` in their responses.
+//! Encodes the workloads' requests as JSON, and strictly decodes the `ok` field of their responses.
 
-use super::model::{Answer, Operation, Operations};
-use crate::client::{LineModel, acknowledgement, whole_number};
+use super::model::{Answer, Operation, WorkloadModel};
+use crate::client::{LineModel, check_acknowledgement, whole_number};
 use crate::server::Message;
 use serde_json::{Value, json};
 use squall::check_histories::{
@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 const APPEND: &str = "append";
 const WRITE: &str = "w";
 
-impl LineModel for Operations {
+impl LineModel for WorkloadModel {
     fn request(id: u64, operation: &Operation) -> String {
         let mut line = match operation {
             Operation::Lists(steps) => json!({ "op": "txn", "txn": encode_steps(steps, APPEND) }),
@@ -57,7 +57,7 @@ impl LineModel for Operations {
             }
             Operation::Bank(operation) => Answer::Bank(decode_bank(*operation, ok)?),
             Operation::Queue(ContainerOp::Put(_)) => {
-                acknowledgement(ok)?;
+                check_acknowledgement(ok)?;
                 Answer::Queue(ContainerAnswer::Put)
             }
             Operation::Queue(ContainerOp::Take) => Answer::Queue(ContainerAnswer::Taken(
@@ -70,14 +70,14 @@ impl LineModel for Operations {
                 numbers(ok).ok_or("`ok` to be a list of whole numbers from 0")?,
             )),
             Operation::Set(GrowingSetOp::Add(_)) => {
-                acknowledgement(ok)?;
+                check_acknowledgement(ok)?;
                 Answer::Set(GrowingSetAnswer::Added)
             }
             Operation::Set(GrowingSetOp::Read) => Answer::Set(GrowingSetAnswer::Members(
                 distinct_numbers(ok).ok_or("`ok` to be a list of distinct whole numbers from 0")?,
             )),
             Operation::Counter(CounterOp::Add(_)) => {
-                acknowledgement(ok)?;
+                check_acknowledgement(ok)?;
                 Answer::Counter(CounterAnswer::Added)
             }
             Operation::Counter(CounterOp::Read) => {
@@ -89,7 +89,7 @@ impl LineModel for Operations {
         })
     }
 
-    fn message(reply: Reply<Operations>) -> Message {
+    fn message(reply: Reply<WorkloadModel>) -> Message {
         Message::from_workload_reply(reply)
     }
 }
@@ -102,7 +102,8 @@ fn encode_steps(TransactOp(steps): &TransactOp, write: &str) -> Vec<Value> {
     steps.iter().map(encode).collect()
 }
 
-/// Returns the results of the reads, if `ok` repeats the transaction's steps.
+/// Decodes the values that a transaction read. Returns `None` unless `ok` echoes the transaction's
+/// steps.
 fn decode_reads<T>(
     TransactOp(steps): &TransactOp,
     write: &str,
@@ -136,7 +137,8 @@ fn decode_bank(operation: BankOp, ok: &Value) -> Result<BankAnswer, &'static str
     balances.map(BankAnswer::Balances).ok_or("`ok` to be the list of all balances, as integers")
 }
 
-/// Larger numbers are rejected, because rounding could make two different ids equal.
+/// Decodes a generated id, which is a string or a 64-bit integer. Larger numbers are rejected,
+/// because rounding could make two different ids equal.
 fn decode_id(ok: &Value) -> Option<String> {
     if ok.is_string() || ok.is_u64() {
         return Some(ok.to_string());
@@ -186,7 +188,7 @@ mod tests {
             (Operation::Queue(ContainerOp::Take), json!(null), "empty"),
             (Operation::Ids(NextId), json!(u64::MAX), "18446744073709551615"),
         ] {
-            let answer = Operations::decode(&operation, &ok);
+            let answer = WorkloadModel::decode(&operation, &ok);
             assert_eq!(answer.map(|answer| answer.to_string()).as_deref(), Ok(shown));
         }
     }
@@ -208,7 +210,7 @@ mod tests {
             (Operation::Counter(CounterOp::Read), json!("3")),
             (Operation::Ids(NextId), json!(1e30)),
         ] {
-            assert!(Operations::decode(&operation, &ok).is_err(), "{operation}: {ok}");
+            assert!(WorkloadModel::decode(&operation, &ok).is_err(), "{operation}: {ok}");
         }
     }
 }
