@@ -1,22 +1,22 @@
 //! Checks client histories the way Maelstrom's checkers do.
+//!
+//! Converting a history to a workload's model keeps every operation, so a checker's indices are
+//! also valid in the run's history.
 
 use super::Maelstrom;
 use super::operation::{Answer, Operation};
 use super::shared::RunInfo;
 use super::workload::Workload;
+use crate::history::{HistoryFor, convert_history, find_duplicate_id, violation};
 use squall::check_histories::txn::{Assumptions, Level, LevelVerdict, check_level, from_history};
 use squall::check_histories::{
-    Budget, Completion, ElementOutcome, GrowingSet, GrowingSetAnswer, GrowingSetOp, History, Kafka,
+    Budget, Completion, ElementOutcome, GrowingSet, GrowingSetAnswer, GrowingSetOp, Kafka,
     KafkaStep, KafkaStepResult, ListAppend, Model, Operation as Entry, RegisterTxn, Verdict,
     check_kafka_history, check_survival, linearizable,
 };
 use squall::engine::monitor::{HistoryVerdict, RunHistory};
 use squall::prelude::*;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A history of the model `M`. Conversion keeps every operation of the workload, so indices match
-/// those of the run's history.
-type HistoryFor<M> = History<<M as Model>::Operation, <M as Model>::Answer>;
 
 const MAX_ANSWER_CHARS: usize = 40;
 
@@ -33,8 +33,8 @@ pub(super) fn check(
         Workload::Broadcast | Workload::GSet => check_set(run_history, facts, gauge),
         Workload::GCounter | Workload::PnCounter => check_counter(run_history, facts),
         Workload::LinKv => {
-            let history = convert_history::<Kv>(
-                run_history,
+            let history = convert_history(
+                run_history.history,
                 |operation| match operation {
                     Operation::Key(operation) => Some(*operation),
                     _ => None,
@@ -51,7 +51,7 @@ pub(super) fn check(
         }
         Workload::TxnListAppend => {
             let history =
-                convert_history::<ListAppend>(run_history, transaction, |answer| match answer {
+                convert_history(run_history.history, transaction, |answer| match answer {
                     Answer::Lists(answer) => Some(answer.clone()),
                     _ => None,
                 });
@@ -59,7 +59,7 @@ pub(super) fn check(
         }
         Workload::TxnRwRegister => {
             let history =
-                convert_history::<RegisterTxn>(run_history, transaction, |answer| match answer {
+                convert_history(run_history.history, transaction, |answer| match answer {
                     Answer::Registers(answer) => Some(answer.clone()),
                     _ => None,
                 });
@@ -75,31 +75,12 @@ fn transaction(operation: &Operation) -> Option<squall::check_histories::Transac
     }
 }
 
-fn convert_history<M: Model>(
-    run_history: &RunHistory<'_, Maelstrom>,
-    map_operation: impl Fn(&Operation) -> Option<M::Operation>,
-    map_answer: impl Fn(&Answer) -> Option<M::Answer>,
-) -> HistoryFor<M> {
-    let translate = |entry: &Entry<Operation, Answer>| {
-        let completion = match &entry.completion {
-            Completion::Ok { at, answer } => {
-                Completion::Ok { at: *at, answer: map_answer(answer)? }
-            }
-            Completion::Failed { at } => Completion::Failed { at: *at },
-            Completion::Unknown => Completion::Unknown,
-        };
-        let (process, invoked) = (entry.process, entry.invoked);
-        Some(Entry { process, invoked, operation: map_operation(&entry.operation)?, completion })
-    };
-    History { operations: run_history.history.operations.iter().filter_map(translate).collect() }
-}
-
 /// Converts the history for the Kafka checker. After an operation with an unknown outcome, the
 /// consumer is reset as if it had crashed, because the lost response may have advanced its
 /// position.
 fn kafka_history(run_history: &RunHistory<'_, Maelstrom>) -> HistoryFor<Kafka> {
-    let mut history = convert_history::<Kafka>(
-        run_history,
+    let mut history = convert_history(
+        run_history.history,
         |operation| match operation {
             Operation::Log(operation) => Some(operation.clone()),
             _ => None,
@@ -124,25 +105,6 @@ fn kafka_history(run_history: &RunHistory<'_, Maelstrom>) -> HistoryFor<Kafka> {
     history
 }
 
-/// A violation whose witnesses are the invocations and completions of `operations`, in order.
-fn violation(
-    run_history: &RunHistory<'_, Maelstrom>,
-    reason: &'static str,
-    message: impl std::fmt::Display,
-    operations: impl IntoIterator<Item = usize>,
-) -> HistoryVerdict {
-    let operation = |index: usize| &run_history.history.operations[index];
-    let ends = operations.into_iter().flat_map(|index| {
-        let operation = operation(index);
-        [Some(operation.invoked), operation.completed()]
-    });
-    let mut ends: Vec<u64> = ends.flatten().collect();
-    ends.sort_unstable();
-    HistoryVerdict::Broken(
-        PropertyFailure::new(reason, message).with_witnesses(ends.into_iter().map(EventId)),
-    )
-}
-
 fn from_verdict(run_history: &RunHistory<'_, Maelstrom>, verdict: Verdict) -> HistoryVerdict {
     match verdict {
         Verdict::Ok(_) => HistoryVerdict::Holds,
@@ -151,8 +113,9 @@ fn from_verdict(run_history: &RunHistory<'_, Maelstrom>, verdict: Verdict) -> Hi
         ),
         Verdict::Violated(evidence) => {
             let indices = evidence.window.iter().chain([&evidence.unexplained]);
-            let indices = indices.map(|index| index.get());
-            violation(run_history, evidence.reason, truncate_answers(evidence.message()), indices)
+            let indices: Vec<usize> = indices.map(|index| index.get()).collect();
+            let message = truncate_answers(evidence.message());
+            violation(run_history.history, evidence.reason, &message, &indices)
         }
     }
 }
@@ -183,7 +146,8 @@ fn check_isolation<M: Model>(
             let kind = anomaly.kind.name();
             let description = anomaly.sentence.trim_end_matches('.');
             let message = format!("{kind}, which {level} forbids: {description}.");
-            violation(run_history, kind, message, anomaly.txns.iter().map(|txn| *txn as usize))
+            let indices: Vec<usize> = anomaly.txns.iter().map(|txn| *txn as usize).collect();
+            violation(run_history.history, kind, &message, &indices)
         }
         _ => {
             HistoryVerdict::Undecided(format!("whether the history is {level} could not be judged"))
@@ -207,28 +171,26 @@ fn check_echo(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
         let expected = format!("\"Please echo {number}\"");
         if *echoed != expected {
             let message = format!("{} asked for {expected} but received {echoed}.", entry.process);
-            return violation(run_history, "another-echo", message, [index]);
+            return violation(run_history.history, "another-echo", &message, &[index]);
         }
     }
     HistoryVerdict::Holds
 }
 
 fn check_unique_ids(run_history: &RunHistory<'_, Maelstrom>) -> HistoryVerdict {
-    let mut ids: BTreeMap<&str, (usize, Process)> = BTreeMap::new();
-    let mut duplicate = None;
-    for (index, entry, answer) in successful_operations(run_history) {
-        let Answer::Said(id) = answer else { continue };
-        if let Some(first) = ids.insert(id, (index, entry.process)) {
-            duplicate.get_or_insert((id, first, (index, entry.process)));
-        }
-    }
-    let Some((id, (first, one), (second, other))) = duplicate else { return HistoryVerdict::Holds };
+    let history = run_history.history;
+    let duplicate = find_duplicate_id(history, |answer| match answer {
+        Answer::Said(id) => Some(id.as_str()),
+        _ => None,
+    });
+    let Some((id, indices)) = duplicate else { return HistoryVerdict::Holds };
+    let [one, other] = indices.map(|index| history.operations[index].process);
     let message = if one == other {
         format!("{one} was given the id {id} twice.")
     } else {
         format!("{one} and {other} were both given the id {id}.")
     };
-    violation(run_history, "id-twice", message, [first, second])
+    violation(history, "id-twice", &message, &indices)
 }
 
 /// Checks that no element is lost, and records the statistics of Jepsen's `set-full` checker.
@@ -237,8 +199,8 @@ fn check_set(
     facts: &RunInfo,
     gauge: &mut Gauge,
 ) -> HistoryVerdict {
-    let history = convert_history::<GrowingSet>(
-        run_history,
+    let history = convert_history(
+        run_history.history,
         |operation| match operation {
             Operation::Broadcast(element) | Operation::Add(element) => {
                 Some(GrowingSetOp::Add(*element))
@@ -324,7 +286,7 @@ fn check_final_reads(
             entry.invoked,
             run_history.times[index][0] - facts.calm,
         );
-        return violation(run_history, "element-lost", message, [*add_index, index]);
+        return violation(run_history.history, "element-lost", &message, &[*add_index, index]);
     }
     if has_final_read && !known.is_empty() {
         HistoryVerdict::Holds
@@ -379,7 +341,7 @@ fn check_counter(run_history: &RunHistory<'_, Maelstrom>, facts: &RunInfo) -> Hi
                 entry.process,
                 run_history.times[index][0] - facts.calm
             );
-            return violation(run_history, "wrong-sum", message, [index]);
+            return violation(run_history.history, "wrong-sum", &message, &[index]);
         }
     }
     if has_final_read {

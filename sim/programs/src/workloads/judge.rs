@@ -3,13 +3,9 @@
 
 use super::Workload;
 use super::model::{ACCOUNTS, Answer, INITIAL_BALANCE, Operation};
-use squall::check_histories::{
-    BankAnswer, Completion, ContainerAnswer, ContainerOp, Delivery, History, Operation as Entry,
-    Verdict,
-};
+use crate::history::{convert_history, find_duplicate_id, violation};
+use squall::check_histories::{BankAnswer, Delivery, History, Operation as Entry, Verdict};
 use squall::engine::monitor::HistoryVerdict;
-use squall::prelude::{EventId, PropertyFailure};
-use std::collections::BTreeMap;
 
 type WorkloadHistory = History<Operation, Answer>;
 
@@ -41,7 +37,7 @@ fn has_checkable_result(entry: &Entry<Operation, Answer>) -> bool {
 
 fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
     let expected = i128::from(ACCOUNTS) * i128::from(INITIAL_BALANCE);
-    for entry in &history.operations {
+    for (index, entry) in history.operations.iter().enumerate() {
         let Some(Answer::Bank(answer @ BankAnswer::Balances(balances))) = entry.answer() else {
             continue;
         };
@@ -57,14 +53,24 @@ fn check_balances(history: &WorkloadHistory) -> HistoryVerdict {
             continue;
         };
         let message = format!("{} read the balances {answer}: {problem}.", entry.process);
-        return violation(reason, &message, [entry]);
+        return violation(history, reason, &message, &[index]);
     }
     HistoryVerdict::Holds
 }
 
 /// Checks at-least-once delivery, in any order.
 fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
-    let queue = History { operations: history.operations.iter().filter_map(queue_entry).collect() };
+    let queue = convert_history(
+        history,
+        |operation| match operation {
+            Operation::Queue(operation) => Some(*operation),
+            _ => None,
+        },
+        |answer| match answer {
+            Answer::Queue(answer) => Some(*answer),
+            _ => None,
+        },
+    );
     let delivery = Delivery::new(&queue);
     // One acknowledged value may remain in the queue, because the recovery check can enqueue it
     // after the final drain.
@@ -72,8 +78,8 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
     let is_drained = open.filter(|entry| entry.answer().is_some()).count() <= 1;
     match delivery.verdict(&queue) {
         Verdict::Violated(evidence) => {
-            let entries = evidence.window.iter().map(|index| &queue.operations[index.get()]);
-            violation(evidence.reason, evidence.message(), entries)
+            let indices: Vec<usize> = evidence.window.iter().map(|index| index.get()).collect();
+            violation(&queue, evidence.reason, evidence.message(), &indices)
         }
         Verdict::Undecided => {
             HistoryVerdict::Undecided("no value was dequeued, so nothing was checked".to_string())
@@ -86,38 +92,13 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
     }
 }
 
-fn queue_entry(entry: &Entry<Operation, Answer>) -> Option<Entry<ContainerOp, ContainerAnswer>> {
-    let Operation::Queue(operation) = entry.operation else { return None };
-    let completion = match entry.completion {
-        Completion::Ok { at, answer: Answer::Queue(answer) } => Completion::Ok { at, answer },
-        Completion::Failed { at } => Completion::Failed { at },
-        Completion::Ok { .. } | Completion::Unknown => Completion::Unknown,
-    };
-    Some(Entry { process: entry.process, invoked: entry.invoked, operation, completion })
-}
-
 fn check_ids(history: &WorkloadHistory) -> HistoryVerdict {
-    let mut owners = BTreeMap::new();
-    for entry in &history.operations {
-        let Some(Answer::Ids(id)) = entry.answer() else { continue };
-        if let Some(first) = owners.insert(id, entry) {
-            let (one, other) = (first.process, entry.process);
-            let message = format!("the id {id} was given to {one}, and again to {other}.");
-            return violation("duplicate-id", &message, [first, entry]);
-        }
-    }
-    HistoryVerdict::Holds
-}
-
-/// A violation whose witnesses are the invocations and completions of `entries`, in order.
-fn violation<'h, O: 'h, A: 'h>(
-    reason: &'static str,
-    message: &str,
-    entries: impl IntoIterator<Item = &'h Entry<O, A>>,
-) -> HistoryVerdict {
-    let ends = entries.into_iter().flat_map(|entry| [Some(entry.invoked), entry.completed()]);
-    let mut ends: Vec<u64> = ends.flatten().collect();
-    ends.sort_unstable();
-    let witnesses = ends.into_iter().map(EventId);
-    HistoryVerdict::Broken(PropertyFailure::new(reason, message).with_witnesses(witnesses))
+    let duplicate = find_duplicate_id(history, |answer| match answer {
+        Answer::Ids(id) => Some(id.as_str()),
+        _ => None,
+    });
+    let Some((id, indices)) = duplicate else { return HistoryVerdict::Holds };
+    let [one, other] = indices.map(|index| history.operations[index].process);
+    let message = format!("the id {id} was given to {one}, and again to {other}.");
+    violation(history, "duplicate-id", &message, &indices)
 }
