@@ -26,6 +26,7 @@ pub use crate::compat::root::*;
 use squall::prelude::*;
 use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
+use squall_shared::rpc;
 use squall_swim::Swim;
 use std::borrow::Cow;
 use std::fmt;
@@ -71,13 +72,9 @@ impl fmt::Debug for Message {
     /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Message::Ask(request) => {
-                write!(f, "Ask {}#{} {}", request.process, request.number, request.operation())
-            }
-            Message::Tell(reply) => write!(f, "Tell {}#{} {reply}", reply.process, reply.number),
-            Message::Forward(from, request) => {
-                write!(f, "Forward of {from}: {}", request.operation())
-            }
+            Message::Ask(request) => rpc::format_request(f, request),
+            Message::Tell(reply) => rpc::format_reply(f, reply),
+            Message::Forward(from, request) => rpc::format_forwarded(f, *from, request.operation()),
             Message::Raft(message) => message.fmt(f),
             Message::Gossip(message) => message.fmt(f),
         }
@@ -258,11 +255,7 @@ impl Protocol for Consul {
     }
 
     fn ask(request: Request<Clients>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        let node = match cluster.last_responder() {
-            Some(node) if !request.number.is_multiple_of(8) => node,
-            _ => cluster.any_of(SERVER),
-        };
-        (node, Message::Ask(request))
+        (rpc::choose_server(cluster, SERVER, request.number), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Clients>> {

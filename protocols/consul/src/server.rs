@@ -96,8 +96,7 @@ impl Server {
         let operation = request.operation();
         let stale = self.config.consistency == ReadMode::Stale && caller.is_client();
         if stale && Catalogue::is_read(operation) {
-            let response = self.catalogue().read(operation);
-            return cx.send(caller, Message::Tell(request.reply(response)));
+            return self.raft.serve_stale_read(cx, caller, &request);
         }
         if let Some(leader) = self.raft.leader()
             && leader != cx.id()

@@ -28,6 +28,7 @@ pub use crate::compat::root::*;
 use squall::prelude::*;
 use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
+use squall_shared::rpc;
 use squall_shared::watches::{Revision, WatchEvent};
 use std::borrow::Cow;
 use std::fmt;
@@ -98,24 +99,21 @@ impl Message {
 impl fmt::Debug for Message {
     /// Formats the message as one short line for failure stories.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if let Message::Raft(message) = self {
-            return message.fmt(f);
-        }
-        f.write_str(self.kind())?;
         match self {
-            Message::Ask(request) => {
-                write!(f, " {}#{} {}", request.process, request.number, request.operation())
+            Message::Ask(request) => rpc::format_request(f, request),
+            Message::Tell(reply) => rpc::format_reply(f, reply),
+            Message::Forward(from, request) => rpc::format_forwarded(f, *from, request.operation()),
+            Message::Raft(message) => message.fmt(f),
+            Message::Watch { names, since, .. } => write!(f, "Watch {names} from {since}"),
+            Message::Seen(_, WatchEvent::Compacted(first)) => {
+                write!(f, "Seen: compacted to {first}")
             }
-            Message::Tell(reply) => write!(f, " {}#{} {reply}", reply.process, reply.number),
-            Message::Forward(from, request) => write!(f, " of {from}: {}", request.operation()),
-            Message::Watch { names, since, .. } => write!(f, " {names} from {since}"),
-            Message::Seen(_, WatchEvent::Compacted(first)) => write!(f, ": compacted to {first}"),
             Message::Seen(_, WatchEvent::Changes(changes)) => match changes.as_slice() {
-                [(at, change)] => write!(f, " {change} @{at}"),
-                [.., (at, _)] => write!(f, " {} changes to {at}", changes.len()),
-                [] => Ok(()),
+                [(at, change)] => write!(f, "Seen {change} @{at}"),
+                [.., (at, _)] => write!(f, "Seen {} changes to {at}", changes.len()),
+                [] => f.write_str("Seen"),
             },
-            Message::Raft(_) | Message::Unwatch(_) | Message::Ping => Ok(()),
+            Message::Unwatch(_) | Message::Ping => f.write_str(self.kind()),
         }
     }
 }
@@ -279,11 +277,7 @@ impl Protocol for Etcd {
     }
 
     fn ask(request: Request<Clients>, cluster: &Cluster<'_>) -> (NodeId, Message) {
-        let node = match cluster.last_responder() {
-            Some(node) if !request.number.is_multiple_of(8) => node,
-            _ => cluster.any_of(ETCD),
-        };
-        (node, Message::Ask(request))
+        (rpc::choose_server(cluster, ETCD, request.number), Message::Ask(request))
     }
 
     fn answer(message: Message) -> Option<Reply<Clients>> {

@@ -90,8 +90,7 @@ impl Member {
         }
         let operation = request.operation();
         if self.config.serializable && caller.is_client() && Store::is_read(operation) {
-            let response = self.store().read(operation);
-            return cx.send(caller, Message::Tell(request.reply(response)));
+            return self.raft.serve_stale_read(cx, caller, &request);
         }
         let Some(request) = self.raft.route(cx, caller, request) else { return };
         if let Operation::KeepAlive(lease) = request.operation()

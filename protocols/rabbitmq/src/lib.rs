@@ -21,6 +21,7 @@ pub use queue::Queue;
 use squall::prelude::*;
 use squall::{ProtocolSubject, Subject};
 use squall_raft::{Host, Raft, concat_slices};
+use squall_shared::rpc;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -68,13 +69,9 @@ impl fmt::Debug for Message {
     /// Formats the message as one short line for failure reports.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Message::Ask(request) => {
-                write!(f, "Ask {}#{} {}", request.process, request.number, request.operation())
-            }
-            Message::Tell(reply) => write!(f, "Tell {}#{} {reply}", reply.process, reply.number),
-            Message::Forward(from, request) => {
-                write!(f, "Forward of {from}: {}", request.operation())
-            }
+            Message::Ask(request) => rpc::format_request(f, request),
+            Message::Tell(reply) => rpc::format_reply(f, reply),
+            Message::Forward(from, request) => rpc::format_forwarded(f, *from, request.operation()),
             Message::Raft(message) => message.fmt(f),
             Message::Deliver(channel, tag, message) => {
                 write!(f, "Deliver {} as {} of {channel}", message.value, tag.0)?;

@@ -120,6 +120,18 @@ impl<S: Service> Server<S> {
         });
     }
 
+    /// Answers a read from this server's applied state, without contacting the leader. The result
+    /// may be stale.
+    pub fn serve_stale_read<H: Host<S>>(
+        &self,
+        cx: &mut Context<'_, H>,
+        caller: NodeId,
+        request: &RequestOf<S::Operation>,
+    ) {
+        let result = self.replica.service().read(request.operation());
+        cx.send(caller, H::TELL(request.reply(result)));
+    }
+
     /// Starts the replica when the node boots.
     pub fn on_start<H: Host<S>>(&mut self, cx: &mut Context<'_, H>) {
         self.with_replica(cx, |replica, cx| replica.on_start(cx));

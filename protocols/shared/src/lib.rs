@@ -12,6 +12,7 @@ pub mod list_cursors;
 pub mod outcomes;
 pub mod renewals;
 pub mod requests;
+pub mod rpc;
 pub mod watches;
 
 #[doc(hidden)]
