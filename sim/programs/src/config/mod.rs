@@ -248,7 +248,7 @@ pub struct Role {
     pub until: Option<String>,
 }
 
-/// The role names that every scenario knows, in addition to those in its `roles`.
+/// The conventional role names, which are valid even if a program's `roles` does not list them.
 pub(crate) const ROLES: &[&str] = &[
     "active",
     "backup",

@@ -155,7 +155,7 @@ fn check_isolation<M: Model>(
     }
 }
 
-/// The successful operations, each with its index and result.
+/// Iterates over the successful operations, each with its history index and result.
 fn successful_operations<'p>(
     run_history: &'p RunHistory<'_, Maelstrom>,
 ) -> impl Iterator<Item = (usize, &'p Entry<Operation, Answer>, &'p Answer)> {

@@ -43,7 +43,7 @@ impl Service {
         Service::ALL.iter().find(|(_, service)| *service == self).map_or("", |(name, _)| name)
     }
 
-    /// Returns the reason why a request is invalid, if it is.
+    /// Returns an error message if this service does not support the request `body`.
     pub(super) fn find_request_error(self, body: &Value) -> Option<String> {
         let (known, expected): (&[&str], &[&str]) = match (self, body["type"].as_str()) {
             (Service::LinTso, Some("ts")) => (&["ts"], &[]),

@@ -45,7 +45,8 @@ impl KeyPool {
         TransactOp(steps.collect())
     }
 
-    /// Returns the key in this slot, first replacing it if it has reached `max_writes`.
+    /// Counts a write to the key at index `slot`, and returns the key. A key that already has
+    /// `max_writes` writes is first replaced by a new one.
     fn key_for_write(&mut self, slot: usize) -> Key {
         let (key, writes) = &mut self.active[slot];
         if *writes == self.max_writes {
