@@ -14,6 +14,7 @@ use crate::base::misuse::blame_protocol;
 use crate::base::stream::{Stream, StreamKind, name_id};
 use crate::base::units::{Ratio, Span};
 use crate::base::view::View;
+use crate::config::plan::merge_config;
 use crate::config::scenario::fault::{self, Unsynced};
 use crate::config::scenario::roster::Roster;
 use crate::env::clock::Clock;
@@ -327,23 +328,6 @@ impl Core {
         let read_until = state.deferred.back().map(|later| later.at);
         state.env.clock.drift_by(self.now, by, read_until);
     }
-}
-
-/// Returns a copy of `config` with `keys` overridden. Nested tables are merged recursively.
-fn merge_config(config: &Value, keys: &BTreeMap<String, Value>) -> Value {
-    fn overlay(config: &mut Value, over: &Value) {
-        match (config, over) {
-            (Value::Object(table), Value::Object(over)) => {
-                for (key, value) in over {
-                    overlay(table.entry(key.clone()).or_insert(Value::Null), value);
-                }
-            }
-            (config, over) => *config = over.clone(),
-        }
-    }
-    let mut config = config.clone();
-    overlay(&mut config, &Value::from_iter(keys.clone()));
-    config
 }
 
 /// Formats the unsynced changes that a crash has lost or torn, naming the first few.

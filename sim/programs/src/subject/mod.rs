@@ -10,7 +10,7 @@ use crate::{doctor, needs, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
-use squall::engine::plan::Plan;
+use squall::engine::plan::{Plan, merge_config};
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::protocol_info::PANIC;
 use squall::engine::scenario::schema::{KeyDoc, TableDoc};
@@ -163,7 +163,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
         let Ok(SplitPlan { plan, checksums, .. }) = SplitPlan::new(plan) else { return Vec::new() };
         let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
-        let overridden = restarts.map(|restart| plan_config::merge(&plan.config, &restart.config));
+        let overridden = restarts.map(|restart| merge_config(&plan.config, &restart.config));
         let mut commands = Vec::new();
         for config in [plan.config.clone()].into_iter().chain(overridden) {
             let Ok(config) = plan_config::parse::<P>(&config) else { continue };
@@ -251,7 +251,7 @@ fn validate_restarts<P: ProgramProtocol>(
         if let Some(key) = RUN_KEYS.iter().find(|key| overrides.contains_key(**key)) {
             return Err(locate(format!("`{key}` cannot change during a run")));
         }
-        let merged = plan_config::merge(config, overrides);
+        let merged = merge_config(config, overrides);
         needs::validate(&declared_needs(config), &merged).map_err(|error| locate(error.message))?;
         let merged = plan_config::parse::<P>(&merged).map_err(|error| locate(error.0))?;
         P::validate(scenario, &merged).map_err(|error| locate(error.message))?;
@@ -273,11 +273,11 @@ fn resolve_host_files<P: ProgramProtocol>(
     plan_config::resolve_paths::<P>(&mut base, config, &roster, scenario_dir)?;
     let mut configs = vec![base.clone()];
     for overrides in plan_config::restart_overrides(scenario) {
-        let effective = parse(&plan_config::merge(&base, overrides))?;
+        let effective = parse(&merge_config(&base, overrides))?;
         let mut table = Value::from_iter(overrides.clone());
         plan_config::resolve_paths::<P>(&mut table, &effective, &roster, scenario_dir)?;
         *overrides = serde_json::from_value(table).map_err(|error| invalid(error.to_string()))?;
-        configs.push(plan_config::merge(&base, overrides));
+        configs.push(merge_config(&base, overrides));
     }
     let mut checksums = Checksums::new();
     for config in &mut configs {

@@ -69,24 +69,6 @@ pub(super) fn parse<P: ProgramProtocol>(config: &Value) -> Result<P::Config, Pla
     P::Config::deserialize(config).map_err(|error| PlanError(format!("plan.config: {error}")))
 }
 
-/// Returns the configuration of a node after a restart with `overrides`.
-pub(super) fn merge(config: &Value, overrides: &Overrides) -> Value {
-    let mut merged = config.clone();
-    overlay(&mut merged, &Value::from_iter(overrides.clone()));
-    merged
-}
-
-fn overlay(base: &mut Value, top: &Value) {
-    match (base, top) {
-        (Value::Object(base), Value::Object(top)) => {
-            for (key, value) in top {
-                overlay(base.entry(key.clone()).or_insert(Value::Null), value);
-            }
-        }
-        (base, top) => *base = top.clone(),
-    }
-}
-
 /// Returns the overrides of all restarts in a scenario.
 pub(super) fn restart_overrides(scenario: &mut Scenario) -> impl Iterator<Item = &mut Overrides> {
     let restarts = scenario.faults.iter_mut().filter_map(|fault| fault.restart.as_mut());

@@ -4,10 +4,13 @@
 
 mod intent;
 mod operations;
+mod overrides;
 
 pub use crate::planner::Planner;
 pub use intent::{Intent, Obstacle, OperationKind};
 pub(crate) use operations::trim_trailing_empty;
+#[doc(hidden)]
+pub use overrides::merge_config;
 
 #[doc(hidden)]
 pub use crate::compat::plan::*;
