@@ -1,6 +1,7 @@
-//! Names every method of version 0.1.0 that has since been renamed.
+//! Pins that are not generated: a module that has been hidden since its release, and the methods
+//! of version 0.1.0 that have been renamed.
 
-#![allow(dead_code, reason = "type-checking each function is the test")]
+paths! { squall_check::markup => escaped is_command }
 
 fn handle_ask<M: squall::Message, R: 'static>(
     this: &squall::Handle<M>,

@@ -1,11 +1,65 @@
-//! Pins the public API of version 0.1.0: these modules compile only while every released path
-//! resolves. Add the paths of each new release, and never remove one.
+//! Pins the public API of all releases: these modules compile only while programs that were written
+//! against a release do. `tests/released/README.md` says how to add a release.
 
-#![allow(unused_imports, reason = "resolving each import is the test")]
+#![allow(unused, reason = "compiling each pin is the test")]
+#![allow(clippy::all, reason = "the pins repeat released signatures")]
+
+/// Pins the public names of a module.
+macro_rules! paths {
+    ($($module:ident)::+ => $($name:ident)+) => {
+        use $($module)::+::{$($name as _),+};
+    };
+}
+
+/// Pins the fields of a struct. A pattern without `..` fails once the struct gains a field or
+/// becomes `#[non_exhaustive]`, as a struct literal would.
+macro_rules! fields {
+    ($($path:ident)::+ $(<$($param:tt),+>)? $(where [$($bounds:tt)+])? => $fields:tt) => {
+        const _: () = {
+            use $($path)::+ as Pinned;
+            fn pin$(<$($param),+>)?(value: &Pinned$(<$($param),+>)?) $(where $($bounds)+)? {
+                let Pinned $fields = value;
+            }
+        };
+    };
+}
+
+/// Pins the variants of an enum and their fields. `; _` marks a `#[non_exhaustive]` enum.
+macro_rules! variants {
+    (
+        $($path:ident)::+ $(<$($param:tt),+>)? $(where [$($bounds:tt)+])? =>
+        $($variant:ident $({ $($named:tt)* })? $(($($tuple:tt)*))?),* $(; $rest:tt)?
+    ) => {
+        const _: () = {
+            use $($path)::+ as Pinned;
+            fn pin$(<$($param),+>)?(value: Pinned$(<$($param),+>)?) $(where $($bounds)+)? {
+                match value {
+                    $(Pinned::$variant $({ $($named)* })? $(($($tuple)*))? => {})*
+                    $($rest => {})?
+                }
+            }
+        };
+    };
+}
+
+/// Pins the names of a type's inherent methods and constants.
+macro_rules! methods {
+    (impl $(<$($param:tt),+>)? for $owner:ty $(where [$($bounds:tt)+])? => $($name:ident)+) => {
+        const _: () = {
+            fn pin$(<$($param),+>)?() $(where $($bounds)+)? {
+                $(_ = <$owner>::$name;)+
+            }
+        };
+    };
+}
+
+/// Implements each public trait with only its required items, and the associated types of `Inner`.
+struct Implementor<Inner>(Inner);
 
 mod check;
 mod engine;
 mod explore;
 mod front_ends;
 mod methods;
+mod programs;
 mod protocols;
