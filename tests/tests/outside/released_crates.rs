@@ -25,7 +25,7 @@ fn install_crate(release: &str) -> PathBuf {
 
 #[test]
 fn crates_generated_by_releases_pass_their_workflows() {
-    for release in ["d686107", "7ece5b9"] {
+    for release in ["d686107", "7ece5b9", "b5eac9a"] {
         let dir = install_crate(release);
         let workflow = fs::read_to_string(dir.join(".github/workflows/storms.yml"))
             .expect("the crate has a workflow");

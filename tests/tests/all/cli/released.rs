@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-const RELEASES: [&str; 2] = ["d686107", "7ece5b9"];
+const RELEASES: [&str; 3] = ["d686107", "7ece5b9", "b5eac9a"];
 /// The formats in which any run can be exported.
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
 
@@ -205,16 +205,19 @@ fn baseline_does_not_hide_new_bug_with_same_signature() {
     }
 }
 
-/// The shrinker has changed since the release, so a different event may now precede the missed
+/// The shrinker may have changed since a release, so a different event may now precede the missed
 /// deadline. The failure must still match the baseline.
 #[test]
 fn missed_deadline_still_matches_released_baseline() {
-    let dir = TempDir::new("released-deadline");
-    let sweep = format!(
-        "sweep released/scenarios/deadline/stalled-disk.toml --seeds 2 --jobs 1 --out {} \
-         --baseline released/7ece5b9/deadline.json",
-        dir.path().display()
-    );
-    let output = super::harness::run_cli(&squall_scenarios::catalogue(), &sweep);
-    assert!(output.exit == 0 && output.out.contains("progress/livelock, known"), "{}", output.out);
+    // The first release has no such baseline.
+    for release in &RELEASES[1..] {
+        let dir = TempDir::new("released-deadline");
+        let sweep = format!(
+            "sweep released/scenarios/deadline/stalled-disk.toml --seeds 2 --jobs 1 --out {} \
+             --baseline released/{release}/deadline.json",
+            dir.path().display()
+        );
+        let output = run_expecting_exit(&sweep, 0);
+        assert!(output.out.contains("progress/livelock, known"), "{release}: {}", output.out);
+    }
 }
