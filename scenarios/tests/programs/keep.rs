@@ -69,6 +69,10 @@ pub(crate) fn only_requested_run_writes_to_keep_directory() {
     dir.run("run small.json --keep other", 1);
     assert_eq!(dir.read("kept/n1/data"), "untouched");
     assert_eq!(dir.read("other/n1/data"), "written\n");
+    dir.run("run it.toml --seed 1 --keep isolated --isolate", 1);
+    dir.run("run it.toml --seeds 1..2 --keep range", 1);
+    assert_eq!(dir.read("isolated/n1/data") + &dir.read("range/n1/data"), "written\nwritten\n");
+    assert_eq!(dir.read("kept/n1/data"), "untouched");
     dir.run("run it.toml --seeds 1..2", 1);
     assert_eq!(dir.read("kept/n1/data"), "written\n");
 }

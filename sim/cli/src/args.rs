@@ -63,36 +63,36 @@ Exit codes:
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// List the scenarios.
-    List(ListArgs),
-    /// Describe a scenario, a protocol, a model or a topic.
-    Describe(DescribeArgs),
+    /// Create a crate with a protocol and a test, or a scenario for --program or --compose.
+    New(NewArgs),
     /// Run scenarios and check their properties.
     Run(RunArgs),
-    /// Run many seeds in parallel and group the failures.
-    Sweep(SweepArgs),
-    /// Merge the results of a sharded sweep.
-    Merge(MergeArgs),
-    /// Step through a run in the terminal, starting at its violation.
-    Replay(ReplayArgs),
-    /// Write an HTML report of a run.
-    Report(ReportArgs),
-    /// Export a run for another tool.
-    Export(ExportArgs),
-    /// Benchmark the search strategies or the simulation kernel.
-    Bench(BenchArgs),
-    /// Check a recorded history for linearizability or another consistency level.
-    Check(CheckArgs),
-    /// Create a crate with a protocol, a scenario and a test.
-    New(NewArgs),
     /// Reduce a failing run to a small one that fails in the same way.
     Shrink(ShrinkArgs),
     /// Explain what caused a violation and when it became inevitable.
     Explain(ExplainArgs),
+    /// Step through a run in the terminal, starting at its violation.
+    Replay(ReplayArgs),
+    /// Run many seeds in parallel and group the failures.
+    Sweep(SweepArgs),
+    /// Merge the results of a sharded sweep.
+    Merge(MergeArgs),
+    /// Write an HTML report of a run.
+    Report(ReportArgs),
+    /// Export a run for another tool.
+    Export(ExportArgs),
+    /// List the scenarios.
+    List(ListArgs),
+    /// Describe a scenario, a protocol, a model or a topic.
+    Describe(DescribeArgs),
+    /// Check a recorded history for linearizability or another consistency level.
+    Check(CheckArgs),
     /// Run a program written for Maelstrom, with Maelstrom's options.
     Maelstrom(Box<MaelstromArgs>),
     /// Check whether this machine can run real programs, and suggest fixes.
     Doctor(DoctorArgs),
+    /// Benchmark the search strategies or the simulation kernel.
+    Bench(BenchArgs),
     /// Print the JSON schema of scenario files, for editors.
     Schema(SchemaArgs),
     /// Run a plan on behalf of another squall process.

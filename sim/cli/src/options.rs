@@ -9,6 +9,23 @@ use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
+/// The headings under which `--help` groups options.
+pub(crate) mod heading {
+    pub(crate) const SELECTION: &str = "Choosing runs";
+    pub(crate) const SEARCH: &str = "Search";
+    pub(crate) const FAILURES: &str = "Failures";
+    pub(crate) const ANALYSIS: &str = "Analysis";
+    pub(crate) const OUTPUT: &str = "Output";
+    pub(crate) const FILES: &str = "Files";
+    pub(crate) const DEBUGGING: &str = "Debugging";
+    pub(crate) const EXECUTION: &str = "Execution";
+    pub(crate) const DISPLAY: &str = "Display";
+    pub(crate) const CLUSTER: &str = "Cluster";
+    pub(crate) const WORKLOAD: &str = "Workload";
+    pub(crate) const FAULTS: &str = "Network and faults";
+    pub(crate) const CHECKS: &str = "Checks";
+}
+
 /// Options that guard against protocols that hang or abort, shared by long-running commands.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct LimitArgs {
@@ -16,7 +33,7 @@ pub(crate) struct LimitArgs {
     pub(crate) isolation: IsolationArgs,
     /// Abort if one handler runs longer than this.
     #[arg(long, alias = "patience", value_name = "TIME")]
-    #[arg(default_value = LimitArgs::DEFAULT_TIMEOUT)]
+    #[arg(default_value = LimitArgs::DEFAULT_TIMEOUT, help_heading = heading::EXECUTION)]
     pub(crate) handler_timeout: String,
 }
 
@@ -42,10 +59,10 @@ impl LimitArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct SearchArgs {
     /// Stop after this long and report the results so far.
-    #[arg(long = "for", value_name = "TIME")]
+    #[arg(long = "for", value_name = "TIME", help_heading = heading::EXECUTION)]
     pub(crate) time_limit: Option<String>,
     /// The number of parallel runs; by default one per core. Does not affect the result.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     pub(crate) jobs: Option<usize>,
 }
 
@@ -53,7 +70,7 @@ pub(crate) struct SearchArgs {
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct IsolationArgs {
     /// Use a new process for each run, for protocols that have global state or may abort.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::EXECUTION)]
     pub(crate) isolate: bool,
 }
 
@@ -69,7 +86,7 @@ impl IsolationArgs {
 pub(crate) struct LogArgs {
     /// Show these log records, such as info,my_crate::wal=trace; by default SQUALL_LOG or RUST_LOG
     /// decides. Needs squall's feature `tracing` or `log`.
-    #[arg(long, value_name = "FILTER")]
+    #[arg(long, value_name = "FILTER", help_heading = heading::OUTPUT)]
     log: Option<String>,
 }
 
@@ -92,10 +109,10 @@ pub(crate) struct FailureArgs {
     #[arg(value_name = "REPRO|NAME|FILE")]
     pub(crate) what: String,
     /// The seed of the failing run, in decimal or hex (0x…).
-    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    #[arg(long, value_name = "N", allow_hyphen_values = true, help_heading = heading::SELECTION)]
     pub(crate) seed: Option<String>,
     /// Override a scenario key, such as network.loss=5%.
-    #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed")]
+    #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed", help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
 }
 
@@ -106,10 +123,10 @@ pub(crate) struct SourceArgs {
     #[arg(value_name = "TRACE|REPRO|NAME|FILE")]
     pub(crate) source: String,
     /// The seed, in decimal or hex (0x…).
-    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    #[arg(long, value_name = "N", allow_hyphen_values = true, help_heading = heading::SELECTION)]
     pub(crate) seed: Option<String>,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
     #[command(flatten)]
     pub(crate) isolation: IsolationArgs,

@@ -35,6 +35,8 @@ pub mod run;
 pub mod sim;
 pub mod subject;
 pub mod trace;
+#[doc(hidden)]
+pub mod violation_class;
 
 pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};

@@ -9,9 +9,9 @@ use crate::api::protocol::Protocol;
 use crate::base::digest::Digest;
 use crate::base::ids::Time;
 use crate::config::plan::Plan;
-use crate::config::scenario::protocol_info::{FINAL_READS, PROGRESS, ROLES, SERVES, SERVICE};
 use crate::sim::BoundSeries;
 use crate::sim::{FinalChecks, Injection, PropertyStatus, ProtocolWarning, Sim, Stats, Violation};
+use crate::violation_class;
 use serde::{Deserialize, Serialize};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -106,12 +106,8 @@ impl Outcome {
     /// is then merely the latest one at that time, and the evidence is in the witnesses.
     #[must_use]
     pub fn is_detected_late(&self) -> bool {
-        let deadlines = [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
-        self.violation().is_some_and(|violation| {
-            self.detected_late
-                || ["never", "out-of-bounds"].contains(&violation.reason.as_str())
-                || deadlines.contains(&violation.property.as_str())
-        })
+        let Some(violation) = self.violation() else { return false };
+        self.detected_late || violation_class::is_detected_late(violation)
     }
 }
 

@@ -1,4 +1,5 @@
-//! Runs a repro as a regression test, for a protocol that may have changed since it was recorded.
+//! Judges a repro against a protocol that may have changed since it was recorded. Tests and all
+//! commands use this module.
 //!
 //! A changed run that passes proves little by itself, for three reasons:
 //!
@@ -7,10 +8,10 @@
 //! * Different timing can hide a bug that is still present, so the original run is repeated too.
 //! * Parts of the plan may no longer apply to the protocol. These are reported.
 
-use crate::repro::{Repro, is_stale, original_plan};
+use crate::repro::{Repro, StoredRepro, is_stale, original_plan};
 use crate::{Executor, FinishedRun};
 use squall_engine::plan::Plan;
-use squall_engine::run::Ending;
+use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Injection;
 use squall_engine::subject::{PlanError, Report, Subject};
@@ -34,6 +35,27 @@ pub struct ReproTest {
     pub unexercised: Vec<String>,
 }
 
+/// The further runs that show whether a changed repro's pass is meaningful. Empty if the repro's
+/// run is the recorded one or does not pass.
+#[derive(Debug, Default)]
+#[non_exhaustive]
+pub struct ReproReruns {
+    /// See [`ReproTest::delayed_failure`].
+    pub delayed_failure: Option<FinishedRun>,
+    /// See [`ReproTest::original`]. It is not run after a delayed failure.
+    pub original: Option<FinishedRun>,
+    /// See [`ReproTest::unexercised`].
+    pub unexercised: Vec<String>,
+}
+
+impl ReproReruns {
+    /// Returns the run whose verdict replaces that of the repro's own run, if there is one.
+    #[must_use]
+    pub fn deciding_run(&self) -> Option<&FinishedRun> {
+        self.delayed_failure.as_ref().or(self.original.as_ref())
+    }
+}
+
 impl Repro {
     /// Returns true if `run` violates the property that this repro recorded.
     #[must_use]
@@ -54,34 +76,58 @@ impl Executor<'_> {
     /// # Errors
     /// See [`Executor`].
     pub fn test_repro(&mut self, repro: &Repro) -> Result<ReproTest, PlanError> {
+        self.test_stored_repro(&repro.clone().into())
+    }
+
+    /// Like [`Executor::test_repro`], but uses all keys of the repro's file.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn test_stored_repro(&mut self, repro: &StoredRepro) -> Result<ReproTest, PlanError> {
         let run = self.run_without_history(repro.plan.clone(), None)?;
-        let mut test =
-            ReproTest { run, delayed_failure: None, original: None, unexercised: Vec::new() };
-        let outcome = &test.run.report.outcome;
+        let ReproReruns { delayed_failure, original, unexercised } =
+            self.recheck_repro(repro, &run.report.outcome, &mut |_| {})?;
+        Ok(ReproTest { run, delayed_failure, original, unexercised })
+    }
+
+    /// Does the rest of [`Executor::test_stored_repro`] for a caller that has already run the
+    /// stored plan, with `outcome`. Calls `on_original` before the original run starts.
+    ///
+    /// # Errors
+    /// See [`Executor`].
+    pub fn recheck_repro(
+        &mut self,
+        repro: &StoredRepro,
+        outcome: &Outcome,
+        on_original: &mut dyn FnMut(&Plan),
+    ) -> Result<ReproReruns, PlanError> {
+        let mut reruns = ReproReruns::default();
         let is_recorded = repro.digest.as_ref() == Some(&outcome.digest.to_string());
         if is_recorded || outcome.ending != Ending::Passed {
-            return Ok(test);
+            return Ok(reruns);
         }
-        let is_stale = is_stale(repro, outcome);
         let longer = self.run_without_history(with_more_time(&repro.plan), None)?;
         if repro.is_reproduced_by(&longer) {
-            test.delayed_failure = Some(longer);
-            return Ok(test);
+            reruns.delayed_failure = Some(longer);
+            return Ok(reruns);
         }
         let original = original_plan(self.subject(), repro);
-        test.unexercised = describe_unexercised(&longer.report, &repro.plan, original.as_ref());
+        let is_copy = repro.plan.overrides.is_empty() && !repro.is_shrunk(Some(self.subject()));
+        let copied_from = if is_copy { original.as_ref() } else { None };
+        reruns.unexercised = describe_unexercised(&longer.report, &repro.plan, copied_from);
         if let Some(mut plan) = original
-            && is_stale
+            && is_stale(repro, outcome)
         {
             copy_config(self.subject(), &repro.plan, &mut plan);
+            on_original(&plan);
             let original = self.run_without_history(plan, None)?;
             if is_unserved(&original.report) && is_unserved(&longer.report) {
                 let message = "no operation succeeds, in the repro or in the original run";
-                test.unexercised.push(message.to_string());
+                reruns.unexercised.push(message.to_string());
             }
-            test.original = Some(original);
+            reruns.original = Some(original);
         }
-        Ok(test)
+        Ok(reruns)
     }
 }
 
@@ -98,14 +144,6 @@ fn with_more_time(plan: &Plan) -> Plan {
     // Bounds on measures, such as a rate, are meant for the recorded duration.
     plan.measures.clear();
     plan
-}
-
-/// Returns true if `plan` was shrunk from `original`, rather than copied or pinned.
-fn is_shrunk(plan: &Plan, original: &Plan) -> bool {
-    plan.operations.is_some()
-        || !plan.overrides.is_empty()
-        || plan.scenario != original.scenario
-        || plan.cluster != original.cluster
 }
 
 /// Applies the repro's configuration to the original plan, so that an edit of the file affects both
@@ -130,13 +168,13 @@ fn is_unserved(report: &Report) -> bool {
 ///
 /// A repro does not record which of its faults took effect. All did if the plan was shrunk, and all
 /// began if it was pinned. A plain copy of the original plan guarantees neither.
-fn describe_unexercised(report: &Report, plan: &Plan, original: Option<&Plan>) -> Vec<String> {
+/// `copied_from` is the original plan if `plan` is a plain or a pinned copy of it.
+fn describe_unexercised(report: &Report, plan: &Plan, copied_from: Option<&Plan>) -> Vec<String> {
     let outcome = &report.outcome;
     let took_effect = |it: &Injection| it.skipped.is_none() && it.no_effect.is_none();
     let has_effect = outcome.strikes.iter().any(took_effect);
-    let unshrunk = original.filter(|original| !is_shrunk(plan, original));
     let is_unfired = |fault: &Fault| outcome.unfired.contains(&fault.name);
-    if has_effect && unshrunk.is_some_and(|original| original.faults == plan.faults) {
+    if has_effect && copied_from.is_some_and(|original| original.faults == plan.faults) {
         let is_required = |fault: &Fault| fault.when.as_ref().is_some_and(|when| when.required);
         let missing = plan.faults.iter().filter(|fault| is_required(fault) && is_unfired(fault));
         return missing.map(|fault| format!("nothing triggered {}", fault.name)).collect();
@@ -147,7 +185,7 @@ fn describe_unexercised(report: &Report, plan: &Plan, original: Option<&Plan>) -
         match outcome.strikes.iter().find(|injection| injection.fault == *name) {
             None => messages.push(format!("{name} did not begin: the run never reached its start")),
             Some(Injection { no_effect: Some(reason), .. })
-                if unshrunk.is_none() || !has_effect =>
+                if copied_from.is_none() || !has_effect =>
             {
                 messages.push(format!("{name} had no effect: {reason}"));
             }

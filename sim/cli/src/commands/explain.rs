@@ -10,8 +10,8 @@ use crate::ops::explanation::{chart_violated_bound, explain_with_progress};
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::repro_file::planner_from_origin;
-use crate::ops::shrinking::shrink_if_needed;
-use crate::options::{FailureArgs, LimitArgs, SearchArgs};
+use crate::ops::shrinking::shrink_for_analysis;
+use crate::options::{FailureArgs, LimitArgs, SearchArgs, heading};
 use crate::output::formatting::{format_count, to_single_line, truncate_middle, wrap_list};
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use crate::output::shrink_summary::format_shrink_summary;
@@ -34,10 +34,10 @@ pub(crate) struct ExplainArgs {
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Explain the run as is; by default, an unshrunk run is shrunk first.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::ANALYSIS)]
     no_shrink: bool,
     /// Print JSON: one object on one line.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
 }
 
@@ -48,14 +48,15 @@ pub(crate) fn explain(
 ) -> Result<Exit, CliError> {
     let limits =
         SearchLimits::from_args(&options.search, options.limit.parse_handler_timeout()?, console)?;
-    let FailingRun { subject, mut plan, origin, name } =
+    let FailingRun { subject, mut plan, origin, is_shrunk, name } =
         load_failing_run(catalogue, &options.failure, console, limits, true)?;
     if !options.json {
         console.print_title(&format_heading(&name, &plan))?;
     }
     let mut changed = Vec::new();
     if !options.no_shrink
-        && let Some(shrunk) = shrink_if_needed(subject, &plan, &origin, console, limits)?
+        && !is_shrunk
+        && let Some(shrunk) = shrink_for_analysis(subject, &plan, &origin, console, limits)?
     {
         if !options.json {
             console.print_line(&format_shrink_summary(&shrunk, console.paint).join("\n"))?;
@@ -75,8 +76,9 @@ pub(crate) fn explain(
         console.print_line(&object.to_string())?;
     } else {
         let chart = chart_violated_bound(subject, &plan, &explanation, console, limits)?;
-        let has_programs = subject.starts_programs();
-        for line in format_explanation(&explanation, chart, timed_out, has_programs, console.paint)
+        let opaque_messages = subject.capabilities().opaque_messages;
+        for line in
+            format_explanation(&explanation, chart, timed_out, opaque_messages, console.paint)
         {
             console.print_line(&line)?;
         }
@@ -90,7 +92,7 @@ fn format_explanation(
     explanation: &Explanation,
     chart: Vec<String>,
     timed_out: bool,
-    has_programs: bool,
+    opaque_messages: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
     let violation = &explanation.violation;
@@ -102,15 +104,15 @@ fn format_explanation(
     lines.push(format!("  fingerprint {}", explanation.fingerprint));
     lines.extend(chart);
     push_section_title(&mut lines, "space-time", paint);
-    lines.extend(render_diagram(explanation, has_programs, paint));
+    lines.extend(render_diagram(explanation, opaque_messages, paint));
     push_section_title(&mut lines, "story", paint);
-    lines.extend(format_story(explanation, has_programs, paint));
+    lines.extend(format_story(explanation, opaque_messages, paint));
     push_section_title(&mut lines, "needs", paint);
     let (untried, tried): (Vec<&Ingredient>, Vec<&Ingredient>) = explanation
         .ingredients
         .iter()
         .partition(|ingredient| ingredient.without == RemovalResult::Untried);
-    lines.extend(format_ingredients(&tried, &explanation.story, paint.max_width()));
+    lines.extend(format_removal_results(&tried, &explanation.story, paint.max_width()));
     if !untried.is_empty() {
         let reason = if timed_out { "time ran out" } else { "the run is invalid without them" };
         lines.push(format!("  {} not tried: {reason}", format_count(untried.len() as u64, "part")));
@@ -134,7 +136,11 @@ fn push_section_title(lines: &mut Vec<String>, title: &str, paint: OutputStyle) 
 
 /// Formats the failure excerpt as numbered, timestamped steps. A `-` marks steps that the violation
 /// does not depend on.
-fn format_story(explanation: &Explanation, has_programs: bool, paint: OutputStyle) -> Vec<String> {
+fn format_story(
+    explanation: &Explanation,
+    opaque_messages: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
     let mut lines = Vec::new();
     if explanation.cut > 0 {
         let steps = format_count(explanation.cut, "less important step");
@@ -156,7 +162,7 @@ fn format_story(explanation: &Explanation, has_programs: bool, paint: OutputStyl
         };
         let mut prefix = format!("{mark}{:>3}. {:>12}  ", index + 1, step.at.to_string());
         let indent = prefix.chars().count();
-        let text = if has_programs { step.describe_for_program() } else { step.describe() };
+        let text = if opaque_messages { step.describe_for_program() } else { step.describe() };
         let text = format!("{text} ({})", step.event);
         for part in wrap_words(&text, paint.max_width().saturating_sub(indent).max(20)) {
             let line = format!("{prefix:<indent$}{part}");
@@ -181,7 +187,7 @@ const MAX_NEEDED_LISTED: usize = 10;
 /// Formats the effect of removing each contributing factor. Long lists of operations are collapsed
 /// into a summary line. Among the operations that the failure needs, those in the failure excerpt
 /// have priority for listing.
-fn format_ingredients(
+fn format_removal_results(
     ingredients: &[&Ingredient],
     story: &[Step],
     max_width: usize,
@@ -333,7 +339,7 @@ mod tests {
         let operations = (1..=40).map(|event| ingredient(IngredientKind::Operation, event));
         let all: Vec<Ingredient> =
             operations.chain([ingredient(IngredientKind::Fault, 41)]).collect();
-        let lines = format_ingredients(&all.iter().collect::<Vec<_>>(), &[], usize::MAX);
+        let lines = format_removal_results(&all.iter().collect::<Vec<_>>(), &[], usize::MAX);
         assert_eq!(lines.len(), 12);
         assert!(lines[9].starts_with("  operation  what #10 began"), "{}", lines[9]);
         assert!(lines[10].starts_with("  fault "), "{}", lines[10]);

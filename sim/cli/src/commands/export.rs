@@ -5,7 +5,7 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::host::paths::{HostPaths, RedactingWriter};
 use crate::ops::recording::{LoadedRun, load_run, resolve_event_id};
-use crate::options::SourceArgs;
+use crate::options::{SourceArgs, heading};
 use clap::ValueEnum;
 use squall_replay::{Format, Recording};
 use std::io::Write;
@@ -16,15 +16,15 @@ pub(crate) struct ExportArgs {
     #[command(flatten)]
     pub(crate) source: SourceArgs,
     /// The format to write.
-    #[arg(long, value_name = "FORMAT")]
+    #[arg(long, value_name = "FORMAT", help_heading = heading::OUTPUT)]
     format: ExportFormat,
     /// Export the causal history of this event (mermaid, dot, and shiviz for long runs); by
     /// default, the violation or the last event is used.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::OUTPUT)]
     at: Option<u64>,
     /// Write the history (jepsen-edn) even if `squall check` would reach a different verdict than
     /// the run did.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     unchecked: bool,
 }
 

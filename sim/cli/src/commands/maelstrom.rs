@@ -5,6 +5,8 @@ use crate::args::{self, ParsedArgs};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
+use crate::options::heading;
+use crate::output::toml;
 use clap::ValueEnum;
 use std::ffi::OsString;
 use std::fmt::Write;
@@ -26,85 +28,88 @@ pub(crate) struct MaelstromArgs {
     #[arg(value_name = "test", value_parser = parse_action)]
     action: MaelstromAction,
     /// The Maelstrom workload to run.
-    #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv", help_heading = heading::WORKLOAD)]
     workload: String,
     /// The program that runs on every node.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::CLUSTER)]
     bin: String,
     /// Arguments to pass to the program, after `--`.
     #[arg(value_name = "ARGS", last = true)]
     arguments: Vec<String>,
     /// The number of nodes, named n0, n1, …; by default there are five, named n1 to n5.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::CLUSTER)]
     node_count: Option<u32>,
     /// The names of the nodes, such as n1,n2,n3; --node-count overrides them.
-    #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',')]
+    #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',', help_heading = heading::CLUSTER)]
     nodes: Vec<String>,
     /// The number of clients, each with one request in flight; 4n means four per node.
-    #[arg(long, value_name = "N|Nn", default_value = "1n")]
+    #[arg(long, value_name = "N|Nn", default_value = "1n", help_heading = heading::WORKLOAD)]
     concurrency: String,
     /// The duration of the workload and the faults, in simulated seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 60)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 60, help_heading = heading::WORKLOAD)]
     time_limit: u32,
     /// The total number of operations per second, across all clients.
-    #[arg(long, value_name = "RATE", default_value_t = 5.0)]
+    #[arg(long, value_name = "RATE", default_value_t = 5.0, help_heading = heading::WORKLOAD)]
     rate: f64,
     /// The mean latency between nodes in milliseconds; 0 means 0.1 ms.
-    #[arg(long, value_name = "MILLIS", default_value_t = 0)]
+    #[arg(long, value_name = "MILLIS", default_value_t = 0, help_heading = heading::FAULTS)]
     latency: u32,
     /// The distribution of message latencies.
-    #[arg(long, value_name = "TYPE", default_value = "constant")]
+    #[arg(long, value_name = "TYPE", default_value = "constant", help_heading = heading::FAULTS)]
     latency_dist: LatencyDistribution,
     /// Random faults to inject, separated by commas.
-    #[arg(long, value_name = "FAULTS", value_delimiter = ',')]
+    #[arg(long, value_name = "FAULTS", value_delimiter = ',', help_heading = heading::FAULTS)]
     nemesis: Vec<Nemesis>,
     /// The mean time between two faults of the same kind, in seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, help_heading = heading::FAULTS)]
     nemesis_interval: u32,
     /// The node topology for `broadcast`: line, grid, tree, tree2, tree3, tree4 or total.
-    #[arg(long, value_name = "SPEC", default_value = "grid")]
+    #[arg(long, value_name = "SPEC", default_value = "grid", help_heading = heading::CLUSTER)]
     topology: String,
     /// The isolation level to check transactions against.
-    #[arg(long, value_name = "MODEL", default_value = "strict-serializable")]
+    #[arg(long, value_name = "MODEL", default_value = "strict-serializable", help_heading = heading::CHECKS)]
     consistency_models: String,
     /// The number of keys in use at any one time.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::WORKLOAD)]
     key_count: Option<u32>,
     /// The maximum number of steps in a transaction; 4 by default.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = heading::WORKLOAD)]
     max_txn_length: Option<u32>,
     /// The maximum number of writes to a key before transactions move to a new key; 16 by default.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = heading::WORKLOAD)]
     max_writes_per_key: Option<u32>,
     /// The fraction of operations that must succeed: total, or a number from 0 to 1.
-    #[arg(long, value_name = "total|SHARE")]
+    #[arg(long, value_name = "total|SHARE", help_heading = heading::CHECKS)]
     availability: Option<String>,
     /// The fraction of messages between nodes that are lost, such as 5%.
-    #[arg(long, value_name = "SHARE")]
+    #[arg(long, value_name = "SHARE", help_heading = heading::FAULTS)]
     loss: Option<String>,
     /// The fraction of messages between nodes that are delivered twice, such as 5%.
-    #[arg(long, value_name = "SHARE")]
+    #[arg(long, value_name = "SHARE", help_heading = heading::FAULTS)]
     duplication: Option<String>,
     /// The seed, in decimal or hex (0x…); by default a random seed is chosen and printed.
-    #[arg(long, value_name = "N", conflicts_with = "seeds")]
+    #[arg(long, value_name = "N", conflicts_with = "seeds", help_heading = heading::SELECTION)]
     seed: Option<String>,
-    /// Run several seeds sequentially: 100 means 0..100, and 5..=9 includes 9.
-    #[arg(long, alias = "test-count", value_name = "N|A..B|A..=B")]
+    /// Run several seeds: 100 means 0..100, and 5..=9 includes 9.
+    #[arg(long, alias = "test-count", value_name = "N|A..B|A..=B", help_heading = heading::SELECTION)]
     seeds: Option<String>,
+    /// The number of parallel runs; by default one per core. Does not affect the result.
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
+    jobs: Option<usize>,
     /// Write the scenario to this file; by default to maelstrom-WORKLOAD.toml.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     scenario: Option<String>,
     /// Save each node's files and standard error output in this directory.
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     keep: Option<String>,
     /// Print every event as it happens.
-    #[arg(long, alias = "log-net-send", alias = "log-net-recv", alias = "log-stderr")]
+    #[arg(long, alias = "log-net-send", alias = "log-net-recv", alias = "log-stderr", help_heading = heading::OUTPUT)]
     events: bool,
     /// Repeat the run in a second process and compare the two event by event.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::CHECKS)]
     check_determinism: bool,
     /// Print JSON: one line per run, plus a summary if there are several runs.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
 }
 
@@ -225,10 +230,14 @@ pub(crate) fn run_maelstrom_test(
     };
     write_scenario_file(&path, &options.to_scenario_toml()?)?;
     console.eprint_line(&format!("scenario written to {path}"));
+    let jobs = options.jobs.map(|jobs| jobs.to_string());
     let mut command = vec!["squall", "run", &path];
-    for (name, value) in
-        [("--seed", &options.seed), ("--seeds", &options.seeds), ("--keep", &options.keep)]
-    {
+    for (name, value) in [
+        ("--seed", &options.seed),
+        ("--seeds", &options.seeds),
+        ("--jobs", &jobs),
+        ("--keep", &options.keep),
+    ] {
         command.extend(value.iter().flat_map(|value| [name, value.as_str()]));
     }
     for (name, is_set) in [
@@ -258,11 +267,6 @@ fn write_scenario_file(path: &str, text: &str) -> Result<(), CliError> {
         _ => {}
     }
     fs::write(path, text).or_else(|error| refuse(error.to_string()))
-}
-
-/// Quotes `text` as a TOML string.
-fn toml_string(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
 }
 
 impl MaelstromArgs {
@@ -305,20 +309,20 @@ consistency_model = {}
 [network]
 latency = {}
 ",
-            toml_string(&format!("{} on Maelstrom's workload {}", self.bin, self.workload)),
+            toml::quote(&format!("{} on Maelstrom's workload {}", self.bin, self.workload)),
             u64::from(self.time_limit) + CALM_SECS,
             self.client_count(nodes)?,
-            toml_string(&self.workload),
+            toml::quote(&self.workload),
             self.format_command(),
-            toml_string(&self.topology),
-            toml_string(&self.consistency_models),
+            toml::quote(&self.topology),
+            toml::quote(&self.consistency_models),
             self.format_txn_limits(),
             self.format_latency(),
         );
         let mut line =
             |line: String| writeln!(text, "{line}").expect("writing to a String cannot fail");
         for (key, share) in [("loss", &self.loss), ("duplication", &self.duplication)] {
-            share.iter().for_each(|share| line(format!("{key} = {}", toml_string(share))));
+            share.iter().for_each(|share| line(format!("{key} = {}", toml::quote(share))));
         }
         line(format!("\n[workload]\narrivals = {{ poisson = \"{}/s\" }}", self.rate));
         line("one_at_a_time = true".to_string());
@@ -380,7 +384,7 @@ latency = {}
         let is_local = !self.bin.contains('/') && Path::new(&self.bin).is_file();
         let bin = if is_local { format!("./{}", self.bin) } else { self.bin.clone() };
         let args = std::iter::once(&bin).chain(&self.arguments);
-        args.map(|arg| toml_string(arg)).collect::<Vec<String>>().join(", ")
+        args.map(|arg| toml::quote(arg)).collect::<Vec<String>>().join(", ")
     }
 
     fn format_latency(&self) -> String {

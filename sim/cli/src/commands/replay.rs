@@ -7,7 +7,7 @@ use crate::ops::inputs;
 use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, resolve_event_id};
 use crate::ops::repro_file::planner_from_origin;
 use crate::ops::what_if::ReplayRunner;
-use crate::options::{LogArgs, SourceArgs};
+use crate::options::{LogArgs, SourceArgs, heading};
 use crate::output::formatting::shell_quote_path;
 use squall_engine::plan::Plan;
 use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
@@ -20,22 +20,22 @@ pub(crate) struct ReplayArgs {
     #[command(flatten)]
     pub(crate) log: LogArgs,
     /// Start at this event instead of at the violation.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::DISPLAY)]
     at: Option<u64>,
     /// Send these keystrokes at startup, such as `]]<Enter>` or `<C-d>`.
-    #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true, help_heading = heading::DISPLAY)]
     keys: String,
     /// Print one screen as text and exit.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::DISPLAY)]
     headless: bool,
     /// The size of the screen that --headless prints.
-    #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x36", requires = "headless")]
+    #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x36", requires = "headless", help_heading = heading::DISPLAY)]
     size: String,
     /// Draw with ASCII characters only.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::DISPLAY)]
     ascii: bool,
     /// Enable mouse support: scrolling, and clicking on rows, the timeline and panel names.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::DISPLAY)]
     mouse: bool,
 }
 
@@ -52,7 +52,7 @@ pub(crate) fn replay(
         let message = "replay needs a terminal; --headless prints one screen as text";
         return Err(CliError::Usage(message.to_string()));
     }
-    let LoadedRun { recording, args, code } = load_run(catalogue, &options.source, console)?;
+    let LoadedRun { recording, args, code, .. } = load_run(catalogue, &options.source, console)?;
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
         view.cursor = resolve_event_id(&recording, at)?;

@@ -11,12 +11,12 @@ use crate::ops::limits::SearchLimits;
 use crate::ops::repro_file;
 use crate::ops::repro_file::run_file_stem;
 use crate::ops::shrinking::shrink_with_progress;
-use crate::options::{FailureArgs, LimitArgs, SearchArgs};
+use crate::options::{FailureArgs, LimitArgs, SearchArgs, heading};
 use crate::output::formatting::{format_count, format_duration, format_number, shell_quote_path};
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::verdict::format_heading;
 use serde_json::json;
-use squall_explore::repro::Origin;
+use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::{
     ShrinkError, ShrinkLimits, ShrinkOutcome, ShrinkResult, Size, StopReason,
 };
@@ -28,22 +28,18 @@ pub(crate) struct ShrinkArgs {
     #[command(flatten)]
     failure: FailureArgs,
     /// Write the shrunk repro to this file; by default it is named after the input.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     out: Option<String>,
     #[command(flatten)]
     search: SearchArgs,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// Print JSON: one object on one line.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
 }
 
-const AFTER: &str = "\
-With --json, the object has \"version\": 1, \"kind\": \"shrink\" and signature, fingerprint, before
-and after (each with events, faults, operations, nodes, clients, messages, simulated_ns), runs,
-wall_ns, complete, smaller, obstacles (why it is no smaller: a list of objects, each with a kind),
-changed (a list of settings, each with key, before, after), repro.";
+const AFTER: &str = "`squall help guide exit-codes` lists the fields of --json.";
 
 pub(crate) fn shrink(
     catalogue: &Catalogue,
@@ -55,7 +51,7 @@ pub(crate) fn shrink(
     if let Some(path) = &options.out {
         repro_file::check_path("--out", path)?;
     }
-    let FailingRun { subject, plan, origin, name } =
+    let FailingRun { subject, plan, origin, name, .. } =
         load_failing_run(catalogue, &options.failure, console, limits, false)?;
     let path = options.out.clone().unwrap_or_else(|| default_repro_path(&name, &origin));
     if !options.json {
@@ -75,14 +71,14 @@ pub(crate) fn shrink(
     if repro.signature.as_ref() != Some(&shrunk.signature) {
         console.eprint_line(&nondeterminism_error(&shrunk.signature, repro.signature.as_deref()));
         Cause::find(subject, None).eprint(console);
-        if !options.limit.isolation.isolate && !subject.starts_programs() {
+        if !options.limit.isolation.isolate && !subject.capabilities().external_processes {
             console.eprint_line(
                 "squall: if the protocol keeps state outside its nodes, use --isolate",
             );
         }
         return Ok(Exit::Nondeterministic);
     }
-    repro_file::write(&path, &repro)?;
+    repro_file::write(&path, &StoredRepro::new(repro, true))?;
     let wall_ns = u64::try_from(wall.as_nanos()).unwrap_or(u64::MAX);
     if options.json {
         let object = json!({

@@ -4,6 +4,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::limits::SearchLimits;
+use crate::ops::repro_file::Substitute;
 use crate::ops::{inputs, repro_file};
 use crate::options::FailureArgs;
 use squall_engine::plan::Plan;
@@ -16,6 +17,7 @@ pub(crate) struct FailingRun<'a> {
     pub(crate) subject: &'a dyn Subject,
     pub(crate) plan: Plan,
     pub(crate) origin: Origin,
+    pub(crate) is_shrunk: bool,
     /// The scenario name or file path, shown in the heading.
     pub(crate) name: String,
 }
@@ -42,16 +44,18 @@ pub(crate) fn load_failing_run<'a>(
             repro_file::announce_commands(subject, &repro, source, console);
         }
         repro_file::warn_changed_files(subject, &repro, source, console);
-        let run =
-            limits.executor(subject, console).run_without_history(repro.plan.clone(), None)?;
-        let plan = match repro_file::fallback_plan(subject, &repro, &run.report.outcome) {
-            Some(original) => {
-                repro_file::warn_stale_repro(source, &repro.origin, console);
-                original
-            }
-            None => repro.plan,
+        let mut executor = limits.executor(subject, console);
+        let outcome = executor.run_without_history(repro.plan.clone(), None)?.report.outcome;
+        let (plan, is_shrunk) = match repro_file::find_substitute(
+            &mut executor,
+            (source, &repro),
+            &outcome,
+            console,
+        )? {
+            Some(Substitute { plan, is_shrunk }) => (plan, is_shrunk),
+            None => (repro.plan.clone(), repro.is_shrunk(Some(subject))),
         };
-        return Ok(FailingRun { subject, plan, origin: repro.origin, name });
+        return Ok(FailingRun { subject, plan, origin: repro.repro.origin, is_shrunk, name });
     }
     if let Some(stem) = source.strip_suffix(".trace") {
         let repro_path = format!("{stem}{}", repro_file::EXTENSION);
@@ -73,5 +77,5 @@ pub(crate) fn load_failing_run<'a>(
     };
     let plan = selected.planner.plan(seed)?;
     let origin = repro_file::build_origin(selected, seed, sets);
-    Ok(FailingRun { subject: selected.planner.subject(), plan, origin, name })
+    Ok(FailingRun { subject: selected.planner.subject(), plan, origin, is_shrunk: false, name })
 }

@@ -32,10 +32,7 @@ impl SearchLimits {
             search.time_limit.as_deref().map(|text| inputs::parse_duration("--for", text));
         let deadline =
             duration.transpose()?.map(|duration| (console.clock)().saturating_add(duration));
-        let jobs = search.jobs.unwrap_or_else(available_cores).min(MAX_JOBS);
-        if jobs == 0 {
-            return Err(CliError::Usage("--jobs 0: must be at least 1".to_string()));
-        }
+        let jobs = job_count(search.jobs)?.min(MAX_JOBS);
         Ok(SearchLimits { handler_timeout, deadline, jobs })
     }
 
@@ -81,6 +78,14 @@ impl SearchLimits {
             (WorkerPool::new(subject, console.clock, watchdogs), self.stop_condition(console));
         Some(Box::new(move |plans| pool.run_until(plans, &stop)))
     }
+}
+
+/// Returns the value of `--jobs`, which is one per core by default.
+pub(crate) fn job_count(jobs: Option<usize>) -> Result<usize, CliError> {
+    if jobs == Some(0) {
+        return Err(CliError::Usage("--jobs 0: must be at least 1".to_string()));
+    }
+    Ok(jobs.unwrap_or_else(available_cores))
 }
 
 /// Returns the number of CPU cores that this process can use.

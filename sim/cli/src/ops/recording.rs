@@ -14,7 +14,7 @@ use squall_engine::subject::Subject;
 use squall_engine::trace::Reader;
 use squall_explore::files::{self, format_read_error};
 use squall_explore::log_filter;
-use squall_explore::repro::{Origin, Repro};
+use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, Readers};
 use squall_replay::{Recording, RecordingBuilder};
@@ -29,6 +29,8 @@ pub(crate) struct LoadedRun<'a> {
     pub(crate) args: String,
     /// The protocol and the origin of the plan. `None` for a trace file, which cannot be rerun.
     pub(crate) code: Option<(&'a dyn Subject, Origin)>,
+    /// Whether the run comes from a shrunk repro. A trace file does not say.
+    pub(crate) is_shrunk: bool,
 }
 
 /// Loads a run from a trace file, a repro file, or a scenario and a seed.
@@ -47,21 +49,23 @@ pub(crate) fn load_run<'a>(
     if name.ends_with(".trace") {
         let mut recording = read_trace(name)?;
         recording.set_log_filter(log_filter::active());
-        return Ok(LoadedRun { recording, args, code: None });
+        return Ok(LoadedRun { recording, args, code: None, is_shrunk: false });
     }
     if name.ends_with(repro_file::EXTENSION) {
         let (subject, repro) = repro_file::read(catalogue, name)?;
         repro_file::announce_commands(subject, &repro, name, console);
         repro_file::warn_changed_files(subject, &repro, name, console);
         let mut recording = record_with_progress(subject, repro.plan.clone(), console)?;
-        if let Some(plan) = repro_file::fallback_plan(subject, &repro, &recording.outcome) {
-            let original = record_with_progress(subject, plan, console)?;
-            if original.violation().is_some() {
-                repro_file::warn_stale_repro(name, &repro.origin, console);
-                recording = original;
-            }
+        let mut is_shrunk = repro.is_shrunk(Some(subject));
+        let executor = &mut Executor::new(subject, console.clock, default_watchdog());
+        if let Some(substitute) =
+            repro_file::find_substitute(executor, (name, &repro), &recording.outcome, console)?
+        {
+            recording = record_with_progress(subject, substitute.plan, console)?;
+            is_shrunk = substitute.is_shrunk;
         }
-        return Ok(LoadedRun { recording, args, code: Some((subject, repro.origin)) });
+        let code = Some((subject, repro.repro.origin));
+        return Ok(LoadedRun { recording, args, code, is_shrunk });
     }
     let Some(seed) = &source.seed else {
         // Report an unknown scenario name before complaining about the missing seed.
@@ -81,15 +85,15 @@ pub(crate) fn load_run<'a>(
         source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let origin = repro_file::build_origin(selected, seed, &source.sets);
     let args = format!("{args} --seed {seed}{sets}");
-    Ok(LoadedRun { recording, args, code: Some((subject, origin)) })
+    Ok(LoadedRun { recording, args, code: Some((subject, origin)), is_shrunk: false })
 }
 
-/// Returns the path and origin of the repro file next to a trace, if it exists and has the same
+/// Returns the path and contents of the repro file next to a trace, if it exists and has the same
 /// plan.
-pub(crate) fn find_sibling_repro(trace: &str, plan: &Plan) -> Option<(String, Origin)> {
+pub(crate) fn find_sibling_repro(trace: &str, plan: &Plan) -> Option<(String, StoredRepro)> {
     let path = format!("{}{}", trace.strip_suffix(".trace")?, repro_file::EXTENSION);
-    let repro = Repro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
-    (repro.plan == *plan).then_some((path, repro.origin))
+    let repro = StoredRepro::parse(&files::read(Path::new(&path)).ok()?).ok()?;
+    (repro.plan == *plan).then_some((path, repro))
 }
 
 fn read_trace(path: &str) -> Result<Recording, CliError> {

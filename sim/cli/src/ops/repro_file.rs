@@ -11,14 +11,12 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Outcome;
 use squall_engine::subject::{PlanError, ProgramCommand, Report, Subject};
 use squall_engine::trace::Reader;
-use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError};
-use squall_explore::{FinishedRun, files};
+use squall_explore::repro::{DigestRecorder, Divergence, Origin, Repro, ReproError, StoredRepro};
+use squall_explore::{Executor, FinishedRun, files};
 use std::collections::BTreeSet;
 use std::path::Path;
 
-pub(crate) use squall_explore::repro::{
-    is_stale, original_plan, planner_from_origin, regenerate_plan,
-};
+pub(crate) use squall_explore::repro::{is_stale, planner_from_origin, regenerate_plan};
 
 pub(crate) const EXTENSION: &str = ".json";
 
@@ -26,10 +24,10 @@ pub(crate) const EXTENSION: &str = ".json";
 pub(crate) fn read<'a>(
     catalogue: &'a Catalogue,
     path: &str,
-) -> Result<(&'a dyn Subject, Repro), CliError> {
+) -> Result<(&'a dyn Subject, StoredRepro), CliError> {
     let text = inputs::read_file_with_hint(path)?;
     let file_error = |error: ReproError| CliError::Usage(error.format_with_file(path));
-    let repro = Repro::parse(&text).map_err(file_error)?;
+    let repro = StoredRepro::parse(&text).map_err(file_error)?;
     let protocol = &repro.plan.scenario.protocol;
     let Some(subject) = catalogue.subject(protocol) else {
         let message = format!("this program has no protocol `{protocol}`; {UNKNOWN_PROTOCOL_HINT}");
@@ -64,7 +62,7 @@ pub(crate) fn announce_commands(
     path: &str,
     console: &mut Console<'_>,
 ) {
-    if !subject.starts_programs() {
+    if !subject.capabilities().external_processes {
         return;
     }
     let describe =
@@ -110,26 +108,42 @@ pub(crate) fn build_origin(selected: &SelectedScenario<'_>, seed: u64, sets: &[S
     }
 }
 
-/// Returns the original plan if `outcome` shows that the repro is stale.
-pub(crate) fn fallback_plan(
-    subject: &dyn Subject,
-    repro: &Repro,
-    outcome: &Outcome,
-) -> Option<Plan> {
-    is_stale(repro, outcome).then(|| original_plan(subject, repro)).flatten()
+/// A run that still fails although the repro's own run has changed and passes.
+pub(crate) struct Substitute {
+    pub(crate) plan: Plan,
+    pub(crate) is_shrunk: bool,
 }
 
-/// Warns that the repro is stale and that the original run is used instead.
-pub(crate) fn warn_stale_repro(path: &str, origin: &Origin, console: &mut Console<'_>) {
-    let Origin { scenario, seed, .. } = origin;
+/// If `outcome` shows that the repro is stale, returns the failing run that `squall run` reports
+/// for it, and warns that it is used instead.
+pub(crate) fn find_substitute(
+    executor: &mut Executor<'_>,
+    (path, repro): (&str, &StoredRepro),
+    outcome: &Outcome,
+    console: &mut Console<'_>,
+) -> Result<Option<Substitute>, CliError> {
+    if !is_stale(repro, outcome) {
+        return Ok(None);
+    }
+    let reruns = executor.recheck_repro(repro, outcome, &mut |_| {})?;
+    let Some(run) = reruns.deciding_run().filter(|run| run.report.outcome.violation().is_some())
+    else {
+        return Ok(None);
+    };
+    let Origin { scenario, seed, .. } = &repro.origin;
+    let (description, is_shrunk) = if reruns.delayed_failure.is_some() {
+        ("a longer run, which fails".to_string(), repro.is_shrunk(Some(executor.subject())))
+    } else {
+        (format!("the original run, seed {seed} of {scenario}"), false)
+    };
     console.eprint_line(&format!(
-        "squall: {path}: this run has changed and passes; using the original run, seed {seed} of \
-         {scenario}"
+        "squall: {path}: this run has changed and passes; using {description}"
     ));
+    Ok(Some(Substitute { plan: run.plan.clone(), is_shrunk }))
 }
 
 /// Writes a repro file atomically.
-pub(crate) fn write(path: &str, repro: &Repro) -> Result<(), CliError> {
+pub(crate) fn write(path: &str, repro: &StoredRepro) -> Result<(), CliError> {
     files::write(Path::new(path), repro.to_json()).map_err(CliError::Usage)
 }
 

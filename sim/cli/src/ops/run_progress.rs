@@ -37,7 +37,8 @@ impl<'a, F: FnMut(&str)> RunProgress<'a, F> {
     ) -> Option<Self> {
         let duration_ns = plan.scenario.duration.as_nanos();
         subject
-            .starts_programs()
+            .capabilities()
+            .expensive_runs
             .then(|| Self::new(plan.seed, duration_ns, clock, is_terminal, show))
     }
 

@@ -14,19 +14,15 @@ use squall_explore::shrink::{
 use std::time::Duration;
 
 /// Shrinks a run before it is explained or reported, using half of the remaining time. Returns
-/// `None` if the run is already shrunk or violates no property, or if time has run out.
-pub(crate) fn shrink_if_needed(
+/// `None` if the run violates no property, or if time has run out.
+pub(crate) fn shrink_for_analysis(
     subject: &dyn Subject,
     plan: &Plan,
     origin: &Origin,
     console: &mut Console<'_>,
     limits: SearchLimits,
 ) -> Result<Option<ShrinkOutcome>, CliError> {
-    // An explicit list of operations means that the plan has already been shrunk.
-    if plan.operations.is_some()
-        || is_shrunk_program_run(subject, plan, origin)
-        || limits.stop_condition(console)()
-    {
+    if limits.stop_condition(console)() {
         return Ok(None);
     }
     let limits = limits.with_half_remaining_time(console);
@@ -35,14 +31,6 @@ pub(crate) fn shrink_if_needed(
         Err(ShrinkError::Nothing(_)) => Ok(None),
         Err(ShrinkError::Plan(error)) => Err(error.into()),
     }
-}
-
-/// Returns true if a run of real programs is shorter than its scenario, as it is after shrinking.
-/// Such a run may have no clients, and so no list of operations to show that it was shrunk.
-pub(crate) fn is_shrunk_program_run(subject: &dyn Subject, plan: &Plan, origin: &Origin) -> bool {
-    subject.starts_programs()
-        && repro_file::regenerate_plan(subject, origin)
-            .is_some_and(|original| plan.scenario.duration < original.scenario.duration)
 }
 
 /// Shrinks a plan while showing a progress line.

@@ -32,7 +32,9 @@ fn reason_to_skip(
     arguments: &[String],
 ) -> Result<Option<String>, CliError> {
     let (name, subject) = (scenario.name.as_str(), scenario.planner.subject());
-    if !subject.starts_programs() || arguments.iter().any(|argument| argument == name) {
+    if !subject.capabilities().external_processes
+        || arguments.iter().any(|argument| argument == name)
+    {
         return Ok(None);
     }
     let plan = scenario.planner.plan(0)?;

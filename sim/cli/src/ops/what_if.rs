@@ -152,7 +152,8 @@ impl Runner for ReplayRunner<'_> {
         let plan = recording.header.plan.clone();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
-        repro_file::write(&path, &repro).map_err(CliError::into_message)?;
+        // The plan may be an edited copy of a shrunk one, so the file does not claim either.
+        repro_file::write(&path, &repro.into()).map_err(CliError::into_message)?;
         let command = format!("{} replay {}{}", self.program, shell_quote(&path), self.flags);
         Ok(SavedPlan { path, command })
     }

@@ -22,7 +22,7 @@ const LABEL_WIDTH: usize = 24;
 /// Renders the diagram as a header line followed by one line per step.
 pub(crate) fn render_diagram(
     explanation: &Explanation,
-    has_programs: bool,
+    opaque_messages: bool,
     paint: OutputStyle,
 ) -> Vec<String> {
     let in_story: BTreeSet<&str> = explanation
@@ -65,7 +65,7 @@ pub(crate) fn render_diagram(
         let mark = if is_violation { ">" } else { " " };
         let prefix = format!(" {mark}{event:>7} {at:>12}  {row}  ");
         let label_width = paint.max_width().saturating_sub(prefix.chars().count());
-        let label = if has_programs { program_step_label(step) } else { step_label(step) };
+        let label = if opaque_messages { program_step_label(step) } else { step_label(step) };
         let line = format!("{prefix}{}", truncate_middle(&label, label_width));
         let line = line.trim_end().to_string();
         lines.push(if is_violation { paint.bold(&line) } else { line });

@@ -2,12 +2,14 @@
 //! protocol.
 
 mod adapter;
+mod capabilities;
 mod options;
 mod validate;
 
 pub use crate::planner::Planner;
 pub use adapter::ProtocolSubject;
-pub use options::{Decisions, Report, RunOptions, RunOutput};
+pub use capabilities::Capabilities;
+pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
 
 #[doc(hidden)]
 pub use crate::compat::subject::*;
@@ -159,8 +161,19 @@ pub trait Subject: Send + Sync {
         reader: Option<&mut dyn Reader>,
     ) -> Result<(Report, Decisions), PlanError>;
 
-    /// Returns true if a run starts real programs. Such a run takes seconds and may write files, so
-    /// squall only repeats it at the user's request.
+    /// Returns how this protocol's runs differ from those of Rust nodes. A subject that wraps
+    /// another must forward this method.
+    fn capabilities(&self) -> Capabilities {
+        if self.starts_programs() {
+            Capabilities { output_paths_in_config: true, ..Capabilities::PROGRAMS }
+        } else {
+            Capabilities::default()
+        }
+    }
+
+    /// Returns true if a run starts real programs. This is the predecessor of
+    /// [`Subject::capabilities`], whose default calls it.
+    #[doc(hidden)]
     fn starts_programs(&self) -> bool {
         false
     }

@@ -1,13 +1,15 @@
 //! The options and the output of [`Subject::run_with`](super::Subject::run_with).
 
+use super::Subject;
 use crate::api::logs::LogFilter;
 use crate::base::handler_tracker::HandlerTracker;
-use crate::config::plan::PlannedOperation;
+use crate::config::plan::{Plan, PlannedOperation};
 use crate::config::scenario::fault::Fault;
 use crate::run::Outcome;
 use crate::sim::{ChoicePoint, SentMessage};
 use crate::trace::{OperationRecord, Reader};
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 use std::rc::Rc;
 
 /// A run's outcome, together with the client history in text form.
@@ -33,6 +35,47 @@ pub struct Decisions {
     pub sends: Vec<SentMessage>,
 }
 
+/// Where a run of real programs saves its output. A subject without
+/// [`saves_files`](super::Capabilities::saves_files) ignores these paths.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OutputPaths {
+    /// The directory that receives each node's files and output.
+    pub keep: Option<String>,
+    /// The file that receives the syscall log.
+    pub strace: Option<String>,
+}
+
+impl OutputPaths {
+    /// Removes `config.keep` and `config.strace` from a plan, and returns their values. The plan of
+    /// a subject that saves no files is left alone, because its own keys may have these names.
+    pub fn take_from_plan(subject: &dyn Subject, plan: &mut Plan) -> OutputPaths {
+        let mut paths = OutputPaths::default();
+        if subject.capabilities().saves_files
+            && let Some(config) = plan.config.as_object_mut()
+        {
+            let mut take = |key: &str| config.remove(key)?.as_str().map(str::to_string);
+            paths = OutputPaths { keep: take("keep"), strace: take("strace") };
+        }
+        paths
+    }
+
+    /// Stores the paths as keys of `plan.config`, for a subject that reads them only there.
+    #[doc(hidden)]
+    pub fn add_to_plan(&self, plan: &mut Plan) {
+        let Some(config) = plan.config.as_object_mut() else { return };
+        for (key, path) in [("keep", &self.keep), ("strace", &self.strace)] {
+            config.extend(path.as_deref().map(|path| (key.to_string(), Value::from(path))));
+        }
+    }
+
+    /// Returns these paths, with each missing one taken from `fallback`.
+    #[must_use]
+    pub fn or(self, fallback: OutputPaths) -> OutputPaths {
+        OutputPaths { keep: self.keep.or(fallback.keep), strace: self.strace.or(fallback.strace) }
+    }
+}
+
 /// Options that select what to observe and record in a run. No option changes the run or its
 /// outcome.
 #[non_exhaustive]
@@ -52,6 +95,9 @@ pub struct RunOptions<'a> {
     /// Selects the log records that the reader receives. `None` selects the protocol's
     /// [`LOG_FILTER`](crate::protocol::Protocol::LOG_FILTER).
     pub log_filter: Option<LogFilter>,
+    /// Where real programs save their output. Each path overrides the key of the same name in
+    /// `plan.config`.
+    pub output_paths: OutputPaths,
 }
 
 impl Default for RunOptions<'_> {
@@ -64,6 +110,7 @@ impl Default for RunOptions<'_> {
             decisions: false,
             choice_points: false,
             log_filter: None,
+            output_paths: OutputPaths::default(),
         }
     }
 }
@@ -80,6 +127,7 @@ impl RunOptions<'_> {
             decisions: self.decisions,
             choice_points: self.choice_points,
             log_filter: self.log_filter,
+            output_paths: self.output_paths,
         }
     }
 

@@ -14,7 +14,7 @@ use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::ChoicePoint;
-use squall_engine::subject::{Decisions, PlanError, RunOptions, Subject};
+use squall_engine::subject::{Decisions, OutputPaths, PlanError, RunOptions, Subject};
 use squall_engine::trace::{Reader, RunState};
 use std::borrow::BorrowMut;
 use std::fmt;
@@ -43,7 +43,9 @@ pub struct Executor<'a> {
     subject: &'a dyn Subject,
     clock: &'a dyn Fn() -> Duration,
     watchdog: Box<dyn BorrowMut<Watchdog> + 'a>,
+    /// Whether the next run obeys `config.keep` and `config.strace`.
     keep_next: bool,
+    next_output_paths: OutputPaths,
     /// The tracker that replaces the watchdog in the next run.
     breakpoint: Option<Rc<dyn HandlerTracker>>,
 }
@@ -61,6 +63,7 @@ impl<'a> Executor<'a> {
             clock,
             watchdog: Box::new(watchdog),
             keep_next: false,
+            next_output_paths: OutputPaths::default(),
             breakpoint: None,
         }
     }
@@ -79,12 +82,16 @@ impl<'a> Executor<'a> {
         self.subject
     }
 
-    /// Allows the next run of real programs to save its files in the directory named by
-    /// `config.keep`, and its syscall log. All other runs ignore these settings,
-    /// so that shrinking, explaining and sweeps
-    /// cannot overwrite the saved files.
+    /// Allows the next run of real programs to save its output where `config.keep` and
+    /// `config.strace` say. All other runs ignore these keys, so that shrinking, explaining and
+    /// sweeps cannot overwrite the saved files.
     pub fn keep_next_run(&mut self) {
         self.keep_next = true;
+    }
+
+    /// Makes the next run of real programs, and no later one, save its output at `paths`.
+    pub fn save_next_run(&mut self, paths: OutputPaths) {
+        self.next_output_paths = paths;
     }
 
     /// Makes the next run stop at `breakpoint`, which must also be a reader of that run. The
@@ -93,18 +100,23 @@ impl<'a> Executor<'a> {
         self.breakpoint = Some(breakpoint.tracker());
     }
 
-    /// Runs a plan, ignoring `config.keep` unless `keep_next_run` was called. The plan in the
-    /// result never contains `config.keep`.
+    /// Runs a plan with the output paths that were requested for the next run. The plan in the
+    /// result never contains `config.keep` or `config.strace`.
     fn run_plan(
         &mut self,
         mut plan: Plan,
-        options: RunOptions<'_>,
+        mut options: RunOptions<'_>,
     ) -> Result<(FinishedRun, Option<Decisions>), PlanError> {
-        if !std::mem::take(&mut self.keep_next) {
-            remove_keep_setting(self.subject, &mut plan);
+        let configured = OutputPaths::take_from_plan(self.subject, &mut plan);
+        options.output_paths = std::mem::take(&mut self.next_output_paths);
+        if std::mem::take(&mut self.keep_next) {
+            options.output_paths = options.output_paths.or(configured);
+        }
+        if self.subject.capabilities().output_paths_in_config {
+            options.output_paths.add_to_plan(&mut plan);
         }
         let (mut run, Recording { decisions, .. }) = self.run_with(plan, options)?;
-        remove_keep_setting(self.subject, &mut run.plan);
+        OutputPaths::take_from_plan(self.subject, &mut run.plan);
         Ok((run, decisions))
     }
 
@@ -245,19 +257,10 @@ impl fmt::Debug for Executor<'_> {
 pub(crate) fn rerun_for_decisions(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
     let options = RunOptions::default().with_decisions().without_history();
     let mut plan = plan.clone();
-    remove_keep_setting(subject, &mut plan);
+    OutputPaths::take_from_plan(subject, &mut plan);
     let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
     let (output, _) = guarded.unwrap_or_else(|error| error.raise());
     output?.ok()?.decisions
-}
-
-fn remove_keep_setting(subject: &dyn Subject, plan: &mut Plan) {
-    if subject.starts_programs()
-        && let Some(config) = plan.config.as_object_mut()
-    {
-        config.remove("keep");
-        config.remove("strace");
-    }
 }
 
 /// Forwards the events of a run to several readers.

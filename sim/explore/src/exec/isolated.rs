@@ -16,7 +16,9 @@ use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::schema::TableDoc;
 use squall_engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
-use squall_engine::subject::{Finding, PlanError, RunOptions, RunOutput, Subject};
+use squall_engine::subject::{
+    Capabilities, Finding, OutputPaths, PlanError, RunOptions, RunOutput, Subject,
+};
 use squall_engine::trace::Reader;
 use std::process::Command;
 use std::time::Duration;
@@ -52,6 +54,8 @@ pub struct RunRequest {
     history: bool,
     decisions: bool,
     choice_points: bool,
+    #[serde(default)]
+    output_paths: OutputPaths,
 }
 
 /// A worker process's reply to a [`RunRequest`].
@@ -122,6 +126,7 @@ fn run_requested_plan(
     options.history = request.history;
     options.decisions = request.decisions;
     options.choice_points = request.choice_points;
+    options.output_paths = request.output_paths;
     let (run, recording) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
     output.choice_points = recording.choice_points;
@@ -173,6 +178,7 @@ impl Subject for Isolated {
             history: options.history,
             decisions: options.decisions,
             choice_points: options.choice_points,
+            output_paths: options.output_paths,
         };
         let incomplete_output = |run: FinishedRun| {
             Ok(RunOutput::new(run.report, request.decisions.then(Default::default)))
@@ -211,6 +217,10 @@ impl Subject for Isolated {
 
     fn commands(&self, plan: &Plan) -> Vec<squall_engine::subject::ProgramCommand> {
         self.subject.commands(plan)
+    }
+
+    fn capabilities(&self) -> Capabilities {
+        self.subject.capabilities()
     }
 
     fn starts_programs(&self) -> bool {

@@ -100,7 +100,7 @@ impl Explainer<'_, '_> {
         if scope != Scope::Whole {
             candidates.retain(|(ingredient, _)| ingredient.event.is_none_or(in_story));
         }
-        if self.subject.starts_programs() {
+        if self.subject.capabilities().expensive_runs {
             // There may be time for only a few runs: faults first, then the steps of the excerpt.
             candidates.sort_by_key(|(ingredient, _)| {
                 ingredient.kind != IngredientKind::Fault && !ingredient.event.is_some_and(in_story)
@@ -135,7 +135,10 @@ impl Explainer<'_, '_> {
             // TCP retransmits a dropped segment, so the same failure does not show that a program's
             // message is unnecessary.
             let is_delivery = ingredient.kind == IngredientKind::Delivery;
-            if is_delivery && without == RemovalResult::Same && self.subject.starts_programs() {
+            if is_delivery
+                && without == RemovalResult::Same
+                && self.subject.capabilities().retransmits
+            {
                 continue;
             }
             ingredient.without = without;

@@ -200,7 +200,7 @@ fn build_explanation<'b>(
     };
     // Sampling takes most of the runs and tells the least. Runs of real programs take seconds, so
     // they sample last, and a time limit cuts off only that part.
-    let (has_curve, samples_last) = (scope != Scope::Story, subject.starts_programs());
+    let (has_curve, samples_last) = (scope != Scope::Story, subject.capabilities().expensive_runs);
     let mut samples = Vec::new();
     if has_curve && !samples_last {
         samples = explainer.sample_failure_rates(planner);
@@ -268,7 +268,7 @@ impl Explainer<'_, '_> {
         // Listing the untried contributing factors requires the decisions, so record them even
         // after a stop request. This costs one more run, so skip it for real programs, whose runs
         // take seconds.
-        let is_skipped = || self.subject.starts_programs() && self.is_stopped();
+        let is_skipped = || self.subject.capabilities().expensive_runs && self.is_stopped();
         let record =
             || if is_skipped() { None } else { rerun_for_decisions(self.subject, self.plan) };
         self.decisions.get_or_init(record).as_ref()

@@ -96,7 +96,10 @@ impl Explainer<'_, '_> {
         storms: &[Vec<Fault>],
     ) -> Option<FailureRateSample> {
         let at = self.causal_history.event_line(EventId(event)).map_or(Time::ZERO, |(at, _)| at);
-        if self.subject.starts_programs() && event == self.violation.event.0 && !self.is_stopped() {
+        if self.subject.capabilities().expensive_runs
+            && event == self.violation.event.0
+            && !self.is_stopped()
+        {
             // The violation has already happened, so the original run is the only sample needed.
             return Some(FailureRateSample { event: EventId(event), at, failing: 1, runs: 1 });
         }

@@ -8,11 +8,11 @@
 
 use super::Shrinker;
 use super::operations;
-use super::violation_class::ViolationClass;
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::subject::Report;
 use squall_engine::units::{Span, SpanRange};
+use squall_engine::violation_class::ViolationClass;
 
 /// The divisors tried when shortening the run or its fault phase.
 const DIVISORS: [u64; 3] = [8, 4, 2];

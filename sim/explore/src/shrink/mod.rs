@@ -19,7 +19,6 @@ mod pool;
 mod programs;
 mod settings;
 mod subset_search;
-mod violation_class;
 
 #[cfg(test)]
 mod program_tests;
@@ -52,8 +51,8 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::{PlanError, Report, Subject};
 use squall_engine::trace::Reader;
 use squall_engine::units::SpanRange;
+use squall_engine::violation_class::ViolationClass;
 use std::collections::{BTreeMap, BTreeSet};
-use violation_class::ViolationClass;
 
 /// Maximum number of alternative seeds to try for a candidate.
 const RETRIES: u64 = 48;
@@ -272,7 +271,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         progress: &'a mut Progress<'b>,
     ) -> Result<Self, ShrinkError> {
         // For real programs, recording the events is cheaper than a second run for the fingerprint.
-        let mut recorded = subject.starts_programs().then(CausalHistoryReader::default);
+        let mut recorded = subject.capabilities().expensive_runs.then(CausalHistoryReader::default);
         let reader = recorded.as_mut().map(|reader| reader as &mut dyn Reader);
         let finished = run(plan, reader).map_err(ShrinkError::Plan)?;
         let (symptom, report) = (finished.symptom(), finished.report);
@@ -318,7 +317,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         if let Some(known) = self.fingerprint {
             return Ok((known, violation.sentence.clone()));
         }
-        self.runs += u64::from(self.subject.starts_programs());
+        self.runs += u64::from(self.subject.capabilities().expensive_runs);
         let found =
             compute_fingerprint(&self.best, violation, self.run).map_err(ShrinkError::Plan)?;
         Ok((found, violation.sentence.clone()))
@@ -329,7 +328,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         if self.best != *original {
             return false;
         }
-        self.runs += u64::from(self.subject.starts_programs());
+        self.runs += u64::from(self.subject.capabilities().expensive_runs);
         (self.run)(original, None)
             .is_ok_and(|rerun| rerun.symptom().as_ref() != Some(&self.symptom))
     }
@@ -349,7 +348,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     /// Runs every shrinking pass. Passes that shorten the run come first, since they speed up the
     /// rest.
     fn run_all_passes(&mut self) {
-        if self.subject.starts_programs() {
+        if self.subject.capabilities().expensive_runs {
             return self.run_program_passes();
         }
         if self.class == ViolationClass::Load {

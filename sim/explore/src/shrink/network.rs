@@ -2,7 +2,6 @@
 //! messages that matter.
 
 use super::Shrinker;
-use super::violation_class::ViolationClass;
 use squall_engine::ids::{NodeId, Time};
 use squall_engine::network::Loss;
 use squall_engine::plan::{NamedDelivery, Override, Plan};
@@ -12,6 +11,7 @@ use squall_engine::scenario::tables::{Latency, Network, Reordering};
 use squall_engine::sim::SentMessage;
 use squall_engine::subject::Subject;
 use squall_engine::units::{Ratio, Span};
+use squall_engine::violation_class::ViolationClass;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of message overrides in a candidate, before they are minimised.

@@ -1,11 +1,11 @@
 //! Reports what shrinking achieved, and why it could not make a run smaller.
 
 use super::candidate::Candidate;
-use super::violation_class::ViolationClass;
 use super::{PlanList, ShrinkResult, Shrinker, Size, StopReason};
 use squall_check::markup::{format_count, format_number};
 use squall_engine::scenario::protocol_info::ASSERTIONS;
 use squall_engine::units::Span;
+use squall_engine::violation_class::ViolationClass;
 use std::fmt;
 
 /// The result of shrinking a plan, with the reasons why it is not smaller.
@@ -169,7 +169,8 @@ impl Shrinker<'_, '_> {
             StopReason::Stopped => vec![Obstacle::Stopped],
         };
         let property = self.violation().map(|it| it.property.clone()).unwrap_or_default();
-        let is_assertion = self.subject.starts_programs() && property == ASSERTIONS.name;
+        let is_assertion =
+            self.subject.capabilities().dynamic_properties && property == ASSERTIONS.name;
         match self.class {
             ViolationClass::Load => obstacles.push(Obstacle::WorkloadKept { property }),
             ViolationClass::Liveness if !is_assertion && self.best.scenario.calm > Span::ZERO => {

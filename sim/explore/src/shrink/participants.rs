@@ -5,13 +5,13 @@
 
 use super::Shrinker;
 use super::operations::{flatten_operations, set_operations};
-use super::violation_class::ViolationClass;
 use serde_json::Value;
 use squall_engine::ids::NodeId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use squall_engine::scenario::fault::{Fault, Target};
 use squall_engine::scenario::tables::Nodes;
+use squall_engine::violation_class::ViolationClass;
 use std::collections::BTreeMap;
 
 /// Maps old participant names to new names. Participants missing from the map are removed.

@@ -5,12 +5,12 @@
 use super::Shrinker;
 use super::network::{constant_network, has_constant_network, typical_latency};
 use super::operations::{earliest_start, flatten_operations, set_operations};
-use super::violation_class::ViolationClass;
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::scenario::tables::Network;
 use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::{Ratio, Span};
+use squall_engine::violation_class::ViolationClass;
 use std::collections::BTreeSet;
 use std::ops::Range;
 

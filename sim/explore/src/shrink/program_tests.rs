@@ -3,15 +3,17 @@
 use super::duration::storm_end;
 use super::tests::{BOOTS, plan_runner};
 use super::*;
-use crate::FinishedRun;
 use crate::explain::{Options, RemovalResult, Scope, explain_with};
+use crate::watchdog::{DEFAULT_TIMEOUT, Watchdog};
+use crate::{Executor, FinishedRun};
 use serde_json::Value;
 use squall_engine::scenario::schema::TableDoc;
 use squall_engine::scenario::{Document, ProtocolInfo, Scenario, ScenarioError};
-use squall_engine::subject::{Planner, RunOptions, RunOutput};
+use squall_engine::subject::{OutputPaths, Planner, RunOptions, RunOutput};
 use squall_engine::units::Span;
 use std::cell::Cell;
 
+/// Overrides only `starts_programs`, like a subject that was written before `capabilities`.
 struct FakePrograms;
 
 impl Subject for FakePrograms {
@@ -36,6 +38,9 @@ impl Subject for FakePrograms {
     }
 
     fn run_with(&self, plan: &Plan, options: RunOptions<'_>) -> Result<RunOutput, PlanError> {
+        if let Some(dir) = plan.config["keep"].as_str() {
+            return Err(PlanError(format!("saving in {dir}")));
+        }
         BOOTS.run_with(plan, options)
     }
 
@@ -145,4 +150,22 @@ fn explaining_programs_tests_faults_before_it_reseeds() {
     let results: Vec<_> = explanation.ingredients.into_iter().map(|it| it.without).collect();
     assert_eq!(results[..3], [RemovalResult::Passes, RemovalResult::Same, RemovalResult::Passes]);
     assert_eq!(explanation.moments, []);
+}
+
+#[test]
+fn older_subject_finds_the_output_paths_of_one_run_in_its_config() {
+    let mut executor = Executor::untimed(&FakePrograms, Watchdog::new(DEFAULT_TIMEOUT, drop));
+    let plan = Plan { config: serde_json::json!({ "keep": "configured" }), ..failing_plan() };
+    let is_saved_in = |executor: &mut Executor<'_>, dir: &str| {
+        executor.run(plan.clone(), None).is_err_and(|error| error.0 == format!("saving in {dir}"))
+    };
+    let mut paths = OutputPaths::default();
+    paths.keep = Some("requested".to_string());
+    executor.keep_next_run();
+    executor.save_next_run(paths);
+    assert!(is_saved_in(&mut executor, "requested"));
+    assert!(!is_saved_in(&mut executor, "requested"));
+    assert!(!is_saved_in(&mut executor, "configured"));
+    executor.keep_next_run();
+    assert!(is_saved_in(&mut executor, "configured"));
 }

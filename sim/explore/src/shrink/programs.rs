@@ -6,7 +6,6 @@
 use super::duration::{Slack, floor_to_millis, storm_end};
 use super::network::{constant_network, typical_latency};
 use super::operations::{earliest_start, retain_by_position, retain_operations};
-use super::violation_class::ViolationClass;
 use super::{PlanList, Shrinker};
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
@@ -14,6 +13,7 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::Consistency;
 use squall_engine::units::{Span, SpanRange};
+use squall_engine::violation_class::ViolationClass;
 use std::collections::BTreeSet;
 
 /// Maximum number of runs in a search.

@@ -5,9 +5,9 @@
 //! that the protocol does not declare shrinkable.
 
 use super::Shrinker;
-use super::violation_class::depends_on_load;
 use serde_json::Value;
 use squall_engine::plan::Plan;
+use squall_engine::violation_class::depends_on_load;
 
 impl Shrinker<'_, '_> {
     /// Removes metric bounds that hold only for the full-length run, except those of the violated

@@ -4,11 +4,11 @@
 //! fault-free final phase are not moved, and nothing starts later or lasts longer.
 
 use super::duration::storm_end;
-use super::violation_class::ViolationClass;
 use super::{PlanList, Shrinker};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::units::{Span, SpanRange};
+use squall_engine::violation_class::ViolationClass;
 use std::ops::Range;
 
 /// Rounding granularities, from coarse to fine.

@@ -56,7 +56,7 @@ impl Shrinker<'_, '_> {
 
     /// Returns the number of reseeded retries for each of the `count` candidates of a pass.
     fn retry_count(&self, count: usize) -> u64 {
-        if self.subject.starts_programs() {
+        if self.subject.capabilities().expensive_runs {
             return 0;
         }
         let cost = self.subject.cost(self.report.outcome.events) + SETUP_EVENTS;
@@ -150,7 +150,7 @@ impl Shrinker<'_, '_> {
     fn run_with_event_limit(&mut self, plans: &mut [Plan]) -> Vec<Result<FinishedRun, PlanError>> {
         let limits: Vec<u64> = plans.iter().map(|plan| plan.limits.events).collect();
         let mut events_max = self.events_max;
-        if self.subject.starts_programs() {
+        if self.subject.capabilities().expensive_runs {
             // A passing candidate may wait for timeouts long after the best run has ended.
             events_max = events_max.min(self.report.outcome.events * 4 + 2_000);
         }
@@ -176,7 +176,7 @@ impl Shrinker<'_, '_> {
         self.runs += 1;
         let ran = ran.ok()?;
         self.events += self.subject.cost(ran.report.outcome.events);
-        if self.runs.is_multiple_of(16) || self.subject.starts_programs() {
+        if self.runs.is_multiple_of(16) || self.subject.capabilities().expensive_runs {
             (self.progress)(self.current_pass, self.runs, &self.best);
         }
         if ran.symptom().as_ref() == Some(&self.symptom) && self.is_acceptable(plan, &ran.report) {

@@ -4,17 +4,16 @@
 //! result does not depend on the order in which runs are added.
 
 use super::KnownFailures;
+use super::file_stem::file_stem;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::symptom::is_same_cause;
 use crate::shrink::{SettingChange, Size};
 use crate::store::repro::Repro;
 use crate::{FinishedRun, RunVerdict, Symptom};
 use serde::{Deserialize, Serialize};
-use squall_engine::digest::FixedHasher;
 use squall_engine::run::Ending;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::hash::Hasher;
 use std::sync::Arc;
 
 /// Maximum number of runs stored per group.
@@ -140,56 +139,6 @@ impl Finding {
     }
 }
 
-/// Escapes a name for use in a file name. A slash becomes a dot and a space becomes an underscore.
-/// ASCII letters, digits and hyphens are unchanged, and all other bytes are hex-encoded. A leading
-/// slash is also hex-encoded, because a leading dot would hide the file.
-fn escape_file_name(name: &str) -> String {
-    let mut escaped = String::new();
-    for byte in name.bytes() {
-        match byte {
-            b'/' if !escaped.is_empty() => escaped.push('.'),
-            b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' => escaped.push(char::from(byte)),
-            b' ' => escaped.push('_'),
-            _ => escaped.push_str(&format!("~{byte:02x}")),
-        }
-    }
-    escaped
-}
-
-/// Maximum length of a file name component. Two components, two hashes, the extension and any
-/// prefix must fit in the 255 bytes that file systems allow.
-const COMPONENT_MAX: usize = 80;
-
-/// Returns a group's unique file name, without an extension. The cause is included only as a hash.
-fn file_stem(scenario: &str, signature: &str, cause: Option<&str>) -> String {
-    let bounded = |name: &str| {
-        let escaped = escape_file_name(name);
-        match escaped.len() > COMPONENT_MAX {
-            // Keep the end of the path, which is more informative than the start.
-            true => {
-                format!("{}~{}", short_hash(name), &escaped[escaped.len() - COMPONENT_MAX + 9..])
-            }
-            false => escaped,
-        }
-    };
-    let cause = cause.map(|cause| format!("+{}", short_hash(cause))).unwrap_or_default();
-    // Reports name these files, so an absolute path contributes its directory only as a hash.
-    let scenario = match scenario.rsplit_once('/') {
-        Some((_, file)) if scenario.starts_with('/') => {
-            format!("{}~{}", short_hash(scenario), bounded(file))
-        }
-        _ => bounded(scenario),
-    };
-    format!("{scenario}+{}{cause}", bounded(signature))
-}
-
-/// Hashes a string to eight hexadecimal digits.
-fn short_hash(text: &str) -> String {
-    let mut hasher = FixedHasher::new();
-    hasher.write(text.as_bytes());
-    format!("{:08x}", hasher.finish() as u32)
-}
-
 /// A run from a failure group, with its repro.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Sample {
@@ -204,6 +153,8 @@ pub struct Sample {
 pub struct Findings {
     groups: BTreeMap<GroupKey, GroupSamples>,
     baseline: KnownFailures,
+    /// The failure that each file stem, in lower case, belongs to.
+    stem_owners: BTreeMap<String, GroupKey>,
 }
 
 /// Scenario, signature, cause and fingerprint.
@@ -228,16 +179,17 @@ impl Findings {
     /// Creates an empty collection that treats the groups in the baseline as known.
     #[must_use]
     pub fn with_baseline(baseline: KnownFailures) -> Findings {
-        Findings { groups: BTreeMap::new(), baseline }
+        Findings { baseline, ..Findings::default() }
     }
 
     /// Adds a finding to its group, creating the group if needed. If the run is now the group's
     /// shortest, returns the updated group and the run's repro.
     pub fn add(
         &mut self,
-        finding: Finding,
+        mut finding: Finding,
         repro: impl FnOnce() -> Repro,
     ) -> Option<(Finding, Arc<Repro>)> {
+        self.claim_stem(&mut finding);
         let group = self.groups.entry(finding.group_key(finding.fingerprint())).or_default();
         group.runs += finding.runs;
         let index =
@@ -259,6 +211,19 @@ impl Findings {
         group.samples.insert(index, Sample { finding, repro: repro.clone() });
         group.samples.truncate(SAMPLES_MAX);
         (index == 0).then(|| (group.to_finding(&self.baseline), repro))
+    }
+
+    /// Extends the finding's file stem if another failure has it. That takes a hash collision, or
+    /// names from an older sweep that differ only in case.
+    fn claim_stem(&mut self, finding: &mut Finding) {
+        let key = finding.group_key(None);
+        loop {
+            let owner = self.stem_owners.entry(finding.stem.to_ascii_lowercase());
+            if *owner.or_insert_with(|| key.clone()) == key {
+                return;
+            }
+            finding.stem.push_str("+other");
+        }
     }
 
     /// Returns the number of groups that are neither expected nor in the baseline.
@@ -388,27 +353,13 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn file_stems_are_escaped_and_unique() {
-        let stem_of = |scenario, signature| file_stem(scenario, signature, None);
-        assert_eq!(
-            stem_of("raft/cut", "linearizable/stale-read"),
-            "raft.cut+linearizable.stale-read"
-        );
-        assert_eq!(stem_of("./a b.toml", "out of steps"), "~2e.a_b~2etoml+out_of_steps");
-        assert_eq!(&stem_of("/tmp/a.toml", "p")[8..], "~a~2etoml+p");
-        assert_ne!(stem_of("/tmp/a.toml", "p"), stem_of("/var/a.toml", "p"));
-        assert_ne!(stem_of("a.b", "c"), stem_of("a/b", "c"));
-        assert_ne!(
-            file_stem("a", "c", Some("full at x.rs:3:1")),
-            file_stem("a", "c", Some("x.rs:4:1"))
-        );
-    }
-
-    #[test]
-    fn long_paths_yield_bounded_file_stems() {
-        let long = |end| format!("{}/{end}.toml", "测试".repeat(200));
-        let [first, other] = ["a", "b"].map(|end| file_stem(&long(end), &long(end), Some("why")));
-        assert!(first.len() < 190 && first.contains("a~2etoml+"), "{first}");
-        assert_ne!(first, other);
+    fn groups_never_share_a_file_even_if_case_is_ignored() {
+        let mut findings = Findings::default();
+        for (signature, stem, seed) in [("p/a", "S+p", 1), ("p/b", "s+p", 1), ("p/b", "s+p", 0)] {
+            let finding = Finding { stem: stem.to_string(), ..example_finding(signature, seed, 9) };
+            findings.add(finding, example_repro);
+        }
+        let stems = findings.sorted_by_severity().into_iter().map(|group| group.stem);
+        assert_eq!(stems.collect::<Vec<_>>(), ["s+p+other", "S+p"]);
     }
 }

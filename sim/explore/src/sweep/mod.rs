@@ -5,6 +5,7 @@
 
 mod baseline;
 mod exhaustive;
+mod file_stem;
 mod findings;
 mod output_dir;
 mod sample;

@@ -8,7 +8,7 @@ use super::validate;
 use crate::exec::threads::lock;
 use crate::store::files::{BYTE_ORDER_MARK, describe_io_error};
 use crate::store::json::InvalidValue;
-use crate::store::repro::{Repro, ReproError};
+use crate::store::repro::{Repro, ReproError, StoredRepro};
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -158,7 +158,8 @@ impl OutputDir {
     }
 
     /// Writes a repro. A shrunk repro from an earlier sweep is kept under another name until a new
-    /// shrunk repro replaces it.
+    /// shrunk repro replaces it. `repro` is stored as shrunk if it has a digest, because a sweep
+    /// records a run only after it has shrunk it.
     ///
     /// # Errors
     /// Returns an error if a file cannot be written, renamed or removed.
@@ -172,7 +173,8 @@ impl OutputDir {
             let backup_path = self.file_path(&format!("{stem}{EARLIER_SUFFIX}{REPRO_EXTENSION}"));
             fs::rename(&path, &backup_path).map_err(io_error_at(&backup_path))?;
         }
-        self.write(&format!("{stem}{REPRO_EXTENSION}"), repro.to_json().as_bytes())
+        let stored = StoredRepro::new(repro.clone(), is_shrunk(repro));
+        self.write(&format!("{stem}{REPRO_EXTENSION}"), stored.to_json().as_bytes())
     }
 
     /// Removes a repro if it exists.

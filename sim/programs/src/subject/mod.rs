@@ -17,7 +17,8 @@ use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::{
-    Finding, PlanError, ProgramCommand, ProtocolSubject, RunOptions, RunOutput, Subject,
+    Capabilities, Finding, PlanError, ProgramCommand, ProtocolSubject, RunOptions, RunOutput,
+    Subject,
 };
 use squall::prelude::*;
 use std::path::Path;
@@ -112,7 +113,9 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         require_installed(self.needs(plan))?;
         let SplitPlan { plan, strace, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
-        let programs = P::programs(&config);
+        let mut programs = P::programs(&config);
+        programs.keep = options.output_paths.keep.clone().or(programs.keep);
+        let strace = options.output_paths.strace.as_ref().map(Into::into).or(strace);
         let run = Rc::new(Run::start(&plan, &programs, strace, P::STDOUT)?);
         if let Some(tracker) = &options.tracker {
             tracker.set_diagnosis(run.diagnosis());
@@ -155,6 +158,10 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     squall::engine::forward_to_run_with!();
+
+    fn capabilities(&self) -> Capabilities {
+        Capabilities::PROGRAMS
+    }
 
     fn starts_programs(&self) -> bool {
         true

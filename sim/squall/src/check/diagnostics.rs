@@ -10,7 +10,7 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::{Report, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::bound_chart::format_bound_chart;
-use squall_explore::repro::Origin;
+use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::{ShrinkLimits, Size, shrink_with_obstacles};
 use squall_explore::story::{FirstEvents, StoryBuilder, WIDTH};
 use squall_explore::text::{shell_quote_path, wrap_list};
@@ -106,7 +106,7 @@ fn shrink_and_write_diagnostics(
         collector.add_row("once", environment::once_command(&run.plan.seed.to_string()));
     }
     match prepare_output_stem(&run.plan) {
-        Ok(stem) => collector.write_files(plan, first, origin, &stem),
+        Ok(stem) => collector.write_files(plan, first, origin, shrunk.is_some(), &stem),
         Err(error) => {
             collector.add_row("trace", format!("not written: {error}"));
             collector.rerun_with_story(plan, first, None);
@@ -159,11 +159,18 @@ impl DiagnosticsCollector<'_> {
 
     /// Writes the repro and the trace to the same directory and adds the failure excerpt to the
     /// diagnostics.
-    fn write_files(&mut self, plan: &Plan, first: &Report, origin: Origin, stem: &Path) {
+    fn write_files(
+        &mut self,
+        plan: &Plan,
+        first: &Report,
+        origin: Origin,
+        is_shrunk: bool,
+        stem: &Path,
+    ) {
         let mut repro_path = None;
         if find_violation(first).is_some() {
             let path = stem.with_added_extension("json");
-            match self.write_repro(plan, origin, &path) {
+            match self.write_repro(plan, origin, is_shrunk, &path) {
                 Ok(()) => {
                     self.add_row("once", environment::once_command(&path.to_string_lossy()));
                     self.add_row("repro", path.display().to_string());
@@ -179,9 +186,16 @@ impl DiagnosticsCollector<'_> {
         }
     }
 
-    fn write_repro(&mut self, plan: &Plan, origin: Origin, path: &Path) -> Result<(), String> {
+    fn write_repro(
+        &mut self,
+        plan: &Plan,
+        origin: Origin,
+        is_shrunk: bool,
+        path: &Path,
+    ) -> Result<(), String> {
         let repro = self.executor.record_repro(plan.clone(), origin);
-        files::write(path, repro.map_err(|error| error.to_string())?.to_json())
+        let repro = repro.map_err(|error| error.to_string())?;
+        files::write(path, StoredRepro::new(repro, is_shrunk).to_json())
     }
 
     /// Reruns the plan to build the failure excerpt. Also writes the trace if a path is given.

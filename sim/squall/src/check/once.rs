@@ -12,7 +12,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_explore::breakpoint::{Breakpoint, parse_event};
 use squall_explore::capture::Capture;
-use squall_explore::repro::{Repro, is_stale};
+use squall_explore::repro::{StoredRepro, is_stale};
 use squall_explore::story::{StoryBuilder, WIDTH};
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, FinishedRun, Readers, seeds};
@@ -167,13 +167,13 @@ impl SingleRun {
 
 struct Selected {
     plan: Plan,
-    repro: Option<Repro>,
+    repro: Option<StoredRepro>,
     /// Whether the plan comes from the check's own scenario and settings.
     is_own: bool,
 }
 
 impl Selected {
-    fn from_repro(repro: Repro, is_own: bool) -> Selected {
+    fn from_repro(repro: StoredRepro, is_own: bool) -> Selected {
         Selected { plan: repro.plan.clone(), repro: Some(repro), is_own }
     }
 }
@@ -201,7 +201,7 @@ fn parse_target(variable: &str, text: &str) -> Result<Target, Failure> {
 fn select_repro(
     check: &Check,
     path: &Path,
-    own_repro: Option<Repro>,
+    own_repro: Option<StoredRepro>,
 ) -> Result<Option<Selected>, Failure> {
     let file = repro::ReproFile::read(path, &path.to_string_lossy())?;
     if !file.is_for(check.subject) {

@@ -4,7 +4,7 @@ use super::failure::Failure;
 use super::{Check, diagnostics, environment, runs, verdict};
 use squall_engine::subject::Subject;
 use squall_explore::FinishedRun;
-use squall_explore::repro::Repro;
+use squall_explore::repro::StoredRepro;
 use squall_explore::repro_test::ReproTest;
 use std::path::{Path, PathBuf};
 
@@ -16,7 +16,7 @@ const STALE_REPRO: &str = "stale-repro";
 pub(super) struct ReproFile {
     name: String,
     text: String,
-    repro: Repro,
+    repro: StoredRepro,
 }
 
 impl ReproFile {
@@ -24,7 +24,7 @@ impl ReproFile {
     pub(super) fn read(path: &Path, name: &str) -> Result<ReproFile, Failure> {
         let text = std::fs::read_to_string(path)
             .map_err(|error| Failure::from_message(format!("{}: {error}", path.display())))?;
-        let repro = Repro::parse(&text)
+        let repro = StoredRepro::parse(&text)
             .map_err(|error| Failure::from_message(error.format_with_file(name)))?;
         Ok(ReproFile { name: name.to_string(), text, repro })
     }
@@ -33,7 +33,7 @@ impl ReproFile {
         self.repro.plan.scenario.protocol == subject.facts().protocol
     }
 
-    pub(super) fn validate(self, subject: &dyn Subject) -> Result<Repro, Failure> {
+    pub(super) fn validate(self, subject: &dyn Subject) -> Result<StoredRepro, Failure> {
         if !self.is_for(subject) {
             return Err(Failure::from_message(format!(
                 "{} is a repro of the protocol `{}`, but this test checks `{}`",
@@ -69,7 +69,7 @@ impl Check {
     }
 
     /// Reads and validates the check's repro, if it has one.
-    pub(super) fn load_repro(&self) -> Result<Option<Repro>, Failure> {
+    pub(super) fn load_repro(&self) -> Result<Option<StoredRepro>, Failure> {
         let Some(path) = self.repros.first() else { return Ok(None) };
         let name = path.to_string_lossy();
         let calls = [
@@ -97,7 +97,7 @@ impl Check {
 /// A check together with its validated repro.
 pub(super) struct ReproCheck<'a> {
     pub(super) check: &'a Check,
-    pub(super) repro: Repro,
+    pub(super) repro: StoredRepro,
 }
 
 impl ReproCheck<'_> {
@@ -156,7 +156,7 @@ impl ReproCheck<'_> {
     }
 
     fn run(&self) -> Result<ReproTest, Failure> {
-        let test = runs::new_executor(self.check.subject).test_repro(&self.repro);
+        let test = runs::new_executor(self.check.subject).test_stored_repro(&self.repro);
         let test =
             test.map_err(|error| Failure::from_message(format!("{}: {error}", self.name())))?;
         if self.check.rerun_every > 0 {

@@ -1,12 +1,12 @@
 //! Tests of shrunk repros that no longer follow their recorded run. Such a repro may pass although
 //! the bug is still present, so squall takes the verdict from the original, unshrunk run.
 
-use super::fixture_protocol::QUIET;
+use super::fixture_protocol::{OfficeProtocol, QUIET};
 use super::harness::{TempDir, run_squall};
 use serde_json::{Value, json};
 
 /// Writes a shrunk repro and removes its operations. This simulates a code change that makes the
-/// run diverge. `change` edits the repro's `origin`, which describes the unshrunk run.
+/// run diverge. `change` edits the repro further.
 fn write_diverged_repro(dir: &TempDir, change: impl Fn(&mut Value)) -> String {
     let scenario = dir.write_file("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
     let path = dir.path().join("small.json").display().to_string();
@@ -15,13 +15,17 @@ fn write_diverged_repro(dir: &TempDir, change: impl Fn(&mut Value)) -> String {
     let text = std::fs::read_to_string(&path).expect("the repro was written");
     let mut repro: Value = serde_json::from_str(&text).expect("valid JSON");
     repro["plan"]["operations"] = json!([]);
-    change(&mut repro["origin"]);
+    change(&mut repro);
     dir.write_file("small.json", repro.to_string())
 }
 
-fn remove_bug(origin: &mut Value) {
-    let text = origin["text"].as_str().expect("scenario text").replace("bug = ", "# ");
-    origin["text"] = text.into();
+/// The original run takes its `config` from the repro's plan.
+fn remove_bug(repro: &mut Value) {
+    repro["plan"]["config"]["bug"] = Value::Null;
+}
+
+fn remove_origin(repro: &mut Value) {
+    repro["origin"]["text"] = "".into();
 }
 
 #[test]
@@ -80,7 +84,7 @@ fn json_output_includes_original_run() {
     assert_eq!((&original["outcome"], &original["seed"]), (&json!("violated"), &json!("4")));
     let passed = run(write_diverged_repro(&dir, remove_bug));
     assert_eq!((&passed["original"]["outcome"], &passed["exit"]), (&json!("passed"), &json!(0)));
-    let lost = run(write_diverged_repro(&dir, |origin| origin["text"] = "".into()));
+    let lost = run(write_diverged_repro(&dir, remove_origin));
     assert_eq!((lost.get("original"), &lost["exit"]), (Some(&Value::Null), &json!(0)));
     let path = dir.path().join("recorded.json").display().to_string();
     run_squall(&format!("run office/bugs/stale --seed 4 --pin {path}"));
@@ -97,7 +101,7 @@ fn passing_repro_reports_whether_fix_is_confirmed() {
     };
     let both = stdout_of(write_diverged_repro(&dir, remove_bug));
     assert!(both.contains("The violation no longer occurs: not in the original run"), "{both}");
-    let without_origin = stdout_of(write_diverged_repro(&dir, |origin| origin["text"] = "".into()));
+    let without_origin = stdout_of(write_diverged_repro(&dir, remove_origin));
     assert!(
         without_origin.contains("this does not show that the bug is gone."),
         "{without_origin}"
@@ -108,7 +112,8 @@ fn passing_repro_reports_whether_fix_is_confirmed() {
 #[test]
 fn original_run_is_checked_for_inline_test_scenario() {
     let dir = TempDir::new("strayed-test");
-    let path = write_diverged_repro(&dir, |origin| {
+    let path = write_diverged_repro(&dir, |repro| {
+        let origin = &mut repro["origin"];
         origin["scenario"] = "scenario".into();
         origin["text"] = "[cluster]\nnodes = 3\nclients = 2\n[workload]\noperations = 200\n\
                           [config]\nbug = \"stale\"\n"
@@ -116,4 +121,56 @@ fn original_run_is_checked_for_inline_test_scenario() {
     });
     let output = run_squall(&format!("run {path}"));
     assert!(output.exit == 1 && output.out.contains("\nVIOLATED: linearizable"), "{}", output.out);
+}
+
+/// Writes a repro that ends before its violation, as it does after a fix that only adds a delay.
+/// The repro has no origin, so only a longer run can show the bug.
+fn write_truncated_repro(dir: &TempDir) -> String {
+    let scenario = dir.write_file("stale.toml", format!("{QUIET}[config]\nbug = \"stale\"\n"));
+    let path = dir.path().join("small.json").display().to_string();
+    assert_eq!(run_squall(&format!("shrink {scenario} --seed 4 --out {path}")).exit, 0);
+    let text = std::fs::read_to_string(&path).expect("the repro was written");
+    let mut repro: Value = serde_json::from_str(&text).expect("valid JSON");
+    repro["plan"]["scenario"]["duration"] = "1us".into();
+    repro["plan"]["scenario"]["calm"] = "0s".into();
+    remove_origin(&mut repro);
+    dir.write_file("small.json", repro.to_string())
+}
+
+#[test]
+fn commands_and_tests_agree_that_a_delayed_violation_is_a_failure() {
+    let dir = TempDir::new("delayed");
+    let path = write_truncated_repro(&dir);
+    squall::check::<OfficeProtocol>().repro(&path).finds("linearizable");
+
+    let output = run_squall(&format!("run {path}"));
+    assert_eq!(output.exit, 1, "{}{}", output.out, output.err);
+    assert!(output.out.contains("\nVIOLATED: linearizable at #"), "{}", output.out);
+    assert!(output.out.contains("(The run in"), "{}", output.out);
+    let twice = run_squall(&format!("run {path} {path}"));
+    assert_eq!((twice.exit, twice.out.matches("longer run VIOLATED").count()), (1, 2));
+    let run: Value = serde_json::from_str(&run_squall(&format!("run {path} --json")).out).unwrap();
+    assert_eq!((&run["outcome"], &run["exit"]), (&json!("passed"), &json!(1)));
+    assert_eq!((&run["delayed"]["outcome"], &run["original"]), (&json!("violated"), &Value::Null));
+
+    for command in ["shrink", "explain", "replay --headless"] {
+        let output = run_squall(&format!("{command} {path}"));
+        assert!(output.err.contains("using a longer run"), "{command}: {}", output.err);
+        assert!(output.exit == 0 && output.out.contains("linearizable"), "{}", output.out);
+    }
+}
+
+#[test]
+fn run_warns_about_parts_of_a_repro_that_no_longer_occur() {
+    let dir = TempDir::new("unexercised");
+    let path = write_diverged_repro(&dir, |repro| {
+        remove_bug(repro);
+        repro["plan"]["overrides"] =
+            json!([{ "from": "n1", "to": "n2", "kind": "Vote", "nth": 1, "fate": "drop" }]);
+    });
+    for paths in [path.clone(), format!("{path} {path}")] {
+        let output = run_squall(&format!("run {paths}"));
+        assert_eq!(output.exit, 0, "{}{}", output.out, output.err);
+        assert!(output.err.contains("no longer tests what it recorded: "), "{}", output.err);
+    }
 }

@@ -96,3 +96,39 @@ fn liveness_property_is_vacuous_without_calm_phase() {
     let gap = "vacuous     `all-applied` is checked in the calm, but the scenario has no calm";
     assert!(output.exit == 1 && output.out.contains(gap), "{}{}", output.out, output.err);
 }
+
+#[test]
+fn output_and_exit_code_do_not_depend_on_jobs() {
+    for arguments in [
+        "office/bugs/stale --seeds 40",
+        "office/storm --seeds 30 --json",
+        "office/bugs/* --seeds 4",
+        "office/* --seed 4",
+    ] {
+        let run = |jobs: &str| {
+            let output = run_squall(&format!("run {arguments} {jobs}"));
+            (output.out, output.err, output.exit)
+        };
+        let sequential = run("--jobs 1");
+        assert_ne!(sequential.2, 2, "{}", sequential.1);
+        assert_eq!(run("--jobs 7"), sequential, "{arguments}");
+        assert_eq!(run(""), sequential, "{arguments}");
+    }
+}
+
+#[test]
+fn zero_jobs_is_an_error() {
+    for seeds in ["--seeds 3", "--seed 3"] {
+        let output = run_squall(&format!("run office/quiet {seeds} --jobs 0"));
+        assert_eq!((output.exit, &*output.err), (2, "squall: --jobs 0: must be at least 1\n"));
+    }
+}
+
+#[test]
+fn keep_is_rejected_for_rust_nodes() {
+    for seeds in ["--seeds 3..4", "--seed 3"] {
+        let output = run_squall(&format!("run office/quiet {seeds} --keep kept"));
+        let message = "squall: --keep is for real programs, not for Rust nodes\n";
+        assert_eq!((output.exit, &*output.err), (2, message));
+    }
+}

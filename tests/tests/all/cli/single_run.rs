@@ -123,12 +123,12 @@ fn json_output_is_single_line_object() {
     assert_eq!(run["again"], "squall run office/bugs/stale --seed 4");
     assert!(run["digest"].as_str().is_some_and(|digest| digest.len() == 16), "{run}");
     assert!(output.err.starts_with("seed 4 · office/bugs/stale"), "{}", output.err);
-    let help = run_squall("help run").out;
-    let tokens = help.split(|character: char| !character.is_alphanumeric() && character != '_');
+    let page = run_squall("help guide exit-codes").out;
+    let tokens = page.split(|character: char| !character.is_alphanumeric() && character != '_');
     let tokens: Vec<&str> = tokens.collect();
     let unknown = run.as_object().expect("an object").keys();
     let unknown = unknown.filter(|key| !tokens.contains(&key.as_str()));
-    assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new(), "the help names every field");
+    assert_eq!(unknown.collect::<Vec<_>>(), Vec::<&str>::new(), "the guide names every field");
 }
 
 #[test]

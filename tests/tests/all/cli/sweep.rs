@@ -40,7 +40,7 @@ fn identical_failures_form_one_group_with_repro_and_trace() {
     let want = expect_file!["snapshots/sweep-office-panics.txt"];
     let dir = assert_sweep_snapshot("groups", "sweep office/panics --seeds 40", want);
     let stem = panic_group_stem(&dir);
-    assert!(stem.starts_with("office.panics+panic.panicked+"), "{stem}");
+    assert!(stem.starts_with("office.panics+panic.panicked+the-third-write-was-"), "{stem}");
     let (plan, trace) = (format!("{stem}.json"), format!("{stem}.trace"));
     let names = [".lock", "coverage.json", "junit.xml", &plan, &trace, "summary.json"];
     assert_eq!(dir.file_names(), names);

@@ -3,8 +3,19 @@
 use super::check_files;
 
 /// The engine's top-level modules, from the bottom up.
-const ENGINE_LAYERS: [&str; 10] =
-    ["base", "config", "env", "api", "faults", "sim", "run", "trace", "subject", "planner"];
+const ENGINE_LAYERS: [&str; 11] = [
+    "base",
+    "config",
+    "env",
+    "api",
+    "faults",
+    "sim",
+    "violation_class",
+    "run",
+    "trace",
+    "subject",
+    "planner",
+];
 
 /// Exceptions to the layering rule. Each entry names an engine file and the higher layer that it
 /// may import from.

@@ -7,7 +7,7 @@ use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::limits::available_cores;
 use crate::ops::skipping::select_runnable_scenarios;
-use crate::options::StrategyName;
+use crate::options::{StrategyName, heading};
 use crate::output::formatting::{format_count, format_number};
 use crate::output::json::VERSION;
 use serde_json::{Value, json};
@@ -28,33 +28,33 @@ pub(super) struct SearchArgs {
     #[arg(value_name = "NAME|GLOB|FILE")]
     scenarios: Vec<String>,
     /// Measure only this strategy; may be repeated.
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", help_heading = heading::SELECTION)]
     strategy: Vec<StrategyName>,
     /// Run each bug only in its own scenario, or only in its protocol's general scenario.
-    #[arg(long, value_name = "SCENARIO")]
+    #[arg(long, value_name = "SCENARIO", help_heading = heading::SELECTION)]
     only: Option<Part>,
     /// Measure only the bugs of this half.
-    #[arg(long, value_name = "HALF")]
+    #[arg(long, value_name = "HALF", help_heading = heading::SELECTION)]
     half: Option<Half>,
     /// The number of runs used to estimate the hit rate in a bug's own scenario [default: 1000].
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::SEARCH)]
     seeds: Option<u64>,
     /// The number of campaigns, each of which runs until its first hit [default: 30 in a bug's own
     /// scenario, 5 in the general one].
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::SEARCH)]
     campaigns: Option<u64>,
     /// The maximum number of runs per campaign [default: 2000 in a bug's own scenario, 20000 in the
     /// general one].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::SEARCH)]
     cap: Option<u64>,
     /// The number of parallel runs; by default one per core.
-    #[arg(long, value_name = "N")]
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     jobs: Option<usize>,
     /// Run nothing, and summarise the --json output of earlier measurements.
-    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = MEASUREMENT_OPTIONS)]
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = MEASUREMENT_OPTIONS, help_heading = heading::OUTPUT)]
     merge: Vec<PathBuf>,
     /// Print JSON: one object per line.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     json: bool,
 }
 

@@ -1,9 +1,10 @@
 //! `squall new --program`: generates a scenario for an existing program.
 
-use super::scenario_file::{self, command_examples, quote, quote_all};
+use super::scenario_file::{self, command_examples};
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::shell_quote;
+use crate::output::toml::{quote, quote_all};
 use std::path::Path;
 
 const TEMPLATE: &str = include_str!("../../../template/program.toml.txt");

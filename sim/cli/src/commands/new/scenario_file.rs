@@ -12,17 +12,6 @@ pub(super) fn command_examples(address: &str) -> String {
     EXAMPLES.replace("@address@", address)
 }
 
-/// Quotes `text` as a TOML basic string.
-pub(super) fn quote(text: &str) -> String {
-    // TOML has JSON's escapes, but also requires one for DEL.
-    serde_json::Value::from(text).to_string().replace('\x7f', "\\u007f")
-}
-
-/// Formats `words` as a TOML array.
-pub(super) fn quote_all(words: &[String]) -> String {
-    format!("[{}]", words.iter().map(|word| quote(word)).collect::<Vec<_>>().join(", "))
-}
-
 /// Creates the file. It never replaces a file, and leaves none behind if writing fails.
 pub(super) fn create(path: &Path, text: &str) -> Result<(), CliError> {
     let written = File::create_new(path).and_then(|mut file| {

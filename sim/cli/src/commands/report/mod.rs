@@ -11,9 +11,9 @@ use crate::ops::inputs::is_file_path;
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::recording::{LoadedRun, find_sibling_repro, load_run, record_run};
 use crate::ops::repro_file::{planner_from_origin, run_file_stem};
-use crate::ops::shrinking::shrink_if_needed;
+use crate::ops::shrinking::shrink_for_analysis;
 use crate::ops::what_if;
-use crate::options::{LogArgs, SearchArgs, SourceArgs};
+use crate::options::{LogArgs, SearchArgs, SourceArgs, heading};
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use crate::output::shrink_summary::format_shrink_summary;
 use squall_explore::explain::Scope;
@@ -32,16 +32,16 @@ pub(crate) struct ReportArgs {
     pub(crate) log: LogArgs,
     /// Skip the analyses that need many extra runs: shrinking, finding the necessary faults and
     /// operations, and finding when the violation became inevitable.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::ANALYSIS)]
     quick: bool,
     /// Report the run as is; by default, an unshrunk run is shrunk first.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::ANALYSIS)]
     no_shrink: bool,
     #[command(flatten)]
     search: SearchArgs,
     /// Write the report to this file; by default it is named after the run, or is index.html in the
     /// sweep's directory.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::OUTPUT)]
     html: Option<String>,
 }
 
@@ -87,15 +87,13 @@ struct ReportPage {
 /// Renders the report of a run. Unless `--quick` is given, a failing run is shrunk and explained
 /// first.
 fn render_report(
-    LoadedRun { mut recording, code, .. }: LoadedRun<'_>,
+    LoadedRun { mut recording, code, mut is_shrunk, .. }: LoadedRun<'_>,
     options: &ReportArgs,
     limits: SearchLimits,
     console: &mut Console<'_>,
 ) -> Result<ReportPage, CliError> {
     let name = &options.source.source;
     let mut verbs = if code.is_some() { vec!["run", "replay"] } else { vec!["replay"] };
-    // A stored plan with an explicit list of operations has been shrunk.
-    let mut is_shrunk = options.source.seed.is_none() && recording.header.plan.operations.is_some();
     let seed = options.source.seed.as_ref().map(|_| recording.header.plan.seed);
     let (mut findings, mut is_incomplete) = (None, false);
     if let Some((subject, origin)) = &code
@@ -104,8 +102,9 @@ fn render_report(
     {
         let subject = *subject;
         if !options.no_shrink
+            && !is_shrunk
             && let Some(shrunk) =
-                shrink_if_needed(subject, &recording.header.plan, origin, console, limits)?
+                shrink_for_analysis(subject, &recording.header.plan, origin, console, limits)?
         {
             for line in format_shrink_summary(&shrunk, console.paint) {
                 console.eprint_line(&line);
@@ -127,7 +126,10 @@ fn render_report(
     let plan = &mut recording.header.plan;
     let origin = match code {
         Some((_, origin)) => Some(origin),
-        None => find_sibling_repro(name, plan).map(|(_, origin)| origin),
+        None => find_sibling_repro(name, plan).map(|(_, sibling)| {
+            is_shrunk = sibling.is_shrunk(None);
+            sibling.repro.origin
+        }),
     };
     let paths =
         HostPaths::new(console).with_inputs([name.as_str()]).with_inputs([plan.name.as_str()]);

@@ -1,11 +1,11 @@
 //! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
-//! summary. The runs use a single-threaded sweep so that results appear in order.
+//! summary. Seeds and scenarios run in parallel, and their lines are printed in order.
 
+use super::output_paths::prepare_output_paths;
 use super::seed_checks::SeedChecks;
 use super::stale_repro::StaleRepro;
-use super::{
-    RunArgs, format_repro_command, format_rerun_command, format_rerun_range_command, print_heading,
-};
+use super::suggestions::{format_repro_command, format_rerun_command, format_rerun_range_command};
+use super::{RunArgs, print_heading};
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle, create_hang_watchdog};
 use crate::host::exit::{CliError, Exit};
@@ -15,7 +15,7 @@ use crate::output::formatting::{format_count, to_single_line, truncate_middle};
 use crate::output::{json, tally};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
-use squall_engine::subject::{PlanError, Subject};
+use squall_engine::subject::{OutputPaths, PlanError, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::determinism::Observer;
 use squall_explore::repro::Repro;
@@ -24,6 +24,7 @@ use squall_explore::sweep::{
 };
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers, RunVerdict, Tally};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -60,8 +61,12 @@ pub(super) fn run_seed_range(
         listed.then(|| format!("  seed {seed:>width$}  {}", format_run_line(run, width + 7, paint)))
     };
     let max_lines = if options.json { usize::MAX } else { MAX_LISTED_SEEDS };
-    let (tallies, checks) =
-        run_sequentially(vec![variant], seeds, (&line, max_lines), options, console)?;
+    let start = (console.clock)();
+    let (mut tallies, checks) =
+        run_in_parallel(vec![variant], seeds, (&line, max_lines), options, console)?;
+    // A tally adds up the time of all threads, but the summary reports how long the user waited.
+    let elapsed = (console.clock)().saturating_sub(start).as_nanos();
+    tallies[0].wall_ns = tallies[0].wall_ns.min(u64::try_from(elapsed).unwrap_or(u64::MAX));
     let tally = &tallies[0];
     if options.json {
         console.print_line(&tally::summary_json(tally, &name, (first, last)).to_string())?;
@@ -110,7 +115,7 @@ pub(super) fn run_scenarios(
         })
     };
     let (tallies, _) =
-        run_sequentially(variants, &(seed..=seed), (&line, usize::MAX), options, console)?;
+        run_in_parallel(variants, &(seed..=seed), (&line, usize::MAX), options, console)?;
     let exits: Vec<Exit> = tallies.iter().map(tally::exit_code).collect();
     let failed = names.iter().zip(&exits).filter(|(_, exit)| **exit != Exit::Fine);
     let mut commands =
@@ -148,7 +153,7 @@ pub(super) fn run_repros(
         let repro_run = executor.run_without_history(repro.plan.clone(), reader)?;
         drop(progress);
         let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
-        let run = stale.as_ref().map_or(&repro_run, |stale| stale.deciding_run(&repro_run));
+        let run = stale.as_ref().and_then(StaleRepro::deciding_run).unwrap_or(&repro_run);
         exit = exit.max_severity(run.judgement.into());
         let line = if options.json {
             let rerun_command = format_repro_command(&console.program, "run", path, options);
@@ -162,6 +167,9 @@ pub(super) fn run_repros(
         };
         console.print_line(&line)?;
         console.flush()?;
+        for warning in stale.iter().flat_map(StaleRepro::warnings) {
+            console.eprint_line(&format!("squall: {path}: {warning}"));
+        }
     }
     Ok(exit)
 }
@@ -169,8 +177,8 @@ pub(super) fn run_repros(
 /// A function that formats the output line for a run, or returns `None` to omit the run.
 type RunFormatter<'a> = &'a (dyn Fn(Task, &FinishedRun) -> Option<String> + Sync);
 
-/// Runs every scenario with every seed sequentially, and prints at most `max_lines` result lines.
-fn run_sequentially(
+/// Runs every scenario with every seed, and prints at most `max_lines` result lines.
+fn run_in_parallel(
     variants: Vec<Variant<'_>>,
     seeds: &RangeInclusive<u64>,
     (line, max_lines): (RunFormatter<'_>, usize),
@@ -179,21 +187,23 @@ fn run_sequentially(
 ) -> Result<(Vec<Tally>, Option<SeedChecks>), CliError> {
     let (sender, lines) = channel();
     let handler_timeout = options.handler_timeout()?;
-    let host = SequentialHost {
+    let host = RunHost {
         clock: console.clock,
         handler_timeout,
         line,
-        lines: sender,
+        lines: Mutex::new(OrderedLines { sender, next: 0, waiting: BTreeMap::new() }),
+        output_paths: prepare_output_paths(options, OutputPaths::default())?,
         closed: AtomicBool::new(false),
         err_is_terminal: console.err_is_terminal,
         run_status: Mutex::default(),
-        checks: Mutex::new(options.check_determinism.then(SeedChecks::default)),
+        checks: options.check_determinism.then(SeedChecks::default),
     };
     let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
     let space = RunSpace { lanes: variants.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
     let total_runs = space.run_count();
     let (sets, findings) = (options.sets.clone(), Findings::default());
-    let sweep_all = Sweep { lanes: variants, space, jobs: 1, sets, stop_after: None, findings };
+    let jobs = options.job_count()?.min(usize::try_from(total_runs).unwrap_or(usize::MAX));
+    let sweep_all = Sweep { lanes: variants, space, jobs, sets, stop_after: None, findings };
     let mut printer = ResultPrinter { lines, max_lines, received: 0, error: None };
     let result = sweep(&sweep_all, &mut *strategy, &host, &mut |progress| {
         printer.print_pending(console);
@@ -217,13 +227,34 @@ fn run_sequentially(
     if printer.received > max_lines {
         console.print_line(&format!("  and {} more", printer.received - max_lines))?;
     }
-    let checks = lock(&host.checks).take();
-    Ok((result?.tallies, checks))
+    Ok((result?.tallies, host.checks))
 }
 
-/// A panic on the sweep's thread is reported by the sweep, so poisoning is ignored.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+/// A panic on a thread of the sweep is reported by the sweep, so poisoning is ignored.
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Sends the lines of runs in the order of their tasks, whichever thread finishes first.
+struct OrderedLines {
+    sender: Sender<String>,
+    /// The number of the first task that has not been sent.
+    next: u64,
+    /// The finished tasks after `next`. `None` is a run that has no line.
+    waiting: BTreeMap<u64, Option<String>>,
+}
+
+impl OrderedLines {
+    fn add(&mut self, task_number: u64, line: Option<String>) {
+        self.waiting.insert(task_number, line);
+        while let Some(line) = self.waiting.remove(&self.next) {
+            self.next += 1;
+            if let Some(line) = line {
+                // The receiver outlives the sweep, so sending cannot fail.
+                let _ = self.sender.send(line);
+            }
+        }
+    }
 }
 
 /// Prints result lines as the sweep produces them.
@@ -248,22 +279,23 @@ impl ResultPrinter {
     }
 }
 
-/// The host interface for a sequential sweep. Sends each run's output line to the `ResultPrinter`.
-struct SequentialHost<'a> {
+/// The host interface for the sweep. Sends each run's output line to the `ResultPrinter`.
+struct RunHost<'a> {
     clock: &'a (dyn Fn() -> Duration + Sync),
     handler_timeout: Duration,
     line: RunFormatter<'a>,
-    lines: Sender<String>,
+    lines: Mutex<OrderedLines>,
+    output_paths: OutputPaths,
     /// Whether standard output has been closed by its reader.
     closed: AtomicBool,
     err_is_terminal: bool,
-    /// The progress of the current run, for the thread that owns the console.
+    /// The latest progress of any run, for the thread that owns the console.
     run_status: Mutex<Option<String>>,
     /// Present with `--check-determinism`.
-    checks: Mutex<Option<SeedChecks>>,
+    checks: Option<SeedChecks>,
 }
 
-impl SweepEnvironment for SequentialHost<'_> {
+impl SweepEnvironment for RunHost<'_> {
     fn clock(&self) -> Duration {
         (self.clock)()
     }
@@ -285,8 +317,9 @@ impl SweepEnvironment for SequentialHost<'_> {
     ) -> Result<FinishedRun, PlanError> {
         let mut executor = Executor::new(subject, self.clock, watchdog);
         // Runs cannot overwrite each other's saved files, because `squall run` rejects
-        // `config.keep` when there is more than one seed.
+        // `--keep` and `config.keep` when there is more than one seed.
         executor.keep_next_run();
+        executor.save_next_run(self.output_paths.clone());
         let show = |status: &str| {
             *lock(&self.run_status) = (!status.is_empty()).then(|| status.to_string());
         };
@@ -294,8 +327,7 @@ impl SweepEnvironment for SequentialHost<'_> {
             RunProgress::for_programs(subject, &plan, self.clock, self.err_is_terminal, show);
         let mut readers =
             Readers::default().and(reader).and(progress.as_mut().map(|progress| progress as _));
-        let mut checks = lock(&self.checks);
-        let Some(checks) = checks.as_mut().filter(|checks| !checks.has_problem()) else {
+        let Some(checks) = self.checks.as_ref().filter(|checks| checks.wants(plan.seed)) else {
             return executor.run_without_history(plan, readers.as_reader());
         };
         let mut observer = Observer::default();
@@ -305,10 +337,8 @@ impl SweepEnvironment for SequentialHost<'_> {
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {
-        if let Some(line) = (self.line)(task, run) {
-            // The receiver outlives the sweep, so sending cannot fail.
-            let _ = self.lines.send(line);
-        }
+        let line = (self.line)(task, run);
+        lock(&self.lines).add(task.number, line);
     }
 
     fn found(&self, _: &Finding, _: &Repro) -> Result<(), String> {
@@ -353,4 +383,20 @@ fn format_run_line(run: &FinishedRun, indent: usize, paint: OutputStyle) -> Stri
         }
     };
     format!("{}  {details}", color(paint, label))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lines_wait_for_earlier_tasks() {
+        let (sender, received) = channel();
+        let mut lines = OrderedLines { sender, next: 0, waiting: BTreeMap::new() };
+        lines.add(2, Some("third".to_string()));
+        lines.add(1, None);
+        assert_eq!(received.try_iter().count(), 0);
+        lines.add(0, Some("first".to_string()));
+        assert_eq!(received.try_iter().collect::<Vec<_>>(), ["first", "third"]);
+    }
 }

@@ -1,36 +1,45 @@
 //! `squall run --seeds N --check-determinism`: reruns each seed in another process.
 
+use super::multi_run::lock;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::determinism::{DeterminismResult, check_determinism};
 use crate::output::formatting::format_count;
 use squall_explore::determinism::Observer;
 use squall_explore::{Executor, FinishedRun};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The determinism checks of one scenario's seeds. Checking stops at the first problem.
+/// The determinism checks of one scenario's seeds. Checking stops at the lowest seed that has
+/// a problem, in whichever order the seeds finish.
 #[derive(Default)]
 pub(super) struct SeedChecks {
-    checked: u64,
-    problem: Option<(u64, Result<DeterminismResult, CliError>)>,
+    checked: AtomicU64,
+    problem: Mutex<Option<(u64, Result<DeterminismResult, CliError>)>>,
 }
 
 impl SeedChecks {
-    pub(super) fn has_problem(&self) -> bool {
-        self.problem.is_some()
+    /// Returns false if a lower seed has a problem.
+    pub(super) fn wants(&self, seed: u64) -> bool {
+        lock(&self.problem).as_ref().is_none_or(|(lowest, _)| seed < *lowest)
     }
 
     pub(super) fn check(
-        &mut self,
+        &self,
         executor: &mut Executor<'_>,
         run: &FinishedRun,
         observer: Observer,
         handler_timeout: Duration,
     ) {
-        self.checked += 1;
+        self.checked.fetch_add(1, Ordering::Relaxed);
         let result = check_determinism(executor, run, &observer.finish(run), handler_timeout);
-        if !matches!(result, Ok(DeterminismResult::Same { .. })) {
-            self.problem = Some((run.plan.seed, result));
+        if matches!(result, Ok(DeterminismResult::Same { .. })) {
+            return;
+        }
+        let mut problem = lock(&self.problem);
+        if problem.as_ref().is_none_or(|(lowest, _)| run.plan.seed < *lowest) {
+            *problem = Some((run.plan.seed, result));
         }
     }
 
@@ -40,8 +49,8 @@ impl SeedChecks {
         rerun_command: impl Fn(u64) -> String,
         console: &mut Console<'_>,
     ) -> Result<Exit, CliError> {
-        let Some((seed, result)) = self.problem else {
-            let seeds = format_count(self.checked, "seed");
+        let Some((seed, result)) = lock(&self.problem).take() else {
+            let seeds = format_count(self.checked.load(Ordering::Relaxed), "seed");
             console.print_line("")?;
             console
                 .print_line(&format!("deterministic: {seeds} ran the same in another process"))?;

@@ -29,7 +29,7 @@ pub(super) fn find_slow_property(
     let events = run.report.outcome.events;
     let rate = u128::from(subject.cost(events)) * 1_000_000_000 / u128::from(run.wall_ns.max(1));
     // Runs of real programs are slow because of the programs, not because of a property.
-    if subject.starts_programs()
+    if subject.capabilities().expensive_runs
         || run.wall_ns < SLOW_RUN_MIN_NS
         || rate > u128::from(SLOW_RUN_MAX_RATE)
     {

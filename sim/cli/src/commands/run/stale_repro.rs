@@ -1,6 +1,6 @@
-//! Handles stale repros. A repro is stale if it passes but no longer matches the recorded failing
-//! run. Such a pass does not show that the bug is fixed. The verdict then comes from the original
-//! run that the repro was created from.
+//! Reports stale repros. A repro is stale if it passes but no longer matches the recorded failing
+//! run. Such a pass does not show that the bug is fixed, so the verdict comes from the reruns of
+//! [`Executor::recheck_repro`], as it does in a test.
 
 use super::multi_run::verdict_label;
 use crate::host::exit::{CliError, Exit};
@@ -9,60 +9,63 @@ use crate::output::json;
 use serde_json::Value;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
-use squall_explore::repro::Repro;
+use squall_explore::repro::StoredRepro;
+use squall_explore::repro_test::ReproReruns;
 use squall_explore::{Executor, FinishedRun};
 
 /// A repro that passes but no longer matches its recorded run.
 pub(super) struct StaleRepro<'a> {
-    repro: &'a Repro,
-    /// The run that the repro was created from, if its plan can be regenerated.
-    original: Option<FinishedRun>,
+    repro: &'a StoredRepro,
+    reruns: ReproReruns,
 }
 
 impl<'a> StaleRepro<'a> {
-    /// If `run` shows that the repro is stale, calls `on_start` with the original plan and then
-    /// runs that plan. Otherwise returns `None`.
+    /// Reruns the repro if `run` shows that it is stale, and otherwise returns `None`. Calls
+    /// `on_original` before the original run starts.
     pub(super) fn detect(
         executor: &mut Executor<'_>,
-        repro: &'a Repro,
+        repro: &'a StoredRepro,
         run: &FinishedRun,
-        on_start: &mut dyn FnMut(&Plan) -> Result<(), CliError>,
+        on_original: &mut dyn FnMut(&Plan) -> Result<(), CliError>,
     ) -> Result<Option<StaleRepro<'a>>, CliError> {
-        if !repro_file::is_stale(repro, &run.report.outcome) {
+        let outcome = &run.report.outcome;
+        if !repro_file::is_stale(repro, outcome) {
             return Ok(None);
         }
-        let Some(plan) = repro_file::original_plan(executor.subject(), repro) else {
-            return Ok(Some(StaleRepro { repro, original: None }));
-        };
-        on_start(&plan)?;
-        let original = Some(executor.run(plan, None)?);
-        Ok(Some(StaleRepro { repro, original }))
+        let mut announced = Ok(());
+        let reruns =
+            executor.recheck_repro(repro, outcome, &mut |plan| announced = on_original(plan))?;
+        announced?;
+        Ok(Some(StaleRepro { repro, reruns }))
     }
 
-    /// Like [`StaleRepro::detect`], but does not run the original plan.
+    /// Like [`StaleRepro::detect`], but runs nothing.
     pub(super) fn detect_without_running(
-        repro: &'a Repro,
+        repro: &'a StoredRepro,
         run: &FinishedRun,
     ) -> Option<StaleRepro<'a>> {
         let is_stale = repro_file::is_stale(repro, &run.report.outcome);
-        is_stale.then_some(StaleRepro { repro, original: None })
+        is_stale.then(|| StaleRepro { repro, reruns: ReproReruns::default() })
     }
 
-    /// Returns the run that the repro was created from, if its plan could be regenerated.
-    pub(super) fn original_run(&self) -> Option<&FinishedRun> {
-        self.original.as_ref()
+    pub(super) fn has_original_run(&self) -> bool {
+        self.reruns.original.is_some()
     }
 
-    /// Returns the run that determines the verdict: the original run if available, otherwise
-    /// `repro_run`.
-    pub(super) fn deciding_run<'b>(&'b self, repro_run: &'b FinishedRun) -> &'b FinishedRun {
-        self.original.as_ref().unwrap_or(repro_run)
+    /// Returns the run whose verdict replaces that of the repro's own run, if there is one.
+    pub(super) fn deciding_run(&self) -> Option<&FinishedRun> {
+        self.reruns.deciding_run()
     }
 
     /// Returns the note printed with the verdict, which explains how the repro's run relates to the
-    /// original run.
+    /// deciding run.
     pub(super) fn verdict_note(&self, name: &str, repro_run: &FinishedRun) -> String {
-        match &self.original {
+        if self.reruns.delayed_failure.is_some() {
+            return format!(
+                "(The run in {name} ends too early for this code: the violation now comes later.)"
+            );
+        }
+        match &self.reruns.original {
             None => "This run has changed since it was recorded, so this does not show that the \
                      bug is gone."
                 .to_string(),
@@ -78,18 +81,32 @@ impl<'a> StaleRepro<'a> {
 
     /// Returns the text that precedes the verdict in a list of repros.
     pub(super) fn verdict_prefix(&self) -> &'static str {
-        match &self.original {
-            None => "no longer the run that failed: ",
-            Some(_) => "original run ",
+        if self.reruns.delayed_failure.is_some() {
+            "longer run "
+        } else if self.has_original_run() {
+            "original run "
+        } else {
+            "no longer the run that failed: "
         }
     }
 
-    /// Adds the original run and its exit code to the JSON object of the repro's run.
+    /// Returns a warning for each part of the repro that no longer occurs even with more time.
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
+        let messages = self.reruns.unexercised.iter();
+        messages.map(|message| format!("no longer tests what it recorded: {message}"))
+    }
+
+    /// Adds the reruns and the exit code of the deciding one to the JSON object of the repro's run.
     pub(super) fn add_to_json(&self, object: &mut Value) {
-        object["original"] = Value::Null;
-        if let Some(run) = &self.original {
-            let rerun_command = object["again"].as_str().unwrap_or_default();
-            object["original"] = json::run_to_json(&self.repro.origin.scenario, run, rerun_command);
+        let rerun_command = object["again"].as_str().unwrap_or_default().to_string();
+        let to_json = |run: &Option<FinishedRun>| match run {
+            Some(run) => json::run_to_json(&self.repro.origin.scenario, run, &rerun_command),
+            None => Value::Null,
+        };
+        object["delayed"] = to_json(&self.reruns.delayed_failure);
+        object["original"] = to_json(&self.reruns.original);
+        object["unexercised"] = self.reruns.unexercised.clone().into();
+        if let Some(run) = self.deciding_run() {
             object["exit"] = Exit::from(run.judgement).code().into();
         }
     }

@@ -2,7 +2,7 @@
 
 use crate::host::exit::CliError;
 use crate::ops::inputs;
-use crate::options::LimitArgs;
+use crate::options::{LimitArgs, heading};
 use crate::output::formatting::shell_quote;
 use clap::ValueEnum;
 use clap::builder::PossibleValue;
@@ -18,61 +18,55 @@ pub(crate) struct SweepArgs {
     pub(super) scenarios: Vec<String>,
     /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
     /// with --for, or only seed 0 with --strategy exhaustive.
-    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
+    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true, help_heading = heading::SELECTION)]
     pub(super) seeds: Option<String>,
-    /// Stop starting runs after this long, such as 10m.
-    #[arg(long = "for", value_name = "TIME")]
-    pub(super) time_limit: Option<String>,
-    /// The number of parallel runs; by default one per core.
-    #[arg(long, value_name = "N")]
-    pub(super) jobs: Option<usize>,
-    /// Stop starting runs after finding this many groups of failures.
-    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
-    pub(super) stop_after: Option<u64>,
-    /// The output directory.
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
-    pub(super) out: String,
+    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
+    #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
+    pub(super) sets: Vec<String>,
     /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
     /// job scheduler's environment.
-    #[arg(long, value_name = "I/N|auto")]
+    #[arg(long, value_name = "I/N|auto", help_heading = heading::SELECTION)]
     pub(super) shard: Option<String>,
     /// Run every combination of the [vary] values with every seed, instead of one random
     /// combination.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::SELECTION)]
     pub(super) grid: bool,
-    /// The search strategy.
-    ///
-    /// uniform: independent random seeds. swarm: each seed enables a random subset of the [chaos]
-    /// faults. pct: links get random priorities, some of which change at a random message. guided:
-    /// more frequent faults, aimed at marks, role changes and messages. portfolio: mostly guided,
-    /// and some of each other strategy; the best choice for finding bugs. exhaustive: every run
-    /// within --bound deviations of each seed's run.
-    #[arg(long, value_name = "NAME", default_value = "uniform")]
+    /// The search strategy; see below.
+    #[arg(long, value_name = "NAME", default_value = "uniform", hide_possible_values = true, help_heading = heading::SEARCH)]
     pub(super) strategy: SweepStrategy,
     /// With --strategy exhaustive: the largest number of deviations in a run. A deviation is a
     /// dropped, duplicated or delayed message, a partition or a crash.
     #[arg(long, value_name = "K", conflicts_with = "crash_points")]
-    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)))]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)), help_heading = heading::SEARCH)]
     pub(super) bound: Option<u32>,
     /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
     /// with one run per crash point.
-    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"])]
+    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"], help_heading = heading::SEARCH)]
     pub(super) crash_points: Option<String>,
     /// A file of known failures, which are reported but do not fail the sweep.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = heading::FAILURES)]
     pub(super) baseline: Option<String>,
     /// Add newly found failures to the baseline file.
-    #[arg(long, requires = "baseline")]
+    #[arg(long, requires = "baseline", help_heading = heading::FAILURES)]
     pub(super) write_baseline: bool,
     #[command(flatten)]
     pub(super) shrinking: ShrinkingArgs,
-    /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
-    #[arg(long = "set", value_name = "KEY=VALUE")]
-    pub(super) sets: Vec<String>,
+    /// Stop starting runs after this long, such as 10m.
+    #[arg(long = "for", value_name = "TIME", help_heading = heading::EXECUTION)]
+    pub(super) time_limit: Option<String>,
+    /// The number of parallel runs; by default one per core.
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
+    pub(super) jobs: Option<usize>,
+    /// Stop starting runs after finding this many groups of failures.
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
+    pub(super) stop_after: Option<u64>,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
+    /// The output directory.
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR, help_heading = heading::OUTPUT)]
+    pub(super) out: String,
     /// Print JSON: one object per line for each group of failures, and a summary.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) json: bool,
 }
 
@@ -115,11 +109,11 @@ impl ValueEnum for SweepStrategy {
 #[derive(Clone, Debug, clap::Args)]
 pub(super) struct ShrinkingArgs {
     /// Do not shrink failing runs.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::FAILURES)]
     pub(super) no_shrink: bool,
     /// Stop shrinking failing runs after this long.
     #[arg(long, value_name = "TIME", default_value = DEFAULT_SHRINK_TIME)]
-    #[arg(conflicts_with = "no_shrink")]
+    #[arg(conflicts_with = "no_shrink", help_heading = heading::FAILURES)]
     pub(super) shrink_for: String,
 }
 
@@ -135,6 +129,14 @@ const DEFAULT_OUT_DIR: &str = "squall-out";
 const DEFAULT_SHRINK_TIME: &str = "1m";
 
 const AFTER: &str = "\
+Strategies:
+  uniform     independent random seeds
+  swarm       each seed enables a random subset of the [chaos] faults
+  pct         links get random priorities, some of which change at a random message
+  guided      more frequent faults, aimed at marks, role changes and messages
+  portfolio   mostly guided, and some of each other strategy; the best choice for finding bugs
+  exhaustive  every run within --bound deviations of each seed's run
+
 Runs that violate the same property for the same reason form a group. When all runs have ended, the
 three shortest of each group are shrunk. Runs that turn out to have different causes are split into
 groups of their own.
@@ -150,14 +152,7 @@ scheduler does not give the shard count, use auto/N. `squall help guide ci` has 
 `squall merge` merges the output of all shards. In GitHub Actions, every new group is annotated and
 added to the step summary.
 
-With --json, every line is an object with \"version\": 1. A line with \"kind\": \"group\" has
-scenario, signature, expected, known, runs, seed, varied, events, sentence, shrunk (fingerprint,
-before, after, alike, of, complete), file, again. The next line has \"kind\": \"sweep\" and state,
-first_seed, last_seed, runs, passed, as_expected, groups, unshrunk, events, simulated_ns, out, exit.
-For each crash point there is a line with \"kind\": \"crash_point\" and node, step, at_ns, outcome,
-signature, skipped. With --strategy exhaustive, there is a line for each scenario with \"kind\":
-\"exhaustive\" and scenario, cell, all_shards, covered (bound, runs, failed, complete_below,
-found_violation, excluded).";
+`squall help guide exit-codes` lists the exit codes and the fields of --json.";
 
 impl SweepArgs {
     /// Formats the command that repeats this sweep.
@@ -210,12 +205,12 @@ pub(crate) struct MergeArgs {
     #[arg(value_name = "DIR", required = true)]
     pub(super) dirs: Vec<String>,
     /// The output directory for the merged results.
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR, help_heading = heading::OUTPUT)]
     pub(super) out: String,
     #[command(flatten)]
     pub(super) shrinking: ShrinkingArgs,
     /// Print JSON, like `sweep`.
-    #[arg(long)]
+    #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) json: bool,
 }
 

@@ -22,7 +22,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{self, SelectedScenario};
-use crate::ops::limits::available_cores;
+use crate::ops::limits::job_count;
 use crate::ops::repro_file;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
@@ -85,7 +85,7 @@ pub(crate) fn sweep(
     };
     let seeds = if options.crash_points.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
     let space = RunSpace { lanes: variants.len(), seeds, shard };
-    let jobs = options.jobs.unwrap_or_else(available_cores).max(1);
+    let jobs = settings.jobs;
     let host = SweepHost::new(&dir, &settings, console);
     let search = match (&mut points, &mut planned) {
         (Some(points), _) => Search::Planned(points),
@@ -252,6 +252,7 @@ struct SweepSettings {
     bound: Option<u32>,
     /// Whether the seed range has an upper bound.
     is_bounded: bool,
+    jobs: usize,
     time_limit: Option<Duration>,
     handler_timeout: Duration,
     /// Time limit for shrinking, or `None` if shrinking is disabled.
@@ -272,9 +273,7 @@ impl SweepSettings {
             None if time_limit.is_some() => 0..=u64::MAX,
             None => DEFAULT_SEEDS,
         };
-        if options.jobs == Some(0) {
-            return Err(CliError::Usage("--jobs 0: must be at least 1".to_string()));
-        }
+        let jobs = job_count(options.jobs)?;
         let learns = matches!(options.strategy, SweepStrategy::Random(it) if it.uses_feedback());
         if options.shard.is_some() && learns {
             let name = options.strategy.name();
@@ -285,7 +284,15 @@ impl SweepSettings {
         let is_bounded = options.seeds.is_some() || time_limit.is_none() || bound.is_some();
         let handler_timeout = options.limit.parse_handler_timeout()?;
         let shrink_limit = options.shrinking.time_limit()?;
-        Ok(SweepSettings { seeds, bound, is_bounded, time_limit, handler_timeout, shrink_limit })
+        Ok(SweepSettings {
+            seeds,
+            bound,
+            is_bounded,
+            jobs,
+            time_limit,
+            handler_timeout,
+            shrink_limit,
+        })
     }
 
     /// Returns the shrink mode. A sharded sweep leaves shrinking to `squall merge`.

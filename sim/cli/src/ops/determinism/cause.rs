@@ -23,7 +23,7 @@ pub(crate) struct Cause {
 impl Cause {
     /// `outcome` is that of either run, if it is available.
     pub(crate) fn find(subject: &dyn Subject, outcome: Option<&Outcome>) -> Cause {
-        if !subject.starts_programs() {
+        if !subject.capabilities().external_processes {
             return Cause::default();
         }
         let warnings: Option<Vec<&str>> = outcome.map(|outcome| {

@@ -18,7 +18,7 @@ use crate::output::formatting::format_count;
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
-use squall_engine::subject::Subject;
+use squall_engine::subject::{OutputPaths, Subject};
 use squall_explore::determinism::Observation;
 use squall_explore::worker::{WorkerFailure, call_worker, exit_on_hang_watchdog};
 use squall_explore::{Executor, FinishedRun};
@@ -34,6 +34,7 @@ const WARM_UP_RUNS: u64 = 3;
 pub(crate) struct CompareRequest {
     pub(crate) plan: Plan,
     describe: Option<EventId>,
+    output_paths: OutputPaths,
     handler_timeout: Duration,
 }
 
@@ -115,7 +116,7 @@ fn compare_reruns(
 ) -> Result<DeterminismResult, CliError> {
     let plan = &first.plan;
     let mut in_process = None;
-    if !executor.subject().starts_programs()
+    if !executor.subject().capabilities().external_processes
         && let Some(difference) = executor.first_difference(first)?
     {
         let [first, second] = difference.summaries;
@@ -125,7 +126,10 @@ fn compare_reruns(
             details,
         ));
     }
-    let there = match observe_in_subprocess(executor.subject(), plan, None, handler_timeout) {
+    let output_paths = OutputPaths::default();
+    let request =
+        CompareRequest { plan: plan.clone(), describe: None, output_paths, handler_timeout };
+    let there = match observe_in_subprocess(executor.subject(), &request) {
         Ok(there) => there,
         Err(WorkerFailure::Stuck(message)) => {
             return Ok(in_process.unwrap_or(DeterminismResult::Stuck(message)));
@@ -156,14 +160,11 @@ fn describe_difference(
     handler_timeout: Duration,
 ) -> Result<DeterminismResult, CliError> {
     let transcripts = TranscriptDir::new(executor.subject());
-    executor.keep_next_run();
-    let here = executor.observe(&transcripts.recording_plan(plan, "here"), Some(event))?;
-    let there = observe_in_subprocess(
-        executor.subject(),
-        &transcripts.recording_plan(plan, "there"),
-        Some(event),
-        handler_timeout,
-    )?;
+    executor.save_next_run(transcripts.output_paths("here"));
+    let here = executor.observe(plan, Some(event))?;
+    let (describe, output_paths) = (Some(event), transcripts.output_paths("there"));
+    let request = CompareRequest { plan: plan.clone(), describe, output_paths, handler_timeout };
+    let there = observe_in_subprocess(executor.subject(), &request)?;
     let [here, there] =
         [here, there].map(|run| run.description.unwrap_or_else(|| "the run has ended".to_string()));
     let mut details = format_both_runs(&here, &there).to_vec();
@@ -186,9 +187,7 @@ fn format_both_runs(here: &str, there: &str) -> [String; 2] {
 
 fn observe_in_subprocess(
     subject: &dyn Subject,
-    plan: &Plan,
-    describe: Option<EventId>,
-    handler_timeout: Duration,
+    request: &CompareRequest,
 ) -> Result<Observation, WorkerFailure> {
     let mut command = worker::worker_command()?;
     command
@@ -198,10 +197,10 @@ fn observe_in_subprocess(
         .env("LANG", "tr_TR.UTF-8")
         .env("SQUALL_ELSEWHERE", "x".repeat(4_099));
     // Programs inherit neither of these, and squall needs both to find their installation.
-    if !subject.starts_programs() {
+    if !subject.capabilities().external_processes {
         command.env_remove("HOME").current_dir(std::env::temp_dir());
     }
-    call_worker(&CompareRequest { plan: plan.clone(), describe, handler_timeout }, &mut command)
+    call_worker(request, &mut command)
 }
 
 /// Handles the request in the second process: runs the plan on a new thread with a fragmented heap.
@@ -209,18 +208,18 @@ pub(crate) fn handle_compare_request(
     subject: &dyn Subject,
     request: &CompareRequest,
 ) -> Result<Observation, CliError> {
-    let CompareRequest { plan, describe, handler_timeout } = request;
+    let CompareRequest { plan, describe, output_paths, handler_timeout } = request;
     let heap: Vec<Vec<u8>> = (1..2_000_usize).map(|size| vec![0xa5; size * 7 % 4_093]).collect();
     let fragments: Vec<Vec<u8>> = heap.into_iter().step_by(3).collect();
     let observe = || {
         let mut executor = Executor::untimed(subject, exit_on_hang_watchdog(*handler_timeout));
-        if !subject.starts_programs() {
+        if !subject.capabilities().external_processes {
             for offset in 1..=WARM_UP_RUNS {
                 let other = Plan { seed: plan.seed.wrapping_add(offset), ..plan.clone() };
                 executor.run_without_history(other, None)?;
             }
         }
-        executor.keep_next_run();
+        executor.save_next_run(output_paths.clone());
         executor.observe(plan, *describe)
     };
     let observed = std::thread::scope(|scope| scope.spawn(observe).join());

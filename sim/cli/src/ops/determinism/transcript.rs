@@ -3,12 +3,12 @@
 use crate::output::formatting::format_number;
 use serde::Deserialize;
 use squall_engine::ids::Time;
-use squall_engine::plan::Plan;
-use squall_engine::subject::Subject;
+use squall_engine::subject::{OutputPaths, Subject};
 use squall_engine::units::Span;
 use squall_explore::watchdog::cleanup;
 use std::fs;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 /// A temporary directory in which real programs record their output during two runs. No directory
 /// is used for Rust nodes.
@@ -19,19 +19,20 @@ pub(super) struct TranscriptDir {
 
 impl TranscriptDir {
     pub(super) fn new(subject: &dyn Subject) -> TranscriptDir {
-        let name = format!("squall-{}", std::process::id());
-        let dir = subject.starts_programs().then(|| std::env::temp_dir().join(name));
+        // With `--jobs`, several threads compare runs at the same time.
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let name = format!("squall-{}-transcripts-{id}", std::process::id());
+        let dir = subject.capabilities().saves_files.then(|| std::env::temp_dir().join(name));
         let remove = |dir| cleanup::defer(move || drop(fs::remove_dir_all(dir)));
         TranscriptDir { _cleanup: dir.clone().map(remove), dir }
     }
 
-    /// Returns a copy of `plan` that records program output in the subdirectory `subdir`.
-    pub(super) fn recording_plan(&self, recording_plan: &Plan, subdir: &str) -> Plan {
-        let mut plan = recording_plan.clone();
-        if let Some(dir) = &self.dir {
-            plan.config["keep"] = dir.join(subdir).to_string_lossy().into();
-        }
-        plan
+    /// Returns the paths with which a run records its output in the subdirectory `subdir`.
+    pub(super) fn output_paths(&self, subdir: &str) -> OutputPaths {
+        let mut paths = OutputPaths::default();
+        paths.keep = self.dir.as_ref().map(|dir| dir.join(subdir).to_string_lossy().into_owned());
+        paths
     }
 
     /// Describes the first difference between the two recorded transcripts.

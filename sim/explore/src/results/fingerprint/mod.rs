@@ -14,10 +14,10 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
-use squall_engine::scenario::protocol_info::{PROGRESS, ROLES, SERVICE};
 use squall_engine::sim::Violation;
 use squall_engine::subject::PlanError;
 use squall_engine::trace::RunState;
+use squall_engine::violation_class::is_missed_deadline;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
@@ -93,12 +93,6 @@ impl Fingerprint {
         }
         Fingerprint(hasher.finish())
     }
-}
-
-/// Returns true if the violation is a missed deadline, in which case the last step is unrelated to
-/// the bug.
-fn is_missed_deadline(violation: &Violation) -> bool {
-    [PROGRESS.name, SERVICE.name, ROLES.name].contains(&violation.property.as_str())
 }
 
 /// Returns the faults that began or changed up to the violation or its last witness, each paired

@@ -2,9 +2,11 @@
 //! it, even after the code has changed.
 
 mod origin;
+mod stored;
 mod validate;
 
 pub use origin::{is_stale, original_plan, planner_from_origin, regenerate_plan};
+pub use stored::StoredRepro;
 
 use crate::store::json::JsonPath;
 use schemars::JsonSchema;
@@ -17,6 +19,7 @@ use squall_engine::run::Ending;
 use squall_engine::subject::{PlanError, Report};
 use squall_engine::trace::{Reader, RunState};
 use std::fmt::Write;
+use stored::ReproFields;
 
 #[doc(hidden)]
 pub use crate::compat::repro::*;
@@ -26,27 +29,23 @@ pub const REPRO_VERSION: u32 = 2;
 
 /// A plan and the violation that it produced.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
+#[serde(from = "ReproFields", into = "ReproFields")]
 pub struct Repro {
     /// The version of the repro file format.
     pub version: u32,
     /// The version of squall that wrote the file.
     pub squall: String,
     /// The violated property and its reason code. Absent if all properties held.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signature: Option<String>,
     /// The violation message.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sentence: Option<String>,
     /// The digest of the run. Absent if the run was not recorded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<String>,
     /// The plan to run. The plan and the protocol fully determine the run.
     pub plan: Plan,
     /// The scenario and seed from which the plan was generated.
     pub origin: Origin,
     /// Intermediate digests, used to locate the event at which a rerun diverges.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trail: Option<DigestTrail>,
 }
 
@@ -242,28 +241,7 @@ impl Repro {
     /// Returns an error, with its position, if the text is not valid JSON, has an unsupported
     /// version or is not a valid repro.
     pub fn parse(text: &str) -> Result<Repro, ReproError> {
-        let version_error = |message: String| ReproError::at_key("version", text, message);
-        let value: Value = serde_json::from_str(text)
-            .map_err(|error| ReproError::from_json_error("not JSON", &error))?;
-        match value.get("version").map(Value::as_u64) {
-            Some(Some(version)) if version == u64::from(REPRO_VERSION) => {}
-            Some(Some(version)) => {
-                return Err(version_error(format!(
-                    "unsupported version {version}; this squall reads {REPRO_VERSION}"
-                )));
-            }
-            Some(None) => {
-                return Err(version_error("not a repro: `version` is not a number".to_string()));
-            }
-            None => return Err(version_error("not a repro: it has no `version`".to_string())),
-        }
-        let repro = serde_json::from_str(text)
-            .map_err(|error| ReproError::from_json_error("not a repro", &error))?;
-        validate::check_fields(&repro).map_err(|invalid| ReproError {
-            place: Some(invalid.path.locate(text)),
-            message: invalid.message,
-        })?;
-        Ok(repro)
+        Ok(StoredRepro::parse(text)?.repro)
     }
 
     /// Serializes the repro as pretty-printed JSON with a trailing newline.
@@ -276,7 +254,7 @@ impl Repro {
     #[must_use]
     pub fn schema() -> Value {
         let generator = SchemaSettings::draft2020_12().into_generator();
-        let mut schema = generator.into_root_schema_for::<Repro>();
+        let mut schema = generator.into_root_schema_for::<ReproFields>();
         schema.insert("title".to_string(), "A squall repro".into());
         schema.into()
     }
@@ -333,7 +311,7 @@ mod tests {
         check(
             "{\"version\": 2,\n \"squal\": 1}",
             "not a repro: unknown field `squal`, expected one of `version`, `squall`, `signature`, \
-             `sentence`, `digest`, `plan`, `origin`, `trail` at line 2 column 8",
+             `sentence`, `digest`, `plan`, `origin`, `shrunk`, `trail` at line 2 column 8",
         );
     }
 }

@@ -41,12 +41,13 @@ impl Tree {
             SweepError::Words(format!("{}: an exhaustive search {reason}", variant.called))
         };
         let subject = variant.planner.subject();
-        if subject.starts_programs() {
+        if subject.capabilities().external_processes {
             return Err(refuse("needs a Rust protocol, but this one runs programs".to_string()));
         }
         let mut plan = variant.planner.plan(seed).map_err(SweepError::Scenario)?;
         plan.varied.splice(0..0, variant.cell.iter().cloned());
-        // The search would cover less with this check than without it.
+        // `progress_within` postpones each client's last operation to the calm, where the search
+        // injects no deviations. Those operations would go unexplored although the bound is met.
         if plan.checks.progress_within.is_some() && plan.workload.operations.is_some() {
             return Err(refuse(
                 "cannot combine `workload.operations` with `checks.progress_within`, which keeps \

@@ -20,7 +20,7 @@ pub(crate) fn run_for_strategy(
 ) -> Result<(FinishedRun, Vec<u64>), SweepError> {
     let to_error = |error: PlanError| SweepError::Words(error.to_string());
     // The packets of real programs have no kinds.
-    if strategy.surveys(task) && !subject.starts_programs() {
+    if strategy.surveys(task) && !subject.capabilities().opaque_messages {
         let mut options = RunOptions::default().without_history();
         options.choice_points = true;
         let clock = || host.clock();

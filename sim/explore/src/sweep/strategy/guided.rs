@@ -38,7 +38,7 @@ pub(super) struct GuidedStrategy {
 /// What is known about one scenario variant.
 struct Knowledge {
     facts: ProtocolInfo,
-    is_program: bool,
+    dynamic_properties: bool,
     keeps_fault_rate: bool,
     corpus: Corpus,
     moments: Moments,
@@ -58,7 +58,7 @@ impl Knowledge {
         let subject = variant.planner.subject();
         Ok(Knowledge {
             facts: subject.facts(),
-            is_program: subject.starts_programs(),
+            dynamic_properties: subject.capabilities().dynamic_properties,
             keeps_fault_rate: depends_on_fault_rate(&variant.planner.plan(0)?),
             corpus: Corpus::default(),
             moments: Moments::default(),
@@ -68,7 +68,7 @@ impl Knowledge {
 
     /// Returns false for a `sometimes` property of a Rust protocol, which no trigger can wait for.
     fn can_trigger_on(&self, mark: &str) -> bool {
-        self.is_program || self.facts.marks.contains(&mark)
+        self.dynamic_properties || self.facts.marks.contains(&mark)
     }
 
     /// Returns a plan that follows an earlier run up to a rare mark, and then has other faults.

@@ -3,7 +3,8 @@
 use super::health::{HealthCheck, Probe};
 use super::kind::Kind;
 use super::source::Remarks;
-use crate::commands::new::scenario_file::{command_examples, quote, quote_all};
+use crate::commands::new::scenario_file::command_examples;
+use crate::output::toml::{quote, quote_all};
 use std::time::Duration;
 
 const TEMPLATE: &str = include_str!("../../../../template/compose.toml.txt");

@@ -1,18 +1,44 @@
-//! Classifies a violation to determine what shrinking may remove.
-//!
-//! A candidate can produce the right symptom for the wrong reason. Given too little time or load,
-//! even a correct protocol violates a liveness property or a bound, and such a repro would keep
-//! failing after the bug is fixed.
+//! Classifies violations for failure excerpts, fingerprints and shrinking. A new built-in property
+//! is added to the lists here.
 
-use squall_engine::ids::Time;
-use squall_engine::plan::Plan;
-use squall_engine::scenario::bound::Bound;
-use squall_engine::scenario::protocol_info::{ISOLATION, PANIC, ProtocolInfo, ROLES, SERVICE};
-use squall_engine::scenario::tables::{Bounds, Consistency};
-use squall_engine::sim::Violation;
+use crate::base::ids::Time;
+use crate::config::plan::Plan;
+use crate::config::scenario::bound::Bound;
+use crate::config::scenario::protocol_info::{
+    FINAL_READS, ISOLATION, PANIC, PROGRESS, ProtocolInfo, ROLES, SERVES, SERVICE,
+};
+use crate::config::scenario::tables::{Bounds, Consistency};
+use crate::sim::Violation;
 
+/// The built-in properties that are checked at a deadline.
+const DEADLINE_PROPERTIES: [&str; 5] =
+    [PROGRESS.name, SERVICE.name, ROLES.name, FINAL_READS.name, SERVES];
+/// The reason codes of an `eventually` property and of a bound on a measure.
+const END_OF_RUN_REASONS: [&str; 2] = ["never", "out-of-bounds"];
+/// The deadlines that fingerprints know. This list is frozen: baselines store fingerprints, so
+/// adding or removing a name would turn known failures into new ones.
+const FINGERPRINT_DEADLINES: [&str; 3] = [PROGRESS.name, SERVICE.name, ROLES.name];
+
+/// Returns true if a built-in check detects this violation at a deadline or at the end of the run.
+pub(crate) fn is_detected_late(violation: &Violation) -> bool {
+    END_OF_RUN_REASONS.contains(&violation.reason.as_str())
+        || DEADLINE_PROPERTIES.contains(&violation.property.as_str())
+}
+
+/// Returns true if a fingerprint omits the last step of the run, because that step is unrelated to
+/// a missed deadline. The answer for a given violation never changes between releases.
+#[must_use]
+pub fn is_missed_deadline(violation: &Violation) -> bool {
+    FINGERPRINT_DEADLINES.contains(&violation.property.as_str())
+}
+
+/// What shrinking must preserve of a failing run.
+///
+/// A smaller plan can produce the right symptom for the wrong reason. Given too little time or
+/// load, even a correct protocol violates a liveness property or a bound, and such a repro would
+/// keep failing after the bug is fixed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ViolationClass {
+pub enum ViolationClass {
     /// A violation that no later event can undo. The run may be truncated at the violation.
     Safety,
     /// A required event did not happen in time. Shrinking must not reduce the time allowed for it.
@@ -24,7 +50,8 @@ pub(super) enum ViolationClass {
 
 impl ViolationClass {
     /// Classifies a violation. `simulated` is the simulated time at which the run ended.
-    pub(super) fn classify(
+    #[must_use]
+    pub fn classify(
         violation: &Violation,
         simulated: Time,
         plan: &Plan,
@@ -66,7 +93,8 @@ impl ViolationClass {
 
 /// Returns true if reducing the load or the run's duration could violate these bounds. This is true
 /// of all bounds except an upper bound on a raw count or number.
-pub(super) fn depends_on_load(name: &str, bounds: &Bounds, facts: &ProtocolInfo) -> bool {
+#[must_use]
+pub fn depends_on_load(name: &str, bounds: &Bounds, facts: &ProtocolInfo) -> bool {
     let Bounds { min, max, p50, p90, p99, p999, .. } = bounds;
     let is_derived =
         facts.all_measures().iter().any(|measure| measure.name == name && measure.derived);
@@ -75,5 +103,15 @@ pub(super) fn depends_on_load(name: &str, bounds: &Bounds, facts: &ProtocolInfo)
         None => has_other,
         Some(Bound::Number(_)) => has_other || is_derived,
         Some(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fingerprint_deadlines_are_frozen() {
+        assert_eq!(FINGERPRINT_DEADLINES, ["progress", "service", "roles"]);
     }
 }

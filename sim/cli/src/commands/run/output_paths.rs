@@ -1,0 +1,30 @@
+//! `--keep` and `--strace`: where one run of real programs saves its output.
+
+use super::RunArgs;
+use crate::host::exit::CliError;
+use squall_engine::subject::OutputPaths;
+use std::fs::File;
+
+/// Returns the absolute paths that the options name, or else those that the scenario has
+/// `configured`. Creates the syscall log, so that a bad path is reported before the run.
+pub(super) fn prepare_output_paths(
+    options: &RunArgs,
+    mut configured: OutputPaths,
+) -> Result<OutputPaths, CliError> {
+    if let Some(path) = &options.keep {
+        configured.keep = Some(to_absolute("--keep", path)?);
+    }
+    if let Some(path) = options.strace.clone().or(configured.strace.take()) {
+        let absolute = to_absolute("--strace", &path)?;
+        File::create(&absolute)
+            .map_err(|error| CliError::Usage(format!("--strace {path}: {error}")))?;
+        configured.strace = Some(absolute);
+    }
+    Ok(configured)
+}
+
+fn to_absolute(option: &str, path: &str) -> Result<String, CliError> {
+    let error = |reason: &str| CliError::Usage(format!("{option} {path}: {reason}"));
+    let absolute = std::path::absolute(path).map_err(|cause| error(&cause.to_string()))?;
+    absolute.into_os_string().into_string().map_err(|_| error("the path is not UTF-8"))
+}

@@ -1,0 +1,156 @@
+//! The full contents of a repro file.
+//!
+//! Users can construct a [`Repro`], so it cannot gain fields. Newer keys of the file are fields of
+//! [`StoredRepro`].
+
+use super::{DigestTrail, Origin, REPRO_VERSION, Repro, ReproError, regenerate_plan, validate};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use squall_engine::plan::Plan;
+use squall_engine::subject::Subject;
+use std::ops::Deref;
+
+/// A [`Repro`] together with the other keys of its file.
+#[derive(Clone, Debug, PartialEq)]
+#[non_exhaustive]
+pub struct StoredRepro {
+    /// The plan and its violation.
+    pub repro: Repro,
+    /// Whether the plan is the result of shrinking, or `None` if the file does not say. Read it
+    /// through [`StoredRepro::is_shrunk`].
+    pub shrunk: Option<bool>,
+}
+
+impl StoredRepro {
+    /// Creates the contents of a file that says whether its plan is the result of shrinking.
+    #[must_use]
+    pub fn new(repro: Repro, is_shrunk: bool) -> StoredRepro {
+        StoredRepro { repro, shrunk: Some(is_shrunk) }
+    }
+
+    /// Parses a repro file. Does not validate the plan against its protocol; see [`Repro::check`].
+    ///
+    /// # Errors
+    /// See [`Repro::parse`].
+    pub fn parse(text: &str) -> Result<StoredRepro, ReproError> {
+        let version_error = |message: String| ReproError::at_key("version", text, message);
+        let value: Value = serde_json::from_str(text)
+            .map_err(|error| ReproError::from_json_error("not JSON", &error))?;
+        match value.get("version").map(Value::as_u64) {
+            Some(Some(version)) if version == u64::from(REPRO_VERSION) => {}
+            Some(Some(version)) => {
+                return Err(version_error(format!(
+                    "unsupported version {version}; this squall reads {REPRO_VERSION}"
+                )));
+            }
+            Some(None) => {
+                return Err(version_error("not a repro: `version` is not a number".to_string()));
+            }
+            None => return Err(version_error("not a repro: it has no `version`".to_string())),
+        }
+        let fields: ReproFields = serde_json::from_str(text)
+            .map_err(|error| ReproError::from_json_error("not a repro", &error))?;
+        let stored = StoredRepro { shrunk: fields.shrunk, repro: fields.into() };
+        validate::check_fields(&stored.repro).map_err(|invalid| ReproError {
+            place: Some(invalid.path.locate(text)),
+            message: invalid.message,
+        })?;
+        Ok(stored)
+    }
+
+    /// Serializes the file as pretty-printed JSON with a trailing newline.
+    #[must_use]
+    pub fn to_json(&self) -> String {
+        let fields = ReproFields { shrunk: self.shrunk, ..self.repro.clone().into() };
+        crate::pretty(&fields) + "\n"
+    }
+
+    /// Returns true if the plan is the result of shrinking.
+    ///
+    /// Older files do not say. Their plan counts as shrunk if it lists its operations, or if its
+    /// times or its cluster differ from those of the original run. That run can be regenerated only
+    /// if the protocol, `subject`, is available.
+    #[must_use]
+    pub fn is_shrunk(&self, subject: Option<&dyn Subject>) -> bool {
+        let Repro { plan, origin, .. } = &self.repro;
+        let differs = |original: Plan| {
+            plan.scenario.duration != original.scenario.duration
+                || plan.scenario.calm != original.scenario.calm
+                || plan.cluster != original.cluster
+        };
+        self.shrunk.unwrap_or_else(|| {
+            plan.operations.is_some()
+                || subject.and_then(|subject| regenerate_plan(subject, origin)).is_some_and(differs)
+        })
+    }
+}
+
+impl From<Repro> for StoredRepro {
+    fn from(repro: Repro) -> StoredRepro {
+        StoredRepro { repro, shrunk: None }
+    }
+}
+
+impl Deref for StoredRepro {
+    type Target = Repro;
+
+    fn deref(&self) -> &Repro {
+        &self.repro
+    }
+}
+
+/// A plan and the violation that it produced.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(rename = "Repro", deny_unknown_fields, expecting = "struct Repro")]
+pub(super) struct ReproFields {
+    /// The version of the repro file format.
+    version: u32,
+    /// The version of squall that wrote the file.
+    squall: String,
+    /// The violated property and its reason code. Absent if all properties held.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signature: Option<String>,
+    /// The violation message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    sentence: Option<String>,
+    /// The digest of the run. Absent if the run was not recorded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    digest: Option<String>,
+    /// The plan to run. The plan and the protocol fully determine the run.
+    plan: Plan,
+    /// The scenario and seed from which the plan was generated.
+    origin: Origin,
+    /// Whether the plan is the result of shrinking. If absent, this is inferred from the plan.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    shrunk: Option<bool>,
+    /// Intermediate digests, used to locate the event at which a rerun diverges.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    trail: Option<DigestTrail>,
+}
+
+impl From<Repro> for ReproFields {
+    fn from(repro: Repro) -> ReproFields {
+        let Repro { version, squall, signature, sentence, digest, plan, origin, trail } = repro;
+        ReproFields {
+            version,
+            squall,
+            signature,
+            sentence,
+            digest,
+            plan,
+            origin,
+            trail,
+            shrunk: None,
+        }
+    }
+}
+
+impl From<ReproFields> for Repro {
+    fn from(fields: ReproFields) -> Repro {
+        let ReproFields {
+            version, squall, signature, sentence, digest, plan, origin, trail, ..
+        } = fields;
+        Repro { version, squall, signature, sentence, digest, plan, origin, trail }
+    }
+}
