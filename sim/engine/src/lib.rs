@@ -45,6 +45,8 @@ pub use api::{machine, processes};
 #[doc(hidden)]
 pub use base::misuse;
 #[doc(hidden)]
+pub use base::sorted;
+#[doc(hidden)]
 pub use base::teardown;
 pub use base::{digest, handler_tracker, ids, measure, stream, units, view};
 pub use config::{derived, plan, scenario};

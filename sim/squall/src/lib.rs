@@ -90,6 +90,8 @@ pub use squall_engine::current::{Current, current};
 pub use squall_engine::harness::Harness;
 pub use squall_engine::node::Waits;
 pub use squall_engine::run::{Ending, Outcome};
+#[doc(hidden)]
+pub use squall_engine::sorted;
 pub use squall_engine::subject::{ProtocolSubject, Subject};
 pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]

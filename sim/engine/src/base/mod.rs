@@ -10,6 +10,8 @@ pub(crate) mod prefetch;
 pub(crate) mod readable;
 pub(crate) mod reused;
 pub(crate) mod slab;
+#[doc(hidden)]
+pub mod sorted;
 pub mod stream;
 #[doc(hidden)]
 pub mod teardown;
