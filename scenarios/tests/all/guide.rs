@@ -11,14 +11,17 @@ use std::process::Command;
 use std::sync::Mutex;
 use std::thread;
 
+const GUIDE: &str = "sim/squall/guide";
 const TUTORIAL: &str = "first-protocol.md";
 
-/// Returns the path and contents of each README and guide page.
+/// Returns the path and contents of each README, guide page and page in `docs`.
 fn read_pages() -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut paths = vec![root.join("README.md"), root.join("sim/check/README.md")];
-    let guide = fs::read_dir(root.join("sim/squall/guide")).expect("cannot list the guide");
-    paths.extend(guide.map(|entry| entry.expect("cannot read a directory entry").path()));
+    for dir in [GUIDE, "docs"] {
+        let entries = fs::read_dir(root.join(dir)).expect("cannot list the pages");
+        paths.extend(entries.map(|entry| entry.expect("cannot read a directory entry").path()));
+    }
     paths.retain(|path| path.extension().is_some_and(|end| end == "md"));
     paths.sort();
     let read = |path: PathBuf| {
@@ -234,6 +237,28 @@ fn merge_keeping_timings(old: &str, new: &str) -> String {
         format!("{}\n", same.unwrap_or(line).trim_end())
     };
     new.trim_end().lines().map(line).collect()
+}
+
+#[test]
+fn help_prints_every_guide_page() {
+    for (path, text) in read_pages() {
+        if !path.parent().is_some_and(|dir| dir.ends_with(GUIDE)) {
+            continue;
+        }
+        let name = path.file_stem().unwrap_or_default().to_string_lossy();
+        let printed = run_squall(Path::new("."), &["help", "guide", &name]);
+        assert_eq!(printed.lines().next(), text.lines().next(), "is {name} in pages.rs?");
+    }
+}
+
+#[test]
+fn relative_links_name_existing_pages() {
+    for (path, text) in read_pages() {
+        let targets = text.split("](").skip(1).filter_map(|rest| rest.split([')', '#']).next());
+        for target in targets.filter(|target| target.ends_with(".md") && !target.contains("://")) {
+            assert!(path.with_file_name(target).exists(), "{}: {target}", path.display());
+        }
+    }
 }
 
 /// The failure output in the README must be copied from the tutorial, whose own test verifies that

@@ -5,73 +5,43 @@
 /// each page and override the page's own file links, because Markdown uses the first definition.
 #[cfg(any(doc, doctest))]
 macro_rules! links {
-    ($($name:ident $file:literal $(+ $more:ident)?)*) => {
+    ($($name:ident $file:literal)*) => {
         concat!($("[", $file, "]: crate::guide::", stringify!($name), "\n"),*)
-    };
-}
-
-/// Includes the source of the example service in the guide page about async tasks.
-#[cfg(any(doc, doctest))]
-macro_rules! service {
-    () => {
-        concat!("```ignore\n", include_str!("../guide/service.rs"), "```\n")
     };
 }
 
 /// Declares a module for each page. Only rustdoc reads the pages, so that an edit to one recompiles
 /// neither this crate nor the protocols that depend on it.
 macro_rules! modules {
-    ($links:tt $($name:ident $file:literal $(+ $more:ident)?)*) => {
+    ($links:tt $($name:ident $file:literal $(+ $source:literal)? [$($old:ident)?])*) => {
         $(
             #[cfg_attr(
                 any(doc, doctest),
                 doc = links! $links,
                 doc = "",
-                doc = include_str!(concat!("../guide/", $file, ".md"))
-                $(, doc = $more!())?
+                doc = include_str!(concat!($file, ".md"))
+                $(, doc = concat!("```ignore\n", include_str!($source), "```\n"))?
             )]
             #[cfg_attr(not(any(doc, doctest)), doc = "A page of the guide.")]
             #[allow(rustdoc::invalid_rust_codeblocks, reason = "a page shows parts of a file too")]
             pub mod $name {}
+            $(
+                #[doc(hidden)]
+                pub mod $old {}
+            )?
         )*
     };
 }
 
 macro_rules! pages {
-    ($($list:tt)*) => { modules! { { $($list)* } $($list)* } };
+    ($($topic:literal {$(
+        $name:ident $file:literal $(+ $source:literal)? $((formerly $old:ident))?: $about:literal
+    )*})*) => {
+        modules! { { $($($name $file)*)* } $($($name $file $(+ $source)? [$($old)?])*)* }
+    };
 }
 
-pages! {
-    first_protocol "first-protocol"
-    services "services"
-    running "running"
-    scenarios "scenarios"
-    faults "faults"
-    sweeping "sweeping"
-    strategies "strategies"
-    exhaustive "exhaustive"
-    ci "ci"
-    shrinking "shrinking"
-    replay "replay"
-    histories "histories"
-    exit_codes "exit-codes"
-    catalogue "catalogue"
-    protocols "protocols"
-    time_and_disk "time-and-disk"
-    checks "checks"
-    vacuity "vacuity"
-    failures "failures"
-    debugging "debugging"
-    determinism "determinism"
-    tasks "tasks" + service
-    hosting "hosting"
-    programs "programs"
-    servers "servers"
-    workloads "workloads"
-    linux "linux"
-    maelstrom "maelstrom"
-    coming_from "coming-from"
-    upgrading "upgrading"
-    limits "limits"
-    glossary "glossary"
-}
+#[path = "../guide/pages.rs"]
+mod pages;
+
+pub use pages::*;

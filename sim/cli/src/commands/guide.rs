@@ -4,67 +4,38 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::output::formatting::{WIDTH, wrap_words};
 
-/// Expands to the source of the example service, which is appended to the guide page about async
-/// tasks.
-macro_rules! service {
-    () => {
-        concat!("```rust\n", include_str!("../../guide/service.rs"), "```\n")
+macro_rules! pages {
+    ($($topic:literal {$(
+        $module:ident $file:literal $(+ $source:literal)? $((formerly $old:ident))?: $about:literal
+    )*})*) => {
+        pub(super) const PAGES: &[super::GuidePage] = &[$($(super::GuidePage {
+            topic: $topic,
+            name: $file,
+            aliases: &[$(stringify!($old))?],
+            about: $about,
+            text: concat!(
+                include_str!(concat!($file, ".md"))
+                $(, "\n```rust\n", include_str!($source), "```\n")?
+            ),
+        }),*),*];
     };
 }
 
-macro_rules! pages {
-    ($($file:literal $(+ $more:ident)?: $about:literal)*) => {
-        &[$(GuidePage {
-            name: $file,
-            about: $about,
-            text: concat!(include_str!(concat!("../../guide/", $file, ".md")) $(, $more!())?),
-        }),*]
-    };
-}
+#[path = "../../guide/pages.rs"]
+mod pages;
+
+use pages::PAGES;
 
 struct GuidePage {
+    /// The heading under which the index lists the page.
+    topic: &'static str,
     name: &'static str,
-    /// A one-line summary, identical to the summary in the README.
+    /// The released names of pages that were merged into this page.
+    aliases: &'static [&'static str],
+    /// A one-line summary.
     about: &'static str,
     text: &'static str,
 }
-
-/// The guide's pages in reading order. The Markdown files belong to the `squall` crate.
-const PAGES: &[GuidePage] = pages! {
-    "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
-    "services": "a tutorial: test your own service, in Go or any other language"
-    "running": "run a scenario and read the result"
-    "scenarios": "the format of scenario files"
-    "faults": "what can go wrong, when, and on which nodes"
-    "sweeping": "group failures, use several machines, accept known failures"
-    "strategies": "find rare bugs sooner"
-    "exhaustive": "try every run with a few lost messages, partitions or crashes"
-    "ci": "tests and nightly sweeps"
-    "shrinking": "shrink and explain a failure"
-    "replay": "step through a run; reports and exports"
-    "histories": "check histories from Jepsen, Elle, Porcupine and others"
-    "exit-codes": "exit codes and JSON output"
-    "catalogue": "the protocols and systems that squall ships"
-    "protocols": "nodes, messages and clients"
-    "time-and-disk": "disks, clocks and links"
-    "checks": "models and properties"
-    "vacuity": "runs that pass without testing anything"
-    "failures": "read a failing test"
-    "debugging": "print, use a debugger, keep a repro as a test"
-    "determinism": "keep runs reproducible"
-    "tasks" + service: "nodes as async tasks"
-    "hosting": "an existing Rust library as a node"
-    "programs": "every scenario key for real programs"
-    "servers": "shipped scenarios for real servers, and how the models compare"
-    "workloads": "client programs and the operations that they get"
-    "linux": "what a program experiences: crashes, disks, TCP and limits"
-    "maelstrom": "programs written for Maelstrom"
-    "coming-from": "squall for users of turmoil, madsim, TigerBeetle, Jepsen, Maelstrom, \
-         stateright and Porcupine"
-    "upgrading": "changed defaults and renamed items"
-    "limits": "what squall cannot find"
-    "glossary": "what squall's terms mean"
-};
 
 /// The page name that selects all pages.
 const ALL: &str = "all";
@@ -75,7 +46,7 @@ pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Resu
     let text = match name {
         None if console.out_is_terminal => render_index(),
         None | Some(ALL) => render_all_pages(),
-        Some(name) => match PAGES.iter().find(|page| page.name == name) {
+        Some(name) => match find_page(name) {
             Some(page) => render_markdown(page.text),
             None => {
                 let names: Vec<&str> = PAGES.iter().map(|page| page.name).collect();
@@ -89,25 +60,36 @@ pub(crate) fn print_guide(name: Option<&str>, console: &mut Console<'_>) -> Resu
     Ok(Exit::Fine)
 }
 
+fn find_page(name: &str) -> Option<&'static GuidePage> {
+    PAGES.iter().find(|page| page.name == name || page.aliases.contains(&name))
+}
+
 /// Renders the list of pages with their summaries.
 fn render_index() -> String {
-    let mut text =
-        format!("`squall help guide PAGE` prints one page, and `{ALL}` all of them.\n\n");
-    for GuidePage { name, about, .. } in PAGES {
-        text += &format!("  {name:<16}{about}\n");
-    }
-    text
+    let contents = render_contents(|page| page.about);
+    format!("`squall help guide PAGE` prints one page, and `{ALL}` all of them.\n{contents}")
 }
 
 /// Renders a table of contents followed by every page.
 fn render_all_pages() -> String {
-    let mut text = "The guide. `squall help guide PAGE` prints one page.\n\n".to_string();
-    for GuidePage { name, text: page, .. } in PAGES {
-        let title = page.lines().next().unwrap_or_default().trim_start_matches("# ");
-        text += &format!("  {name:<16}{title}\n");
-    }
+    let contents = render_contents(|page| {
+        page.text.lines().next().unwrap_or_default().trim_start_matches("# ")
+    });
+    let mut text = format!("The guide. `squall help guide PAGE` prints one page.\n{contents}");
     for page in PAGES {
         text += &format!("\n{}", render_markdown(page.text));
+    }
+    text
+}
+
+/// Renders the name and description of each page, grouped by topic.
+fn render_contents(describe: fn(&GuidePage) -> &str) -> String {
+    let mut text = String::new();
+    for pages in PAGES.chunk_by(|page, next| page.topic == next.topic) {
+        text += &format!("\n{}:\n", pages[0].topic);
+        for page in pages {
+            text += &format!("  {:<16}{}\n", page.name, describe(page));
+        }
     }
     text
 }
@@ -172,7 +154,10 @@ const MAX_COLUMN_WIDTH: usize = 44;
 /// Renders a Markdown table as aligned columns, wrapping cells that are too long.
 fn render_table(rows: &[&str]) -> Vec<String> {
     let cells = |row: &&str| -> Vec<String> {
-        row.trim_matches('|').split('|').map(|cell| render_inline(cell.trim())).collect()
+        // An escaped `\|` is text. NUL stands for it while the row is split.
+        let row = row.replace("\\|", "\0");
+        let cells = row.trim_matches('|').split('|');
+        cells.map(|cell| render_inline(&cell.trim().replace('\0', "|"))).collect()
     };
     let rows: Vec<Vec<String>> =
         rows.iter().filter(|row| !row.starts_with("|--")).map(cells).collect();
@@ -273,6 +258,21 @@ mod tests {
             let prose = text.lines().filter(|line| !line.starts_with("    "));
             let wide: Vec<&str> = prose.filter(|line| line.chars().count() > WIDTH).collect();
             assert_eq!(wide, Vec::<&str>::new(), "{name}");
+        }
+    }
+
+    #[test]
+    fn escaped_pipe_stays_in_its_cell() {
+        let rows = ["| mark | meaning |", "|---|---|", "| `\\|` | log |"];
+        assert_eq!(render_table(&rows)[2].trim(), "`|`   log");
+    }
+
+    #[test]
+    fn merged_pages_keep_their_names() {
+        for (old, new) in
+            [("failures", "debugging"), ("vacuity", "checks"), ("limits", "stability")]
+        {
+            assert_eq!(find_page(old).map(|page| page.name), Some(new));
         }
     }
 

@@ -76,7 +76,7 @@ fn guide_is_available_offline() {
     assert_eq!(misspelled.exit, 2);
 }
 
-/// On a terminal, the guide prints a page index whose descriptions match the README.
+/// On a terminal, the guide prints a page index whose topics and descriptions match the README.
 #[test]
 fn guide_prints_page_index_on_terminal() {
     let on_terminal = |arguments: &str| {
@@ -85,14 +85,17 @@ fn guide_prints_page_index_on_terminal() {
     };
     let readme = fs::read_to_string(root().join("README.md")).expect("path exists");
     let list = on_terminal("help guide").out;
-    let mut pages = 0;
-    for line in list.lines().filter_map(|line| line.strip_prefix("  ")) {
-        let (name, about) = line.split_once(' ').expect("a name and a description");
-        let link = format!("[{name}](sim/squall/guide/{name}.md) ({})", about.trim_start());
-        assert!(readme.contains(&link), "the README has no {link}");
-        pages += 1;
+    let mut table = String::from("| topic | pages |\n|---|---|\n");
+    for group in list.split("\n\n").skip(1) {
+        let (topic, pages) = group.split_once(":\n").expect("a topic and its pages");
+        let link = |line: &str| {
+            let (name, about) = line.trim().split_once(' ').expect("a name and a description");
+            format!("[{name}](sim/squall/guide/{name}.md) ({})", about.trim_start())
+        };
+        let links: Vec<String> = pages.lines().map(link).collect();
+        table += &format!("| {topic} | {} |\n", links.join(", "));
     }
-    assert_eq!(pages, readme.matches(".md) (").count(), "{list}");
+    assert!(readme.contains(&format!("{table}\n")), "the README should have:\n{table}");
     assert_eq!(on_terminal("guide").out, list);
     assert_eq!(
         on_terminal("guide checks").out,

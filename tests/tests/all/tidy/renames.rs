@@ -1,11 +1,11 @@
-//! Checks that the guide's upgrading page lists every alias in the `compat` modules.
+//! Checks that the table of renamed items lists every alias in the `compat` modules.
 
 use super::check_files;
 use squall_tests::workspace::read;
 
 #[test]
-fn upgrading_page_lists_every_old_name() {
-    let page = read("sim/squall/guide/upgrading.md");
+fn rename_table_lists_every_old_name() {
+    let page = read("docs/renamed-items.md");
     check_files("/compat.rs", |path, text| {
         let code =
             text.lines().filter(|line| !line.starts_with("//")).collect::<Vec<_>>().join(" ");
@@ -16,7 +16,7 @@ fn upgrading_page_lists_every_old_name() {
             .map(|pair| pair[1])
             .filter(|name| !name.is_empty() && *name != "fn")
             .filter(|name| !page.contains(&format!("`{name}` →")))
-            .map(|name| format!("{path}: `{name}` is not on the upgrading page"))
+            .map(|name| format!("{path}: `{name}` is not in docs/renamed-items.md"))
             .collect()
     });
 }

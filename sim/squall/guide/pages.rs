@@ -1,0 +1,56 @@
+//! The list of the guide's pages, by topic and in reading order. The crates `squall` and
+//! `squall-cli` each define `pages!` and include this file. A test compares the README with it.
+//!
+//! An entry has the page's module, its file name, any Rust file to append, the name of any page
+//! that was merged into it, and its summary.
+
+pages! {
+    "start here" {
+        first_protocol "first-protocol": "a tutorial: write a protocol, find a bug in it, fix it"
+        services "services": "a tutorial: test your own service, in Go or any other language"
+        running "running": "run a scenario and read the result"
+    }
+    "scenarios" {
+        scenarios "scenarios": "the format of scenario files"
+        faults "faults": "what can go wrong, when, and on which nodes"
+        catalogue "catalogue": "the protocols and systems that squall ships"
+    }
+    "failures" {
+        debugging "debugging" (formerly failures):
+            "read a failing test, print, use a debugger, keep a repro as a test"
+        shrinking "shrinking": "shrink and explain a failure"
+        replay "replay": "step through a run; reports and exports"
+        determinism "determinism": "keep runs reproducible"
+    }
+    "many seeds" {
+        sweeping "sweeping": "run many seeds, group failures, accept known ones"
+        strategies "strategies": "find rare bugs sooner"
+        exhaustive "exhaustive": "try every run with a few lost messages, partitions or crashes"
+        ci "ci": "tests, nightly sweeps and several machines"
+    }
+    "your protocol" {
+        protocols "protocols": "nodes, messages and clients"
+        time_and_disk "time-and-disk": "disks, clocks and links"
+        checks "checks" (formerly vacuity):
+            "models, properties and runs that pass without testing anything"
+        tasks "tasks" + "service.rs": "nodes as async tasks"
+        hosting "hosting": "an existing Rust library as a node"
+    }
+    "real programs" {
+        programs "programs": "every scenario key for real programs"
+        servers "servers": "shipped scenarios for real servers, and how the models compare"
+        workloads "workloads": "client programs and the operations that they get"
+        linux "linux": "what a program experiences: crashes, disks, TCP and limits"
+        maelstrom "maelstrom": "programs written for Maelstrom"
+    }
+    "recorded histories" {
+        histories "histories": "check histories from Jepsen, Elle, Porcupine and others"
+    }
+    "reference" {
+        exit_codes "exit-codes": "exit codes and JSON output"
+        stability "stability" (formerly limits): "what stays the same, and what squall cannot find"
+        upgrading "upgrading": "changed defaults and behaviour"
+        coming_from "coming-from": "squall for users of turmoil, madsim, Jepsen and other tools"
+        glossary "glossary": "what squall's terms mean"
+    }
+}
