@@ -4,7 +4,7 @@
 mod affinity;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod id_maps;
-#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "client/unsupported.rs")]
+#[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "unsupported.rs")]
 mod process;
 
 use crate::error::Error;
