@@ -5,7 +5,7 @@ use super::config::Config;
 use super::message::{Alert, Entry, Message, Summary};
 use super::{ALERTMANAGER, PAGER, Participant, Timer};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -21,7 +21,7 @@ const RETRY: Span = Span::secs(5);
 pub struct Alertmanager {
     config: Config,
     /// The time at which each target's alert expires.
-    alerts: BTreeMap<NodeId, LocalTime>,
+    alerts: VecMap<NodeId, LocalTime>,
     /// The latest notification that any Alertmanager sent to the pager.
     log: Option<Entry>,
     /// The notification that is waiting to be sent or acknowledged.
@@ -33,7 +33,7 @@ impl Alertmanager {
     pub(super) fn new(config: &Config, boot: &Boot) -> Alertmanager {
         Alertmanager {
             config: config.clone(),
-            alerts: BTreeMap::new(),
+            alerts: VecMap::new(),
             log: None,
             pending: None,
             sequence: u64::from(boot.restarts) << 32,

@@ -6,7 +6,7 @@
 use super::config::Config;
 use super::message;
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
 
 /// How long a resolved alert is still sent to Alertmanagers (`resolvedRetention`,
 /// rules/alerting.go).
@@ -14,7 +14,7 @@ const RESOLVED_RETENTION: Span = Span::secs(15 * 60);
 
 /// The alerts of a rule, by target.
 #[derive(Debug, Default)]
-pub(super) struct Alerts(BTreeMap<NodeId, Alert>);
+pub(super) struct Alerts(VecMap<NodeId, Alert>);
 
 #[derive(Clone, Copy, Debug)]
 struct Alert {
@@ -35,7 +35,7 @@ pub(super) enum State {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct ForState {
     at: LocalTime,
-    active: BTreeMap<NodeId, LocalTime>,
+    active: VecMap<NodeId, LocalTime>,
 }
 
 impl Alerts {
@@ -45,7 +45,7 @@ impl Alerts {
         &mut self,
         now: LocalTime,
         r#for: Span,
-        matching: &BTreeSet<NodeId>,
+        matching: &VecSet<NodeId>,
     ) -> bool {
         let pending = Alert { active_since: now, state: State::Pending, last_sent: None };
         for target in matching {

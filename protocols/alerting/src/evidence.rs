@@ -5,7 +5,7 @@ use super::alerts::State;
 use super::prometheus::Prometheus;
 use super::{Alerting, Participant};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::{VecMap, sort_small_by_key};
 
 type Cluster<'a> = &'a dyn World<Alerting>;
 
@@ -13,7 +13,7 @@ type Cluster<'a> = &'a dyn World<Alerting>;
 #[derive(Default)]
 pub(super) struct Evidence {
     log: Vec<Entry>,
-    nodes: BTreeMap<NodeId, NodeRecord>,
+    nodes: VecMap<NodeId, NodeRecord>,
 }
 
 #[derive(Clone, Copy)]
@@ -49,7 +49,7 @@ enum Step {
 struct NodeRecord {
     tier: Tier,
     evaluations: u64,
-    alerts: BTreeMap<NodeId, Step>,
+    alerts: VecMap<NodeId, Step>,
 }
 
 impl Entry {
@@ -108,7 +108,7 @@ impl Evidence {
     }
 
     fn record_of(&mut self, node: NodeId, tier: Tier) -> &mut NodeRecord {
-        let new = || NodeRecord { tier, evaluations: 0, alerts: BTreeMap::new() };
+        let new = || NodeRecord { tier, evaluations: 0, alerts: VecMap::new() };
         self.nodes.entry(node).or_insert_with(new)
     }
 
@@ -145,7 +145,7 @@ impl Evidence {
         &mut self,
         world: Cluster<'_>,
         (node, tier): (NodeId, Tier),
-        alerts: BTreeMap<NodeId, Step>,
+        alerts: VecMap<NodeId, Step>,
         basis: impl Fn(NodeId) -> &'static str,
     ) {
         let before = std::mem::take(&mut self.record_of(node, tier).alerts);
@@ -212,7 +212,9 @@ impl Evidence {
         }
         cited.extend(downstream);
         // The pager's all-clear is a consequence of a setback, not one itself.
-        cited.sort_by_key(|entry| (entry.is_setback() && entry.tier != Tier::Pager, entry.event));
+        sort_small_by_key(&mut cited, |entry| {
+            (entry.is_setback() && entry.tier != Tier::Pager, entry.event)
+        });
         let witnesses = cited.iter().map(|entry| entry.event);
         (text + ".", std::iter::once(since).chain(witnesses).collect())
     }
@@ -221,7 +223,7 @@ impl Evidence {
     /// acted last.
     fn furthest_prometheus_steps(&self, target: NodeId, since: EventId) -> Vec<&Entry> {
         let mut steps = self.steps(Tier::Prometheus, target, since);
-        let latest: BTreeMap<NodeId, &Entry> = steps.iter().map(|it| (it.node, *it)).collect();
+        let latest: VecMap<NodeId, &Entry> = steps.iter().map(|it| (it.node, *it)).collect();
         let furthest = latest.values().max_by_key(|it| (it.step == Step::Firing, it.event));
         steps.retain(|entry| furthest.is_some_and(|furthest| furthest.node == entry.node));
         // A second crash in a row loses nothing more.

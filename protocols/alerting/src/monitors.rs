@@ -5,8 +5,9 @@ use super::config::{Config, Rule};
 use super::evidence::Evidence;
 use super::{Alerting, Pager, Participant};
 use squall::prelude::*;
+use squall::sorted::{VecMap, sort_small};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -65,9 +66,9 @@ pub(super) fn properties() -> Properties<Alerting> {
 #[derive(Default)]
 struct OutageTracker {
     /// The most recent outage of each target.
-    last_outage: BTreeMap<NodeId, Outage>,
+    last_outage: VecMap<NodeId, Outage>,
     /// The time and event at which each currently healthy target became healthy.
-    healthy_since: BTreeMap<NodeId, (Time, EventId)>,
+    healthy_since: VecMap<NodeId, (Time, EventId)>,
     /// The number of pages seen so far. `paged_targets` holds the firing targets of the last page.
     pages: u64,
     paged_targets: BTreeSet<NodeId>,
@@ -249,7 +250,7 @@ impl OutageTracker {
             message += &format!(" {firing}");
             witnesses.push(event);
         }
-        witnesses.sort_unstable();
+        sort_small(&mut witnesses);
         Err(PropertyFailure::new("too-short", message).with_witnesses(witnesses))
     }
 }

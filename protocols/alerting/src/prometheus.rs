@@ -6,7 +6,7 @@ use super::config::{Bug, Config, Rule};
 use super::message::Message;
 use super::{ALERTMANAGER, Participant, TARGET, Timer};
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -18,7 +18,7 @@ const LOOKBACK: Span = Span::secs(300);
 pub struct Prometheus {
     config: Config,
     scrapes: u64,
-    series: BTreeMap<NodeId, Series>,
+    series: VecMap<NodeId, Series>,
     pub(super) alerts: Alerts,
     pub(super) evaluations: u64,
     /// The time of the latest evaluation, for monitors and the view.
@@ -44,7 +44,7 @@ impl Prometheus {
         Prometheus {
             config: config.clone(),
             scrapes: 0,
-            series: BTreeMap::new(),
+            series: VecMap::new(),
             alerts: Alerts::default(),
             evaluations: 0,
             evaluated_at: LocalTime::ZERO,
@@ -136,7 +136,7 @@ impl Prometheus {
         cx.set_timer(Timer::Evaluate, self.config.evaluation_interval);
         let now = cx.now();
         let matching = self.series.iter().filter(|(_, series)| self.condition_holds(series, now));
-        let targets: BTreeSet<NodeId> = matching.map(|(target, _)| *target).collect();
+        let targets: VecSet<NodeId> = matching.map(|(target, _)| *target).collect();
         if self.alerts.evaluate(now, self.config.r#for, &targets) {
             cx.mark("fired");
         }

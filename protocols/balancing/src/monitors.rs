@@ -9,8 +9,9 @@ use super::rolling_update::Stage;
 use super::upstream::Upstream;
 use super::{Balancing, Member};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -103,7 +104,7 @@ fn fail(
     message: String,
     earlier: impl IntoIterator<Item = EventId>,
 ) -> Verdict {
-    let witnesses: BTreeSet<EventId> = earlier.into_iter().chain([world.event()]).collect();
+    let witnesses: VecSet<EventId> = earlier.into_iter().chain([world.event()]).collect();
     Err(PropertyFailure::new(reason, message).with_witnesses(witnesses))
 }
 
@@ -339,7 +340,7 @@ fn describe_stage(stage: Stage) -> &'static str {
 
 /// Builds a monitor that checks that no registry reverts to an older plan between restarts.
 fn plan_order_monitor(evidence: SharedEvidence) -> impl FnMut(Cluster<'_>, Moment) -> Verdict {
-    let mut newest: BTreeMap<NodeId, (Plan, EventId)> = BTreeMap::new();
+    let mut newest: VecMap<NodeId, (Plan, EventId)> = VecMap::new();
     move |world, moment| {
         if let Moment::Down(id) = moment {
             newest.remove(&id);
@@ -397,7 +398,7 @@ fn explain_wrong_entry(world: Cluster<'_>, evidence: &Evidence) -> (String, Vec<
     let verb = if upstream.is_listed() { "listed" } else { "not listed" };
     let since = record.listed.or(record.unlisted).unwrap_or(world.event());
     let mut message = format!("{name} has {verb} {backend} since {since}");
-    let mut witnesses = BTreeSet::from([since]);
+    let mut witnesses = VecSet::from([since]);
     let change = evidence.node(upstream.node).and_then(|node| match node.stages.last() {
         Some((stage, event)) => Some((describe_stage(*stage), *event)),
         None => Some(("crashed", node.crashed?)),

@@ -6,7 +6,7 @@ use super::config::{Bug, Config, Discovery};
 use super::message::{Message, Plan, RegistryMessage, Timer};
 use super::{BACKEND, ENACTOR};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// Number of plans older than the active plan that are retained.
 const RETAINED_PLANS: u64 = 2;
@@ -18,15 +18,15 @@ pub struct Registry {
     bug: Bug,
     is_first_boot: bool,
     /// The expiry time of each backend's registration.
-    registrations: BTreeMap<NodeId, LocalTime>,
+    registrations: VecMap<NodeId, LocalTime>,
     /// Sequence number of the last status report from each backend.
-    last_sequence: BTreeMap<NodeId, u64>,
-    plans: BTreeMap<Plan, Vec<NodeId>>,
+    last_sequence: VecMap<NodeId, u64>,
+    plans: VecMap<Plan, Vec<NodeId>>,
     newest: Plan,
     /// The plan that the registry currently serves.
     active_plan: Plan,
     /// Balancers waiting for the next plan, with the sequence numbers of their requests.
-    waiting: BTreeMap<NodeId, u64>,
+    waiting: VecMap<NodeId, u64>,
 }
 
 /// The registry state that is persisted on disk.
@@ -42,12 +42,12 @@ impl Registry {
             settings: config.discovery.unwrap_or_default(),
             bug: config.bug,
             is_first_boot: boot.restarts == 0,
-            registrations: BTreeMap::new(),
-            last_sequence: BTreeMap::new(),
-            plans: BTreeMap::new(),
+            registrations: VecMap::new(),
+            last_sequence: VecMap::new(),
+            plans: VecMap::new(),
             newest: Plan::default(),
             active_plan: Plan::default(),
-            waiting: BTreeMap::new(),
+            waiting: VecMap::new(),
         }
     }
 

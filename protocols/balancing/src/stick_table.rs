@@ -2,11 +2,11 @@
 
 use super::config::Stick;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// Maps each client id to its last backend and the time of last use.
 #[derive(Debug, Default)]
-pub(super) struct StickTable(BTreeMap<u32, (usize, LocalTime)>);
+pub(super) struct StickTable(VecMap<u32, (usize, LocalTime)>);
 
 impl StickTable {
     /// Returns the client's backend, unless the entry has expired.

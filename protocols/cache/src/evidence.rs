@@ -3,7 +3,7 @@
 use super::server::Update;
 use super::{Cache, Lease, Member};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::{VecMap, sort_small, sort_small_by_key};
 
 /// A web server's read of the store to fill the cache.
 #[derive(Clone, Copy)]
@@ -74,7 +74,7 @@ impl Evidence {
         key: Key,
         mut fills: [Fill; 2],
     ) -> (String, Vec<EventId>) {
-        fills.sort_by_key(|fill| fill.began);
+        sort_small_by_key(&mut fills, |fill| fill.began);
         let [first, second] = fills;
         let mut message = format!(
             "{} began to read {key} from the store at {}, and {} began a second read at {}, before \
@@ -97,7 +97,7 @@ impl Evidence {
             );
             witnesses.extend([one, other]);
         }
-        witnesses.sort_unstable();
+        sort_small(&mut witnesses);
         (message, witnesses)
     }
 
@@ -150,8 +150,8 @@ impl Evidence {
         world: &dyn World<Cache>,
         key: Key,
         store: NodeId,
-    ) -> BTreeMap<EventId, String> {
-        let mut steps = BTreeMap::new();
+    ) -> VecMap<EventId, String> {
+        let mut steps = VecMap::new();
         let fill = self.updates.iter().rev().find_map(|(cache, update, _, event)| match *update {
             Update::Stored(stored, value, lease) if stored == key => {
                 Some((world.name(*cache), value, lease, *event))

@@ -5,8 +5,8 @@ use super::server::Server;
 use super::store::Store;
 use super::{Cache, Lease, Member};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 pub(super) fn properties() -> Properties<Cache> {
@@ -34,10 +34,10 @@ pub(super) fn properties() -> Properties<Cache> {
 /// Detects thundering herds by tracking the fills in progress and the event at which each began.
 #[derive(Default)]
 struct HerdMonitor {
-    fills: BTreeMap<(NodeId, Key, Lease), EventId>,
+    fills: VecMap<(NodeId, Key, Lease), EventId>,
     /// Keys that have ever been written. These are exempt: a write revokes the lease, so a second
     /// web server may start a fill before the first has finished.
-    written: BTreeSet<Key>,
+    written: VecSet<Key>,
 }
 
 impl HerdMonitor {
@@ -53,7 +53,7 @@ impl HerdMonitor {
             self.written.extend(web.keys_being_written());
         }
         self.fills.retain(|fill, _| fills.contains(fill));
-        let mut first: BTreeMap<Key, Fill> = BTreeMap::new();
+        let mut first: VecMap<Key, Fill> = VecMap::new();
         for (web, key, lease) in fills {
             let began = *self.fills.entry((web, key, lease)).or_insert(world.event());
             let fill = Fill { web, lease, began };

@@ -5,7 +5,7 @@
 
 use super::{Bug, Config, Key, Lease, Message, Timer};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::fmt;
 
 /// A cache server that stores expiring values and grants leases on misses.
@@ -14,9 +14,9 @@ pub struct Server {
     expire: Span,
     lease: Span,
     bug: Bug,
-    values: BTreeMap<Key, (Option<u64>, LocalTime)>,
+    values: VecMap<Key, (Option<u64>, LocalTime)>,
     /// The current lease on each key and the time it was granted.
-    leases: BTreeMap<Key, (Lease, LocalTime)>,
+    leases: VecMap<Key, (Lease, LocalTime)>,
     granted: u64,
     /// The latest change and its sequence number, for monitors and the view.
     pub(super) last_update: Option<(u64, Update)>,
@@ -47,8 +47,8 @@ impl Server {
             expire: config.expire,
             lease: config.lease,
             bug: config.bug,
-            values: BTreeMap::new(),
-            leases: BTreeMap::new(),
+            values: VecMap::new(),
+            leases: VecMap::new(),
             granted: 0,
             last_update: None,
         }

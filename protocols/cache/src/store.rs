@@ -4,7 +4,8 @@
 use super::{Config, Key, Message, Ticket, Timer};
 use squall::engine::disk::Replay;
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::VecMap;
+use std::collections::BTreeSet;
 
 /// Identifies a write: the index of its web server, and the two parts of its ticket.
 type WriteId = (usize, u32, u64);
@@ -15,7 +16,7 @@ fn write_id(web: NodeId, ticket: Ticket) -> WriteId {
 
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Contents {
-    values: BTreeMap<Key, u64>,
+    values: VecMap<Key, u64>,
     /// A repeated write must have no effect, because no invalidation may follow it.
     applied: BTreeSet<WriteId>,
 }

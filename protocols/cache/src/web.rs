@@ -5,7 +5,7 @@
 
 use super::{Config, Key, Lease, Message, Ticket, Timer};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 type Cx<'a, 'b> = &'a mut Context<'b, Web>;
 
@@ -17,7 +17,7 @@ pub struct Web {
     deadline: Span,
     boot: u32,
     next_ticket: u64,
-    tasks: BTreeMap<Ticket, Task>,
+    tasks: VecMap<Ticket, Task>,
 }
 
 /// A client request that the web server is processing.
@@ -54,7 +54,7 @@ impl Web {
             deadline: config.deadline,
             boot: boot.restarts,
             next_ticket: 0,
-            tasks: BTreeMap::new(),
+            tasks: VecMap::new(),
         }
     }
 

@@ -7,7 +7,7 @@ use super::message::{Message, Rows};
 use super::node::{Cx, Server};
 use super::table::{digest, mix64};
 use squall::prelude::*;
-use std::collections::BTreeSet;
+use squall::sorted::VecSet;
 
 /// Number of leaves in a Merkle tree.
 const LEAVES: usize = 16;
@@ -69,7 +69,7 @@ impl Server {
     /// Returns all other known nodes in sorted order.
     fn known_peers(&self, cx: &Cx<'_>) -> Vec<NodeId> {
         let gossiped = self.gossip.states.keys().copied().filter(|node| *node != cx.id());
-        cx.peers().chain(gossiped).collect::<BTreeSet<_>>().into_iter().collect()
+        cx.peers().chain(gossiped).collect::<VecSet<_>>().into_iter().collect()
     }
 
     /// Merges a peer's states. A heartbeat may be old, so a node that is down is only marked up

@@ -10,7 +10,7 @@ use super::node::{self, Cx, PendingCall, Server};
 use super::paxos::Proposal;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::{VecMap, sort_small_by_key};
 
 /// A client write, Paxos commit or read repair that is waiting for acknowledgements from replicas.
 #[derive(Debug)]
@@ -51,8 +51,8 @@ pub(super) struct PendingRead {
     queried: Vec<NodeId>,
     /// The replica to query as well if the others are slow.
     fallback: Option<NodeId>,
-    rows: BTreeMap<NodeId, Option<Cell>>,
-    digests: BTreeMap<NodeId, u64>,
+    rows: VecMap<NodeId, Option<Cell>>,
+    digests: VecMap<NodeId, u64>,
 }
 
 impl Server {
@@ -239,7 +239,7 @@ impl Server {
         cx.random().shuffle(&mut queried);
         // If the coordinator is a replica, it is the nearest and is queried first.
         let own = cx.id();
-        queried.sort_by_key(|node| *node != own);
+        sort_small_by_key(&mut queried, |node| *node != own);
         let fallback = queried.get(needed).copied();
         queried.truncate(needed);
         let call = self.next_call_id();
@@ -257,8 +257,8 @@ impl Server {
             needed,
             queried,
             fallback,
-            rows: BTreeMap::new(),
-            digests: BTreeMap::new(),
+            rows: VecMap::new(),
+            digests: VecMap::new(),
         };
         self.calls.insert(call, PendingCall::Read(read));
     }

@@ -3,13 +3,13 @@
 use super::Cassandra;
 use super::table::Cell;
 use squall::prelude::*;
-use std::collections::BTreeSet;
+use squall::sorted::{VecSet, sort_small};
 
 type Cluster<'a> = &'a dyn World<Cassandra>;
 
 /// Returns a row and its replicas, if they differ or one of them is not at rest.
 pub(super) fn find_divergent_row(world: Cluster<'_>) -> Option<(Key, Vec<NodeId>)> {
-    let keys: BTreeSet<Key> =
+    let keys: VecSet<Key> =
         at_rest(world).flat_map(|(_, server)| server.rows.keys()).copied().collect();
     let ring = &at_rest(world).next()?.1.ring;
     keys.into_iter().find_map(|key| {
@@ -55,8 +55,8 @@ impl RowHistory {
             };
             rows.push((server.row(key), id));
         }
-        rows.sort_unstable();
-        let mut witnesses = BTreeSet::new();
+        sort_small(&mut rows);
+        let mut witnesses = VecSet::new();
         let (oldest, newest) = (rows[0], rows[rows.len() - 1]);
         let [ahead, behind] = [newest, oldest].map(|(cell, id)| {
             let cell = cell.map_or("nothing".to_string(), |cell| cell.to_string());

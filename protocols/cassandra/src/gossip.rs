@@ -3,6 +3,7 @@
 use super::message::Message;
 use super::node::Cx;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::collections::{BTreeMap, VecDeque};
 use std::hash::{Hash, Hasher};
 
@@ -49,7 +50,7 @@ pub type States = BTreeMap<NodeId, Heartbeat>;
 #[derive(Debug, Default)]
 pub(super) struct Gossip {
     pub(super) states: States,
-    arrivals: BTreeMap<NodeId, ArrivalWindow>,
+    arrivals: VecMap<NodeId, ArrivalWindow>,
     /// The time at which the failure detector last ran.
     last_checked_at: LocalTime,
     suspended_until: LocalTime,

@@ -8,8 +8,9 @@ use super::config::Timestamps;
 use super::table::Cell;
 use super::{Cassandra, LOST};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Cassandra>;
@@ -108,14 +109,14 @@ impl LateWrite {
              at {last_event}, although it loses to the first."
         );
         let failure = PropertyFailure::new("written-into-the-past", message);
-        failure.with_witnesses(BTreeSet::from([event, began, last_event]))
+        failure.with_witnesses(VecSet::from([event, began, last_event]))
     }
 }
 
 #[derive(Default)]
 struct LateWriteMonitor {
     /// For each row, the acknowledged writes that were newer than all before them.
-    winners: BTreeMap<Key, Vec<Acknowledgement>>,
+    winners: VecMap<Key, Vec<Acknowledgement>>,
     /// The late writes that are not acknowledged yet.
     pending: BTreeMap<(Key, Cell), LateWrite>,
 }

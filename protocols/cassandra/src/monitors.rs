@@ -8,6 +8,7 @@ use super::ring::Ring;
 use super::table::Cell;
 use super::{APPLIED, Cassandra, lost_writes};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Cluster<'a> = &'a dyn World<Cassandra>;
@@ -45,7 +46,7 @@ pub(super) fn properties(config: &Config) -> Properties<Cassandra> {
 /// latest serial read and the original ballots of all decided proposals.
 #[derive(Default)]
 struct SerialReadMonitor {
-    last_read: BTreeMap<Key, (FinalRead, NodeId, EventId)>,
+    last_read: VecMap<Key, (FinalRead, NodeId, EventId)>,
     /// The replica that first accepted each proposal.
     accepted: BTreeMap<(Key, Ballot), (NodeId, EventId)>,
     decided: BTreeSet<(Key, Ballot)>,
@@ -75,7 +76,7 @@ impl SerialReadMonitor {
                 world.name(*reader),
                 world.name(id)
             );
-            let mut witnesses = BTreeSet::from([*event, now]);
+            let mut witnesses = VecSet::from([*event, now]);
             witnesses.extend(accepted.map(|(_, event)| event));
             return Err(PropertyFailure::new("older-revived", message).with_witnesses(witnesses));
         }
@@ -93,7 +94,7 @@ impl SerialReadMonitor {
 /// write and the largest ring so far.
 #[derive(Default)]
 struct JoinMonitor {
-    newest: BTreeMap<Key, AcknowledgedWrite>,
+    newest: VecMap<Key, AcknowledgedWrite>,
     ring: Option<Ring>,
     /// The node that joined last, and the event at which it did.
     joined: Option<(NodeId, EventId)>,
@@ -115,7 +116,7 @@ impl JoinMonitor {
         // Count deletions from their start, because a tombstone may be purged before it is
         // acknowledged.
         let deleted = server.observed.started_writes.iter().filter(|(_, cell)| cell.deleted);
-        let mut changed: BTreeSet<Key> = BTreeSet::new();
+        let mut changed: VecSet<Key> = VecSet::new();
         for (key, cell) in server.observed.acknowledged_writes.iter().chain(deleted) {
             let joining = server.ring.joining().first().copied();
             let write =
@@ -172,6 +173,6 @@ impl JoinMonitor {
             missing.join(" and "),
         );
         let failure = PropertyFailure::new("confirmed-write-missed", message);
-        Err(failure.with_witnesses(BTreeSet::from([event, joined])))
+        Err(failure.with_witnesses(VecSet::from([event, joined])))
     }
 }

@@ -18,8 +18,8 @@ use super::round::PaxosRound;
 use super::table::{Cell, Stamp, Table, TableOp, digest};
 use squall::engine::disk::Replay;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
 
@@ -47,13 +47,13 @@ pub struct Server {
     restarts: u32,
     pub(super) ring: Ring,
     pub(super) join_state: JoinState,
-    pub(super) rows: BTreeMap<Key, Cell>,
-    pub(super) paxos: BTreeMap<Key, Paxos>,
+    pub(super) rows: VecMap<Key, Cell>,
+    pub(super) paxos: VecMap<Key, Paxos>,
     pub(super) gossip: Gossip,
     /// Writes that other nodes have missed, stored for hinted handoff.
-    pub(super) hints: BTreeMap<NodeId, BTreeMap<Key, Hint>>,
+    pub(super) hints: VecMap<NodeId, VecMap<Key, Hint>>,
     /// The operations that this node is coordinating.
-    pub(super) calls: BTreeMap<Call, PendingCall>,
+    pub(super) calls: VecMap<Call, PendingCall>,
     last_call_id: u64,
     pub(super) read_latencies: ReadLatencies,
     /// Whether the node has announced its shutdown. It then refuses client requests.
@@ -104,7 +104,7 @@ pub(super) struct FinalRead {
 
 /// The rows that result from replaying the commit log.
 #[derive(Clone, Default, PartialEq)]
-struct Memtable(BTreeMap<Key, Cell>);
+struct Memtable(VecMap<Key, Cell>);
 
 impl Replay for Memtable {
     type Record = Record;
@@ -128,11 +128,11 @@ impl Server {
             restarts: boot.restarts,
             ring: Ring::new(&nodes, tokens, copies),
             join_state: if boot.founder { JoinState::Member } else { JoinState::New },
-            rows: BTreeMap::new(),
-            paxos: BTreeMap::new(),
+            rows: VecMap::new(),
+            paxos: VecMap::new(),
             gossip: Gossip::default(),
-            hints: BTreeMap::new(),
-            calls: BTreeMap::new(),
+            hints: VecMap::new(),
+            calls: VecMap::new(),
             last_call_id: u64::from(boot.restarts) << 32,
             read_latencies: ReadLatencies::new(config.read_request_timeout),
             is_draining: false,
@@ -200,7 +200,7 @@ impl Server {
 
     fn load_from_disk(&mut self, cx: &mut Cx<'_>) {
         self.rows = cx.disk().log(COMMIT_LOG).replay(Memtable::default()).0;
-        self.paxos = cx.disk().log(PAXOS).replay(BTreeMap::new());
+        self.paxos = cx.disk().log(PAXOS).replay(VecMap::new());
         self.load_hints(cx);
         self.load_ring(cx);
     }
@@ -357,7 +357,7 @@ impl Node for Server {
         for node in self.ring.joining() {
             view.field("awaits", node);
         }
-        view.field("hints", self.hints.values().map(BTreeMap::len).sum::<usize>());
+        view.field("hints", self.hints.values().map(VecMap::len).sum::<usize>());
         view.field("calls", self.calls.len());
         view.field("ring", self.ring.members().len());
         if !self.paxos.is_empty() {

@@ -10,7 +10,7 @@ use super::paxos::{Ballot, Promise, Proposal};
 use super::table::{Cell, Table, TableOp};
 use super::{Timer, node};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The maximum backoff before a coordinator retries after contention.
 const BACKOFF: Span = Span::millis(100);
@@ -42,7 +42,7 @@ impl PaxosRound {
 
 #[derive(Debug)]
 enum Phase {
-    Preparing(BTreeMap<NodeId, Promise>),
+    Preparing(VecMap<NodeId, Promise>),
     Proposing {
         proposal: Proposal,
         accepts: usize,
@@ -119,7 +119,7 @@ impl Server {
         }
         let ballot = Ballot(self.next_timestamp(cx), cx.id());
         round.ballot = ballot;
-        let call = self.enter_phase(cx, round, Phase::Preparing(BTreeMap::new()));
+        let call = self.enter_phase(cx, round, Phase::Preparing(VecMap::new()));
         for node in up {
             cx.send(node, Message::Prepare(call, key, ballot));
         }
@@ -162,7 +162,7 @@ impl Server {
         &mut self,
         cx: &mut Cx<'_>,
         mut round: PaxosRound,
-        promises: &BTreeMap<NodeId, Promise>,
+        promises: &VecMap<NodeId, Promise>,
     ) {
         let (key, ballot) = (round.key(), round.ballot);
         let committed = newest(promises.values().filter_map(|promise| promise.committed));

@@ -4,7 +4,7 @@
 use super::registry::{Eviction, Registry};
 use super::{Eureka, Participant};
 use squall::prelude::*;
-use std::collections::BTreeSet;
+use squall::sorted::VecSet;
 
 type Cluster<'a> = &'a dyn World<Eureka>;
 type Explanation = (String, Vec<EventId>);
@@ -64,7 +64,7 @@ impl Evidence {
     }
 
     /// Says how a node last started or stopped, and adds that event to `witnesses`.
-    fn cite_life(&self, node: NodeId, witnesses: &mut BTreeSet<EventId>) -> String {
+    fn cite_life(&self, node: NodeId, witnesses: &mut VecSet<EventId>) -> String {
         let Some((life, event)) = self.0.get(node.index()).and_then(|record| record.life) else {
             return "has not started".to_string();
         };
@@ -84,7 +84,7 @@ impl Evidence {
         eviction: &Eviction,
     ) -> Explanation {
         let Eviction { registered, evicted, renewals: (renewals, threshold) } = eviction;
-        let mut witnesses = BTreeSet::from([world.event()]);
+        let mut witnesses = VecSet::from([world.event()]);
         let mut message = format!(
             "{} evicted {} of {registered} instances at {}",
             world.name(registry),
@@ -112,7 +112,7 @@ impl Evidence {
         (id, registry): (NodeId, &Registry),
         (instance, removed): (NodeId, EventId),
     ) -> Explanation {
-        let mut witnesses = BTreeSet::from([removed, world.event()]);
+        let mut witnesses = VecSet::from([removed, world.event()]);
         let name = world.name(id);
         let message = format!(
             "{} {}, and {name} removed it at {removed}. It has not started again, but at {} {name} \
@@ -143,7 +143,7 @@ impl Evidence {
         let Some((id, registry, instance)) = wrong else {
             return ("no node was at rest".to_string(), Vec::new());
         };
-        let (name, mut witnesses) = (world.name(id), BTreeSet::new());
+        let (name, mut witnesses) = (world.name(id), VecSet::new());
         let is_listed = registry.is_registered(instance);
         let mut message = format!(
             "{name} {} {}, which {}; ",

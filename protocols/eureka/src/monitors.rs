@@ -4,8 +4,8 @@ use super::evidence::Evidence;
 use super::registry::renewal_threshold;
 use super::{Eureka, Participant};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -60,8 +60,8 @@ fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Eviden
 /// collections are keyed by (registry, instance).
 #[derive(Default)]
 struct CancellationMonitor {
-    registered: BTreeSet<(NodeId, NodeId)>,
-    removed: BTreeMap<(NodeId, NodeId), EventId>,
+    registered: VecSet<(NodeId, NodeId)>,
+    removed: VecMap<(NodeId, NodeId), EventId>,
 }
 
 impl CancellationMonitor {

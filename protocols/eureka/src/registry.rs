@@ -6,7 +6,7 @@ use super::config::{Bug, Config};
 use super::message::{Dirty, Event, Message};
 use super::{Participant, REGISTRY, Timer};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -19,7 +19,7 @@ const SYNC_RETRY_WAIT: Span = Span::secs(30);
 #[derive(Debug)]
 pub struct Registry {
     config: Config,
-    leases: BTreeMap<NodeId, Lease>,
+    leases: VecMap<NodeId, Lease>,
     /// Number of instances that the registry expects renewals from.
     expected: u64,
     /// Number of renewals received in the current minute and in the previous minute.
@@ -70,7 +70,7 @@ impl Registry {
     pub(super) fn new(config: &Config) -> Registry {
         Registry {
             config: config.clone(),
-            leases: BTreeMap::new(),
+            leases: VecMap::new(),
             expected: 0,
             renewals: (0, 0),
             response_cache: Vec::new(),

@@ -8,9 +8,9 @@ use ::foca::{Error, Identity, Notification, PeriodicParams, PostcardCodec, Runti
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall::{ProtocolSubject, Subject};
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::num::{NonZeroU32, NonZeroUsize};
 use std::rc::Rc;
@@ -229,7 +229,7 @@ pub struct Host {
     joined: bool,
     member: Option<Library>,
     /// The library's pending timer events, by timer id.
-    timers: BTreeMap<u64, LibraryTimer>,
+    timers: VecMap<u64, LibraryTimer>,
     last_timer_id: u64,
 }
 
@@ -242,7 +242,7 @@ impl fmt::Debug for Host {
 /// Adapts the library's `Runtime` interface to the node's `Context`.
 struct RuntimeAdapter<'a, 'cx> {
     cx: &'a mut Cx<'cx>,
-    timers: &'a mut BTreeMap<u64, LibraryTimer>,
+    timers: &'a mut VecMap<u64, LibraryTimer>,
     last_timer_id: &'a mut u64,
     joined: &'a mut bool,
 }
@@ -291,7 +291,7 @@ impl Host {
             size: boot.peers().len() as u32 + 1,
             joined: false,
             member: None,
-            timers: BTreeMap::new(),
+            timers: VecMap::new(),
             last_timer_id: 0,
         }
     }

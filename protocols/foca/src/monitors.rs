@@ -3,8 +3,8 @@
 use super::{Foca, MemberId};
 use ::foca::State;
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Foca>;
@@ -32,11 +32,11 @@ pub(super) fn properties() -> Properties<Foca> {
 /// Checks that an identity that was declared down never becomes alive again. For each node, stores
 /// the latest down identity of every peer and the event that declared it down.
 #[derive(Default)]
-struct DownIsFinalMonitor(Vec<BTreeMap<NodeId, (MemberId, EventId)>>);
+struct DownIsFinalMonitor(Vec<VecMap<NodeId, (MemberId, EventId)>>);
 
 impl DownIsFinalMonitor {
     fn check(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
-        self.0.resize_with(world.size() as usize, BTreeMap::new);
+        self.0.resize_with(world.size() as usize, VecMap::new);
         if let Moment::Down(id) = moment {
             self.0[id.index()].clear();
         }
@@ -140,7 +140,7 @@ impl MembershipHistory {
         } else {
             format!("{observer} lists {name}, which is not running")
         };
-        let mut witnesses = BTreeSet::new();
+        let mut witnesses = VecSet::new();
         if let Some(PeerRecord { identity, is_down, since }) = self.peer(id, node) {
             let (identity, state) = (identity.label(), if is_down { "down" } else { "alive" });
             message +=

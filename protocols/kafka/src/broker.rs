@@ -16,7 +16,7 @@ use super::replica::{DelayedProduce, Replica};
 use super::{CONTROLLER, Timer};
 use squall::engine::disk::Replay;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::rc::Rc;
 
 pub(super) type Cx<'a> = Context<'a, Broker>;
@@ -37,7 +37,7 @@ enum LogChange {
 
 /// The partition logs, rebuilt by replaying the log file.
 #[derive(Clone, Default, PartialEq)]
-struct PartitionLogs(BTreeMap<Partition, Log>);
+struct PartitionLogs(VecMap<Partition, Log>);
 
 impl Replay for PartitionLogs {
     type Record = LogChange;
@@ -58,7 +58,7 @@ pub struct Broker {
     pub(super) config: Config,
     id: Incarnation,
     pub(super) metadata: Rc<Metadata>,
-    pub(super) replicas: BTreeMap<Partition, Replica>,
+    pub(super) replicas: VecMap<Partition, Replica>,
     /// Offset and epoch of the first removed entry, for each truncation by the most recent handler.
     pub(super) truncations: Vec<(Partition, LogPosition)>,
     /// Whether the broker has rejected a record since boot because too few replicas were in sync.
@@ -77,7 +77,7 @@ impl Broker {
             config: config.clone(),
             id: Incarnation { node: boot.id, restarts: boot.restarts },
             metadata: Rc::default(),
-            replicas: BTreeMap::new(),
+            replicas: VecMap::new(),
             truncations: Vec::new(),
             has_refused_record: false,
             unflushed: 0,

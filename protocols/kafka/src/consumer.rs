@@ -10,7 +10,8 @@ use super::message::{FetchRequest, FetchResponse, FetchResult, GroupMessage, Mes
 use super::metadata_cache::MetadataCache;
 use super::{BROKER, Timer};
 use squall::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use squall::sorted::VecMap;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Consumer>;
@@ -36,7 +37,7 @@ pub struct Consumer {
     metadata: MetadataCache,
     membership: Membership,
     /// Read state of each assigned partition.
-    assignments: BTreeMap<Partition, AssignedPartition>,
+    assignments: VecMap<Partition, AssignedPartition>,
     /// Records that were polled but not yet processed.
     unprocessed: VecDeque<ConsumedRecord>,
     polls: u32,
@@ -79,7 +80,7 @@ impl Consumer {
             id: Incarnation { node: boot.id, restarts: boot.restarts },
             metadata: MetadataCache::default(),
             membership: Membership::Out(None),
-            assignments: BTreeMap::new(),
+            assignments: VecMap::new(),
             unprocessed: VecDeque::new(),
             polls: 0,
             polled_at: LocalTime::ZERO,

@@ -10,7 +10,7 @@ use super::log::{Epoch, Incarnation, Partition};
 use super::message::{AlterIsr, Leadership, Message, Metadata};
 use super::{BROKER, Timer};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Controller>;
@@ -26,7 +26,7 @@ pub struct Controller {
     config: Config,
     pub(super) metadata: Metadata,
     /// Time of the last heartbeat from each live broker.
-    last_heartbeat: BTreeMap<NodeId, LocalTime>,
+    last_heartbeat: VecMap<NodeId, LocalTime>,
 }
 
 impl Controller {
@@ -34,7 +34,7 @@ impl Controller {
         Controller {
             config: config.clone(),
             metadata: Metadata::default(),
-            last_heartbeat: BTreeMap::new(),
+            last_heartbeat: VecMap::new(),
         }
     }
 

@@ -5,6 +5,7 @@ use super::log_timeline::{Append, LogTimeline};
 use super::monitors::{Cluster, Explanation, SendHistory};
 use squall::check_histories::{KafkaAnomaly, KafkaFinding, KafkaStep, KafkaStepResult};
 use squall::prelude::*;
+use squall::sorted::sort_small_by_key;
 use std::collections::BTreeMap;
 
 /// What the brokers and consumers did during a run.
@@ -132,7 +133,7 @@ impl Evidence {
             Some((sent, self.logs.find_append(*value, *offset)?))
         });
         let mut appends: Vec<(SentRecord, Append)> = appends.collect();
-        appends.sort_by_key(|(_, append)| append.event);
+        sort_small_by_key(&mut appends, |(_, append)| append.event);
         let [(first_sent, first), (second_sent, second)] = appends[..] else {
             return (finding.problem().to_string(), sends.iter().map(SentRecord::event).collect());
         };

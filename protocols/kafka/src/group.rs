@@ -9,7 +9,7 @@ use super::broker::{Broker, Cx};
 use super::log::{EntryPayload, Incarnation, LogPosition, Partition};
 use super::message::{GroupMessage, Message};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The coordinator's state for the consumer group.
 #[derive(Debug, Default)]
@@ -17,8 +17,8 @@ pub(super) struct Coordinator {
     /// Number of entries of the offsets partition that have been replayed.
     replayed: u64,
     generation: u32,
-    members: BTreeMap<Incarnation, Member>,
-    committed: BTreeMap<Partition, LogPosition>,
+    members: VecMap<Incarnation, Member>,
+    committed: VecMap<Partition, LogPosition>,
     rebalance: Option<Rebalance>,
 }
 

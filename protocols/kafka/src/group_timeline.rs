@@ -5,13 +5,13 @@ use super::log::Partition;
 use super::monitors::{Cluster, Explanation};
 use super::{Consumer, Member};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The steps of all consumers, in the order in which they happened.
 #[derive(Default)]
 pub(super) struct GroupTimeline {
     steps: Vec<Step>,
-    consumers: BTreeMap<NodeId, ObservedConsumer>,
+    consumers: VecMap<NodeId, ObservedConsumer>,
 }
 
 #[derive(Default)]
@@ -19,7 +19,7 @@ struct ObservedConsumer {
     generation: Option<u32>,
     unprocessed: usize,
     /// The committed offset of each partition that the consumer reads in this generation.
-    committed: BTreeMap<Partition, Option<u64>>,
+    committed: VecMap<Partition, Option<u64>>,
 }
 
 #[derive(Clone, Copy)]

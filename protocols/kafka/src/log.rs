@@ -4,7 +4,7 @@
 //! the same offset, the logs are identical up to that offset.
 
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::fmt;
 
 /// Number of recent entries per producer that are checked for duplicates: `NUM_BATCHES_TO_RETAIN`
@@ -104,7 +104,7 @@ pub(super) struct Log {
     /// All entries of each producer; no list is empty. Only the last few are needed for
     /// deduplication, but storing all of them makes truncation linear in the number of removed
     /// entries.
-    producers: BTreeMap<Incarnation, Vec<ProducerEntry>>,
+    producers: VecMap<Incarnation, Vec<ProducerEntry>>,
 }
 
 impl Log {

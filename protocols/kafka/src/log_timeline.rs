@@ -6,7 +6,7 @@ use super::monitors::{Cluster, Explanation};
 use super::replica::Replica;
 use super::{Broker, Member};
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
 
 /// The changes to all replicas, in the order in which they happened.
 #[derive(Default)]
@@ -156,15 +156,15 @@ impl LogTimeline {
     }
 
     /// Returns the brokers that had stored a record by `event`.
-    pub(super) fn brokers_with(&self, append: &Append, event: EventId) -> BTreeSet<NodeId> {
+    pub(super) fn brokers_with(&self, append: &Append, event: EventId) -> VecSet<NodeId> {
         let steps = self.steps_of(append.partition).filter(|step| step.event <= event);
         steps.filter(|step| step.stores(append)).map(|step| step.broker).collect()
     }
 
     /// Explains how a partition got a leader without the record, if it did.
     pub(super) fn explain_loss(&self, world: Cluster<'_>, append: &Append) -> Option<Explanation> {
-        let mut holders = BTreeSet::new();
-        let mut removals: BTreeMap<NodeId, &Step> = BTreeMap::new();
+        let mut holders = VecSet::new();
+        let mut removals: VecMap<NodeId, &Step> = VecMap::new();
         let mut election = None;
         for step in self.steps_of(append.partition) {
             if step.stores(append) {

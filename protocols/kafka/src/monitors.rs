@@ -13,8 +13,9 @@ use squall::check_histories::{
 };
 use squall::models::Datum;
 use squall::prelude::*;
+use squall::sorted::{VecMap, sort_small};
 use std::cell::{OnceCell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 pub(super) type Cluster<'a> = &'a dyn World<Kafka>;
@@ -22,7 +23,7 @@ pub(super) type SendHistory = HistoryOf<Kafka>;
 /// A text without a final full stop, and the events that it cites. The last event did the damage.
 pub(super) type Explanation = (String, Vec<EventId>);
 /// The offsets and values returned by one poll, grouped by key.
-type PollResult = BTreeMap<u32, Vec<(u64, Datum)>>;
+type PollResult = VecMap<u32, Vec<(u64, Datum)>>;
 
 pub(super) fn properties() -> Properties<Kafka> {
     let mut committed = CommittedEntries::default();
@@ -227,7 +228,7 @@ fn processed_records(world: Cluster<'_>) -> impl Iterator<Item = (u32, ConsumedR
 
 /// Returns the processed records, grouped by the poll that returned them.
 fn consumer_polls(world: Cluster<'_>) -> Vec<PollResult> {
-    let mut polls: BTreeMap<(u32, (u32, u32)), PollResult> = BTreeMap::new();
+    let mut polls: VecMap<(u32, (u32, u32)), PollResult> = VecMap::new();
     for (consumer, ConsumedRecord { poll, offset, key, value }) in processed_records(world) {
         let poll = polls.entry((consumer, poll)).or_default();
         poll.entry(key).or_default().push((offset, Datum::from(value)));
@@ -273,8 +274,8 @@ fn sightings(world: Cluster<'_>, history: &SendHistory) -> Vec<Sighting> {
 }
 
 /// Returns the lowest offset that the group has processed for each key.
-fn first_processed_offsets(world: Cluster<'_>) -> BTreeMap<u32, u64> {
-    let mut first = BTreeMap::new();
+fn first_processed_offsets(world: Cluster<'_>) -> VecMap<u32, u64> {
+    let mut first = VecMap::new();
     for (_, ConsumedRecord { key, offset, .. }) in processed_records(world) {
         first
             .entry(key)
@@ -304,7 +305,7 @@ fn check_findings(
 
 /// The epoch of each committed entry, and the event at which the commit was observed.
 #[derive(Default)]
-struct CommittedEntries(BTreeMap<Partition, Vec<(Epoch, EventId)>>);
+struct CommittedEntries(VecMap<Partition, Vec<(Epoch, EventId)>>);
 
 impl CommittedEntries {
     fn check_truncations(
@@ -325,7 +326,7 @@ impl CommittedEntries {
                      it at {now}.{details}"
                 );
                 witnesses.push(*event);
-                witnesses.sort();
+                sort_small(&mut witnesses);
                 let failure = PropertyFailure::new("committed-cut-off", message);
                 return Err(failure.with_witnesses(witnesses));
             }

@@ -13,8 +13,8 @@ use super::records::Records;
 use super::send_queue::{Attempt, PendingRecord, SendQueue};
 use squall::check_histories::{KafkaAnswer, KafkaStep, KafkaStepResult};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::requests::{RequestStatus, Requests};
-use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Producer>;
 
@@ -28,7 +28,7 @@ pub struct Producer {
     id: Incarnation,
     metadata: MetadataCache,
     requests: Requests<KafkaAnswer>,
-    partitions: BTreeMap<Partition, SendQueue>,
+    partitions: VecMap<Partition, SendQueue>,
     last_ticket: u64,
 }
 
@@ -39,7 +39,7 @@ impl Producer {
             id: Incarnation { node: boot.id, restarts: boot.restarts },
             metadata: MetadataCache::default(),
             requests: Requests::new(boot),
-            partitions: BTreeMap::new(),
+            partitions: VecMap::new(),
             // Each incarnation uses its own ticket range, so responses from before a restart never
             // match.
             last_ticket: u64::from(boot.restarts) << 32,
@@ -153,7 +153,7 @@ impl Producer {
             .flat_map(|state| &state.records)
             .filter_map(|record| record.attempt);
         let timed_out = queued.filter(|attempt| now.since(attempt.sent_at) >= request_timeout);
-        let timed_out: BTreeSet<NodeId> = timed_out.map(|attempt| attempt.broker).collect();
+        let timed_out: VecSet<NodeId> = timed_out.map(|attempt| attempt.broker).collect();
         timed_out.into_iter().for_each(|broker| self.on_disconnect(cx, broker));
         if self.partitions.values().any(|state| !state.records.is_empty()) {
             cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);

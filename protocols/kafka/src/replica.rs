@@ -8,7 +8,7 @@ use super::config::Config;
 use super::log::{Epoch, Log, Partition};
 use super::message::{AlterIsr, FetchRequest, Leadership, Metadata};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// A replica of a partition.
 #[derive(Debug)]
@@ -28,13 +28,13 @@ pub(super) struct Replica {
 pub(super) struct LeaderState {
     /// Log offset at which the current leader epoch starts.
     pub(super) epoch_start_offset: u64,
-    followers: BTreeMap<NodeId, FollowerProgress>,
+    followers: VecMap<NodeId, FollowerProgress>,
     /// The ISR that was proposed to the controller, which has not responded yet.
     proposed_isr: Option<Vec<NodeId>>,
     /// Produce requests that are waiting for their record to be committed.
     pub(super) delayed_produces: Vec<DelayedProduce>,
     /// Fetch requests that are waiting for new data.
-    pub(super) delayed_fetches: BTreeMap<NodeId, FetchRequest>,
+    pub(super) delayed_fetches: VecMap<NodeId, FetchRequest>,
 }
 
 /// A produce request that is waiting for its record to be committed.
@@ -75,7 +75,7 @@ impl Replica {
             followers: others.map(new_follower).collect(),
             proposed_isr: None,
             delayed_produces: Vec::new(),
-            delayed_fetches: BTreeMap::new(),
+            delayed_fetches: VecMap::new(),
         });
     }
 

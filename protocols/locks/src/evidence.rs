@@ -3,6 +3,7 @@
 use super::resource::{Access, LostUpdate};
 use super::{Locks, Member, Value};
 use squall::prelude::*;
+use squall::sorted::{sort_small, sort_small_by_key};
 
 /// The events that the lock's violations cite.
 #[derive(Default)]
@@ -110,7 +111,7 @@ impl Evidence {
             }
             None => message.push('.'),
         }
-        witnesses.sort_unstable();
+        sort_small(&mut witnesses);
         (message, witnesses)
     }
 
@@ -138,7 +139,7 @@ impl Evidence {
     ) -> Option<(String, [EventId; 2])> {
         let [one, other] = attempts.map(|attempt| Some((attempt, self.find_acquisition(attempt)?)));
         let mut attempts = [one?, other?];
-        attempts.sort_by_key(|(_, acquisition)| acquisition.event);
+        sort_small_by_key(&mut attempts, |(_, acquisition)| acquisition.event);
         let [(attempt, first), (_, second)] = attempts;
         let loss = self.log.iter().find(|entry| match entry.step {
             Step::Expired(lost, _) | Step::Forgot(lost) => lost == attempt,

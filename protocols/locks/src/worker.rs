@@ -5,7 +5,7 @@
 
 use super::{Algorithm, Config, Message, RESOURCE, STORE, Timer, Token, Value};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// To allow for clock drift, a worker treats its lock as expiring `ttl / DRIFT_DIVISOR` early
 /// (redis.io, "The Redlock algorithm").
@@ -26,7 +26,7 @@ struct Attempt {
     value: Value,
     started_at: LocalTime,
     /// Each store's response: a token if it granted the lock, or `None` if it refused.
-    responses: BTreeMap<NodeId, Option<Token>>,
+    responses: VecMap<NodeId, Option<Token>>,
     /// Expiry time of the lock, or `None` until the lock is acquired.
     expires_at: Option<LocalTime>,
 }
@@ -55,7 +55,7 @@ impl Worker {
 
     fn begin_attempt(&mut self, cx: &mut Context<'_, Worker>) {
         let value = Value(cx.random().next_u64());
-        let (started_at, responses) = (cx.now(), BTreeMap::new());
+        let (started_at, responses) = (cx.now(), VecMap::new());
         self.attempt = Some(Attempt { value, started_at, responses, expires_at: None });
         for store in self.lock_stores(cx).to_vec() {
             cx.send(store, Message::Acquire(value, self.config.ttl));

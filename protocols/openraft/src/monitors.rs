@@ -4,14 +4,14 @@ use crate::OpenRaft;
 use crate::server::ServerStatus;
 use openraft::ServerState;
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<OpenRaft>;
 
 pub(crate) fn properties() -> Properties<OpenRaft> {
-    let mut leaders = BTreeMap::new();
+    let mut leaders = VecMap::new();
     let mut first_leader = None;
     let history = Rc::new(RefCell::new(ApplyHistory::default()));
     let observer = history.clone();
@@ -40,7 +40,7 @@ fn server_statuses(world: Cluster<'_>) -> impl Iterator<Item = (NodeId, &ServerS
 /// Checks the current leaders against `leaders`, the first leader of each term.
 fn check_election_safety(
     world: Cluster<'_>,
-    leaders: &mut BTreeMap<u64, (NodeId, EventId)>,
+    leaders: &mut VecMap<u64, (NodeId, EventId)>,
 ) -> Result<(), PropertyFailure> {
     for (id, status) in server_statuses(world) {
         let (ServerState::Leader, term) = status.role.get() else { continue };
@@ -67,7 +67,7 @@ fn applied_index(status: &ServerStatus) -> Option<u64> {
 #[derive(Default)]
 struct ApplyHistory {
     /// Each server's last applied index, and the event at which that last changed.
-    latest: BTreeMap<NodeId, (Option<u64>, EventId)>,
+    latest: VecMap<NodeId, (Option<u64>, EventId)>,
     /// Each new highest applied index, with the server and event that reached it.
     frontier: Vec<(Option<u64>, NodeId, EventId)>,
 }
@@ -98,7 +98,7 @@ impl ApplyHistory {
             index.map_or("no entry".to_string(), |it| format!("nothing after entry {it}"));
         let mut message =
             format!("{name} ({role} in term {term}) has applied {applied} since {since}");
-        let mut witnesses = BTreeSet::from([since]);
+        let mut witnesses = VecSet::from([since]);
         let differs = |(_, other): &(NodeId, &ServerStatus)| other.machine != status.machine;
         if let Some((_, other, event)) = self.frontier.iter().find(|(next, ..)| *next > index) {
             message += &format!(", but {} applied the next entry at {event}", world.name(*other));

@@ -2,6 +2,7 @@
 
 use super::Outbox;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::accounts::TOTAL;
 use squall_shared::balance_timeline::BalanceTimeline;
 use squall_shared::list_cursors::ListCursors;
@@ -50,7 +51,7 @@ struct CreditHistory {
     unseen: ListCursors,
     payments: BTreeMap<u64, Credit>,
     /// The crashes of the banks that have not come to rest since.
-    crashes: BTreeMap<NodeId, EventId>,
+    crashes: VecMap<NodeId, EventId>,
 }
 
 struct Credit {

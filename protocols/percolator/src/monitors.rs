@@ -3,8 +3,8 @@
 use super::store::{RowAction, RowStep};
 use super::{Member, Percolator, Timestamp};
 use squall::prelude::*;
+use squall::sorted::{VecMap, sort_small_by_key};
 use squall_shared::outcomes::Outcomes;
-use std::collections::BTreeMap;
 
 pub(super) fn properties() -> Properties<Percolator> {
     let mut outcomes = Outcomes::<Timestamp>::default();
@@ -38,7 +38,7 @@ pub(super) fn properties() -> Properties<Percolator> {
 #[derive(Default)]
 struct RowTimeline {
     steps: Vec<ObservedStep>,
-    latest: BTreeMap<NodeId, RowStep>,
+    latest: VecMap<NodeId, RowStep>,
 }
 
 struct ObservedStep {
@@ -72,7 +72,7 @@ impl RowTimeline {
         let rollback = find(|action| action == RowAction::RolledBack)?;
         let commit = find(|action| matches!(action, RowAction::Committed(_)))?;
         let mut steps: Vec<&ObservedStep> = lock.into_iter().chain([rollback, commit]).collect();
-        steps.sort_by_key(|step| step.event);
+        sort_small_by_key(&mut steps, |step| step.event);
         let began = steps[0].time;
         let clauses = steps.iter().map(|&&ObservedStep { row, store, event, time }| {
             let (name, key) = (world.name(store), row.key);

@@ -7,7 +7,7 @@ use super::message::{Claim, Message, Timestamp, TransactionStatus};
 use super::{Member, store_for_key};
 use squall::models::Key;
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
 
 type Cx<'a> = Context<'a, Member>;
 
@@ -17,15 +17,15 @@ struct LockResolution {
     primary: Key,
     /// Keys where the transaction's locks were encountered, plus the secondaries listed in its
     /// primary lock.
-    keys: BTreeSet<Key>,
+    keys: VecSet<Key>,
     /// For an async commit, the keys that are confirmed to be locked.
-    confirmed: BTreeSet<Key>,
+    confirmed: VecSet<Key>,
     min_commit_ts: Timestamp,
 }
 
 /// Lock resolutions in progress, keyed by the transaction's start timestamp.
 #[derive(Debug, Default)]
-pub(super) struct LockResolver(BTreeMap<Timestamp, LockResolution>);
+pub(super) struct LockResolver(VecMap<Timestamp, LockResolution>);
 
 impl LockResolver {
     /// Starts resolving a lock by querying its primary key. If the primary is not locked yet, the
@@ -33,8 +33,8 @@ impl LockResolver {
     pub(super) fn resolve_lock(&mut self, cx: &mut Cx<'_>, key: Key, claim: &Claim, expired: bool) {
         let resolution = self.0.entry(claim.start).or_insert_with(|| LockResolution {
             primary: claim.primary,
-            keys: BTreeSet::new(),
-            confirmed: BTreeSet::new(),
+            keys: VecSet::new(),
+            confirmed: VecSet::new(),
             min_commit_ts: Timestamp::default(),
         });
         resolution.keys.insert(key);

@@ -10,7 +10,7 @@ use super::{Member, Timer};
 use squall::engine::disk::Replay;
 use squall::models::Key;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::rc::Rc;
 
 type Cx<'a> = Context<'a, Member>;
@@ -62,20 +62,20 @@ impl Lock {
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Row {
     /// Values, keyed by the start timestamp of the transaction that wrote them.
-    data: BTreeMap<Timestamp, Rc<[u64]>>,
+    data: VecMap<Timestamp, Rc<[u64]>>,
     lock: Option<Lock>,
     /// Maps each commit timestamp to the transaction's start timestamp.
-    writes: BTreeMap<Timestamp, Timestamp>,
+    writes: VecMap<Timestamp, Timestamp>,
     /// Maps the start timestamp of each finished transaction to its commit timestamp, or to `None`
     /// after a rollback.
-    outcomes: BTreeMap<Timestamp, Option<Timestamp>>,
+    outcomes: VecMap<Timestamp, Option<Timestamp>>,
 }
 
 /// A store's durable state, rebuilt by replaying its log.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Table {
     /// Rows are copy-on-write, because the replay cache shares them.
-    rows: BTreeMap<Key, Rc<Row>>,
+    rows: VecMap<Key, Rc<Row>>,
     /// Start timestamp of each transaction that finished at a key of this store, in order, and
     /// whether it committed.
     outcomes: Vec<(Timestamp, bool)>,

@@ -8,8 +8,8 @@ use super::resolution::LockResolver;
 use super::{Member, Timer, store_for_key};
 use squall::models::{Key, List, ListAppend, TransactAnswer, TransactStep};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::requests::{RequestStatus, Requests};
-use std::collections::{BTreeMap, BTreeSet};
 
 type Cx<'a> = Context<'a, Member>;
 
@@ -19,10 +19,10 @@ enum TransactionPhase {
     /// Waiting for a start timestamp. Contains the id of the oracle request.
     Starting(u64),
     /// Waiting for the reads of the given keys.
-    Reading(BTreeSet<Key>),
+    Reading(VecSet<Key>),
     /// Waiting for the prewrites of the given keys. Also contains the minimum commit timestamp so
     /// far.
-    Locking(BTreeSet<Key>, Timestamp),
+    Locking(VecSet<Key>, Timestamp),
     /// Waiting for a commit timestamp. Contains the id of the oracle request.
     Stamping(u64),
     /// Waiting for the primary key to commit at the given timestamp.
@@ -37,8 +37,8 @@ struct Transaction {
     attempt: u32,
     started_at: LocalTime,
     start: Timestamp,
-    reads: BTreeMap<Key, Vec<u64>>,
-    writes: BTreeMap<Key, Vec<u64>>,
+    reads: VecMap<Key, Vec<u64>>,
+    writes: VecMap<Key, Vec<u64>>,
     phase: TransactionPhase,
 }
 
@@ -47,9 +47,9 @@ struct Transaction {
 pub struct Worker {
     config: Config,
     requests: Requests<TransactAnswer<List>>,
-    transactions: BTreeMap<u64, Transaction>,
+    transactions: VecMap<u64, Transaction>,
     /// Maps each start timestamp to its transaction id.
-    ids_by_start: BTreeMap<Timestamp, u64>,
+    ids_by_start: VecMap<Timestamp, u64>,
     resolver: LockResolver,
     /// The last id assigned to a transaction or oracle request. Ids are unique across restarts.
     last_id: u64,
@@ -60,8 +60,8 @@ impl Worker {
         Worker {
             config: config.clone(),
             requests: Requests::new(boot),
-            transactions: BTreeMap::new(),
-            ids_by_start: BTreeMap::new(),
+            transactions: VecMap::new(),
+            ids_by_start: VecMap::new(),
             resolver: LockResolver::default(),
             last_id: u64::from(boot.restarts) << 32,
         }
@@ -154,8 +154,8 @@ impl Worker {
             attempt,
             started_at: cx.now(),
             start: Timestamp::default(),
-            reads: BTreeMap::new(),
-            writes: BTreeMap::new(),
+            reads: VecMap::new(),
+            writes: VecMap::new(),
             phase,
         };
         self.transactions.insert(txn_id, txn);

@@ -10,7 +10,7 @@ use super::node::{Cx, Server};
 use super::nodes_conf::Shard;
 use super::slots::{Epoch, Slot, SlotSet};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The number of peers sampled each second. The one that has been silent the longest is pinged.
 const PING_SAMPLE_SIZE: usize = 5;
@@ -33,7 +33,7 @@ pub(super) struct Peer {
     /// The time at which the peer was marked FAIL.
     pub(super) failed_at: Option<LocalTime>,
     /// The masters that reported the peer as unreachable, with the time of their latest report.
-    reports: BTreeMap<NodeId, LocalTime>,
+    reports: VecMap<NodeId, LocalTime>,
     pub(super) master: Option<NodeId>,
     /// The peer's shard, or `None` until the peer has announced it.
     pub(super) shard: Option<Shard>,
@@ -252,7 +252,7 @@ impl Server {
     /// Sends UPDATE messages to a node whose slot claims, or whose master's claims, are outdated.
     fn send_slot_updates(&self, cx: &mut Cx<'_>, from: NodeId, header: &Header) {
         let leader = header.master.unwrap_or(from);
-        let mut newer = BTreeMap::<NodeId, (Epoch, Vec<Slot>)>::new();
+        let mut newer = VecMap::<NodeId, (Epoch, Vec<Slot>)>::new();
         for slot in header.slots.iter() {
             let (owner, current_epoch) = (self.conf.slots.owner(slot), self.conf.slots.epoch(slot));
             if let Some(owner) =

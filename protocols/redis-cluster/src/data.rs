@@ -5,7 +5,7 @@
 use super::slots::Slot;
 use squall::engine::disk::Replay;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 use std::fmt;
 
 /// A replication offset: the number of changes made by a master and its predecessors.
@@ -25,7 +25,7 @@ pub enum Change {
 
 /// A node's keys and values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Data(BTreeMap<Key, u64>);
+pub struct Data(VecMap<Key, u64>);
 
 /// The state recovered by replaying the append-only file.
 #[derive(Clone, Default, PartialEq)]

@@ -9,7 +9,7 @@ use super::message::{Header, Message};
 use super::node::{Cx, Server};
 use super::slots::Epoch;
 use squall::prelude::*;
-use std::collections::BTreeSet;
+use squall::sorted::VecSet;
 
 /// The delay before a replica starts an election, which lets the FAIL message propagate. A random
 /// delay of up to the same length is added.
@@ -28,7 +28,7 @@ pub(super) struct FailoverAttempt {
     retry_at: LocalTime,
     /// The election epoch, once votes have been requested.
     epoch: Option<Epoch>,
-    votes: BTreeSet<NodeId>,
+    votes: VecSet<NodeId>,
 }
 
 impl Server {
@@ -63,7 +63,7 @@ impl Server {
                 let jitter = cx.random_span(SpanRange::new(Span::ZERO, ELECTION_DELAY));
                 let starts_at = now + ELECTION_DELAY + jitter + DELAY_PER_RANK * rank;
                 let timeout = (self.config.node_timeout * 2).max(Span::secs(2));
-                let (retry_at, votes) = (starts_at + timeout * 2, BTreeSet::new());
+                let (retry_at, votes) = (starts_at + timeout * 2, VecSet::new());
                 self.failover_attempt =
                     Some(FailoverAttempt { starts_at, retry_at, epoch: None, votes });
             }

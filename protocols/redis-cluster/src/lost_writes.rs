@@ -4,13 +4,13 @@ use super::Server;
 use super::data::Offset;
 use super::nodes_conf::Shard;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// Tracks which acknowledged writes each node has.
 #[derive(Default)]
 pub(super) struct LostWrites {
-    nodes: BTreeMap<NodeId, Dataset>,
-    shards: BTreeMap<Shard, Account>,
+    nodes: VecMap<NodeId, Dataset>,
+    shards: VecMap<Shard, Account>,
 }
 
 /// The acknowledged writes that a node's data includes.
@@ -85,7 +85,7 @@ impl Dataset {
 }
 
 impl Account {
-    fn count_new_losses(&mut self, nodes: &BTreeMap<NodeId, Dataset>) -> u64 {
+    fn count_new_losses(&mut self, nodes: &VecMap<NodeId, Dataset>) -> u64 {
         let kept = nodes.get(&self.master).map_or(0, |dataset| dataset.writes.len());
         let newly_lost = self.acknowledged.saturating_sub(kept + self.counted_as_lost);
         self.counted_as_lost += newly_lost;

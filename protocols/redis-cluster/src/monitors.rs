@@ -5,8 +5,8 @@ use super::slots::{Epoch, Slot};
 use super::timeline::SlotTimeline;
 use super::{LOST_WRITES, RedisCluster, Server};
 use squall::prelude::*;
+use squall::sorted::{VecMap, sort_small, sort_small_by_key};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(super) type Cluster<'a> = &'a dyn World<RedisCluster>;
@@ -48,13 +48,13 @@ pub(super) fn properties() -> Properties<RedisCluster> {
 
 /// Checks that each master votes once per epoch. Stores the candidate and event of each vote.
 #[derive(Default)]
-struct OneVotePerEpoch(BTreeMap<(NodeId, Epoch), (NodeId, EventId)>);
+struct OneVotePerEpoch(VecMap<(Epoch, NodeId), (NodeId, EventId)>);
 
 impl OneVotePerEpoch {
     fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Result<(), PropertyFailure> {
         let Some((id, server)) = moment.node_at_rest(world) else { return Ok(()) };
         let Some((candidate, epoch)) = server.last_actions.voted else { return Ok(()) };
-        let (first, event) = *self.0.entry((id, epoch)).or_insert((candidate, world.event()));
+        let (first, event) = *self.0.entry((epoch, id)).or_insert((candidate, world.event()));
         if first == candidate {
             return Ok(());
         }
@@ -127,7 +127,7 @@ fn explain_owner_disagreement(
         format!("to {owner} according to {} (since {since})", world.name(id))
     });
     let mut reason = format!("{slot} belongs {one}, but {other}");
-    witnesses.sort();
+    sort_small(&mut witnesses);
     if let Some((claim, event)) = timeline.describe_claim(world, slot) {
         reason += &format!("; {claim}");
         witnesses.retain(|witness| *witness != event);
@@ -146,7 +146,7 @@ fn explain_stray_key(world: Cluster<'_>, timeline: &SlotTimeline) -> (String, Ve
     let mut reason = format!("{name} has {key} of {slot}, but the slot's owner ({owner}) does not");
     let mut steps = timeline.describe_migration(world, slot, id);
     steps.extend(timeline.describe_claim(world, slot));
-    steps.sort_by_key(|(_, event)| *event);
+    sort_small_by_key(&mut steps, |(_, event)| *event);
     for (step, _) in &steps {
         reason += &format!("; {step}");
     }

@@ -13,8 +13,8 @@ use super::migration::BlockedSetSlot;
 use super::nodes_conf::{Move, Moves, NodesConf, Shard};
 use super::slots::{Epoch, Slot};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
@@ -36,13 +36,13 @@ pub struct Server {
     pub(super) conf: NodesConf,
     pub(super) data: Data,
     pub(super) offset: Offset,
-    pub(super) peers: BTreeMap<NodeId, Peer>,
+    pub(super) peers: VecMap<NodeId, Peer>,
     pub(super) failover_attempt: Option<FailoverAttempt>,
     pub(super) master_link: MasterLink,
     /// The replicas that are connected to this master.
     pub(super) replicas: Vec<NodeId>,
     /// The SETSLOT commands that are waiting for acknowledgements from replicas.
-    pub(super) blocked: BTreeMap<Slot, BlockedSetSlot>,
+    pub(super) blocked: VecMap<Slot, BlockedSetSlot>,
     /// The earliest time at which the node accepts requests.
     pub(super) ready_at: LocalTime,
     pub(super) cron_count: u64,
@@ -79,7 +79,7 @@ impl Server {
             failover_attempt: None,
             master_link: MasterLink::NeverUp,
             replicas: Vec::new(),
-            blocked: BTreeMap::new(),
+            blocked: VecMap::new(),
             ready_at: LocalTime::ZERO,
             cron_count: 0,
             last_actions: HandlerActions::default(),

@@ -4,13 +4,13 @@ use super::monitors::Cluster;
 use super::nodes_conf::{Move, Moves};
 use super::slots::{Epoch, Slot, SlotTable};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The changes to every node's slot table and migrations, in the order in which they happened.
 #[derive(Default)]
 pub(super) struct SlotTimeline {
     steps: Vec<Step>,
-    nodes: BTreeMap<NodeId, (SlotTable, Moves)>,
+    nodes: VecMap<NodeId, (SlotTable, Moves)>,
 }
 
 struct Step {

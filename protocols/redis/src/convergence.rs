@@ -3,6 +3,7 @@
 use super::monitors::Cluster;
 use super::{Member, Server};
 use squall::prelude::*;
+use squall::sorted::sort_small;
 
 /// Each node's latest standing and the event at which it began, indexed by node.
 #[derive(Default)]
@@ -118,7 +119,7 @@ impl Standings {
             text += &format!("; {} has {state} since {since}", world.name(id));
             witnesses.push(since);
         }
-        witnesses.sort();
+        sort_small(&mut witnesses);
         (text, witnesses)
     }
 }

@@ -5,6 +5,7 @@ use super::data::{Position, ReplicationId};
 use super::message::{Epoch, Vote};
 use super::{LOST_WRITES, Member, Redis, Sentinel, Server};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -72,8 +73,8 @@ fn idle_sentinel<'a>(world: Cluster<'a>, moment: Moment) -> Option<(NodeId, &'a 
 #[derive(Default)]
 struct OneLeaderPerEpoch {
     /// The first leader of each epoch, and the event at which it was observed.
-    leaders: BTreeMap<Epoch, (NodeId, EventId)>,
-    votes: BTreeMap<NodeId, Vec<(Vote, EventId)>>,
+    leaders: VecMap<Epoch, (NodeId, EventId)>,
+    votes: VecMap<NodeId, Vec<(Vote, EventId)>>,
 }
 
 impl OneLeaderPerEpoch {
@@ -113,7 +114,7 @@ impl OneLeaderPerEpoch {
 /// Checks that Sentinels agree on the primary of each epoch. Stores the primary, the first Sentinel
 /// that reported it, and the event.
 #[derive(Default)]
-struct OnePrimaryPerEpoch(BTreeMap<Epoch, (NodeId, NodeId, EventId)>);
+struct OnePrimaryPerEpoch(VecMap<Epoch, (NodeId, NodeId, EventId)>);
 
 impl OnePrimaryPerEpoch {
     fn observe(&mut self, world: Cluster<'_>, moment: Moment) -> Verdict {
@@ -140,9 +141,9 @@ const MAX_INFO_AGE: Span = Span::secs(6);
 /// Checks that Sentinels do not promote a replica that has been disconnected for too long.
 #[derive(Default)]
 struct ReplicaFreshness {
-    down_since: BTreeMap<NodeId, (Time, EventId)>,
+    down_since: VecMap<NodeId, (Time, EventId)>,
     /// The replica selections that have already been checked.
-    checked: BTreeMap<(NodeId, Epoch), NodeId>,
+    checked: VecMap<(Epoch, NodeId), NodeId>,
 }
 
 impl ReplicaFreshness {
@@ -171,7 +172,7 @@ impl ReplicaFreshness {
     /// Checks the replica that a Sentinel has selected for promotion.
     fn check_selection(&mut self, world: Cluster<'_>, id: NodeId, sentinel: &Sentinel) -> Verdict {
         let Some((epoch, Some(chosen), limit)) = sentinel.leader_state() else { return Ok(()) };
-        if self.checked.insert((id, epoch), chosen).is_some() {
+        if self.checked.insert((epoch, id), chosen).is_some() {
             return Ok(());
         }
         let Some((since, event)) = self.down_since.get(&chosen) else { return Ok(()) };
@@ -195,9 +196,9 @@ struct SameHistorySameData {
     /// The first command hash observed at each position, with its server and event.
     checksums: BTreeMap<Position, (u64, NodeId, EventId)>,
     /// How each server came to its current replication id.
-    adoptions: BTreeMap<NodeId, Adoption>,
+    adoptions: VecMap<NodeId, Adoption>,
     /// The first adoption of each replication id.
-    origins: BTreeMap<ReplicationId, Adoption>,
+    origins: VecMap<ReplicationId, Adoption>,
 }
 
 #[derive(Clone, Copy)]
@@ -273,15 +274,15 @@ fn has_converged(world: Cluster<'_>, _: Moment) -> bool {
 /// Counts the acknowledged writes that the primary has lost, using the fork point of each history.
 #[derive(Default)]
 struct LostWrites {
-    parents: BTreeMap<ReplicationId, Option<Position>>,
+    parents: VecMap<ReplicationId, Option<Position>>,
     /// The epoch and primary of the newest configuration on any Sentinel.
     configured: Option<(Epoch, NodeId)>,
     /// The servers that act as primaries, each with its promotion epoch and replication id.
-    primaries: BTreeMap<NodeId, (Epoch, ReplicationId)>,
+    primaries: VecMap<NodeId, (Epoch, ReplicationId)>,
     /// The replication id of the configured primary.
     primary_history: Option<ReplicationId>,
     /// The positions of the acknowledged writes that have not been lost.
-    acknowledged: BTreeMap<ReplicationId, Vec<Position>>,
+    acknowledged: VecMap<ReplicationId, Vec<Position>>,
     /// Shared with the property `write-lost`.
     has_lost: Rc<Cell<bool>>,
 }
@@ -350,8 +351,8 @@ impl LostWrites {
 
     /// Returns the position up to which the primary has inherited each ancestor history. The
     /// primary's own history maps to `None`.
-    fn inherited_histories(&self) -> BTreeMap<ReplicationId, Option<Position>> {
-        let mut inherited = BTreeMap::new();
+    fn inherited_histories(&self) -> VecMap<ReplicationId, Option<Position>> {
+        let mut inherited = VecMap::new();
         let mut next = self.primary_history.map(|history| (history, None));
         while let Some((history, end)) = next {
             if inherited.contains_key(&history) {

@@ -11,8 +11,8 @@ use super::replication::{Downstream, Upstream};
 use super::store::{Store, StoreAnswer, StoreOp};
 use super::{REDIS, SENTINEL, Timer};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Server>;
 
@@ -32,7 +32,7 @@ pub struct Server {
     pub(super) history: History,
     pub(super) backlog: Backlog,
     /// The connected replicas.
-    pub(super) replicas: BTreeMap<NodeId, Downstream>,
+    pub(super) replicas: VecMap<NodeId, Downstream>,
     /// The last time at which this primary had a connected replica.
     pub(super) no_replicas_since: LocalTime,
     pub(super) last_ping_at: LocalTime,
@@ -40,7 +40,7 @@ pub struct Server {
     pub(super) snapshots: SnapshotWriter,
     pub(super) connections: u32,
     /// The writes that are blocked in WAIT, keyed by wait id.
-    waiting: BTreeMap<u64, BlockedWrite>,
+    waiting: VecMap<u64, BlockedWrite>,
     last_wait_id: u64,
     cron_count: u64,
     /// The run id, generated randomly at boot.
@@ -66,13 +66,13 @@ impl Server {
             epoch: Epoch::default(),
             backlog: Backlog::new(config.repl_backlog_size.get(), history.offset),
             history,
-            replicas: BTreeMap::new(),
+            replicas: VecMap::new(),
             no_replicas_since: LocalTime::ZERO,
             last_ping_at: LocalTime::ZERO,
             append_only: AppendOnlyFile::new(config),
             snapshots: SnapshotWriter::new(config),
             connections: 0,
-            waiting: BTreeMap::new(),
+            waiting: VecMap::new(),
             last_wait_id: 0,
             cron_count: 0,
             run_id: 0,

@@ -2,7 +2,7 @@
 
 use super::{Member, Proxy, Relay};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 pub(super) fn properties() -> Properties<Relay> {
     let mut arrivals = Arrivals::default();
@@ -23,7 +23,7 @@ pub(super) fn properties() -> Properties<Relay> {
 
 /// The event at which each proxy received each request since its last boot.
 #[derive(Default)]
-struct Arrivals(BTreeMap<NodeId, Vec<EventId>>);
+struct Arrivals(VecMap<NodeId, Vec<EventId>>);
 
 impl Arrivals {
     fn check_answered_once(

@@ -5,6 +5,7 @@ use super::service::StepAction;
 use super::timeline::SagaTimeline;
 use super::{Member, Saga};
 use squall::prelude::*;
+use squall::sorted::sort_small;
 use squall_shared::accounts::TOTAL;
 use squall_shared::list_cursors::{ListCursors, RecoverableLists};
 use std::cell::RefCell;
@@ -128,7 +129,7 @@ impl AtomicityMonitor {
                 witnesses.push(*at);
             }
             witnesses.push(*ended);
-            witnesses.sort();
+            sort_small(&mut witnesses);
             return Err(PropertyFailure::new(reason, message).with_witnesses(witnesses));
         }
         Ok(())

@@ -9,9 +9,9 @@ use super::{Member, Timer};
 use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, Balance};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::accounts::{Accounts, AuditId, Audits, Transfer, account_owner};
 use squall_shared::requests::{RequestStatus, Requests};
-use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Member>;
 
@@ -33,7 +33,7 @@ enum Record {
 #[derive(Clone, Default, PartialEq)]
 struct RecoveredState {
     /// Unfinished sagas, each with a flag that is true if the saga is rolling back.
-    open: BTreeMap<u64, (Transfer, bool)>,
+    open: VecMap<u64, (Transfer, bool)>,
     ended: Vec<(u64, bool)>,
 }
 
@@ -101,7 +101,7 @@ struct ActiveSaga {
 pub struct Orchestrator {
     config: Config,
     requests: Requests<AuditedBankAnswer>,
-    active: BTreeMap<u64, ActiveSaga>,
+    active: VecMap<u64, ActiveSaga>,
     audits: Audits,
     /// Finished sagas in order, each with `true` if it completed and `false` if it was rolled back.
     outcomes: Vec<(u64, bool)>,
@@ -116,7 +116,7 @@ impl Orchestrator {
         Orchestrator {
             config: config.clone(),
             requests: Requests::new(boot),
-            active: BTreeMap::new(),
+            active: VecMap::new(),
             audits: Audits::default(),
             outcomes: Vec::new(),
             last_begun: None,

@@ -11,8 +11,8 @@ use super::probing::{Probe, RelayedPing};
 use super::scale;
 use super::suspicion::Suspicion;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Agent>;
 
@@ -27,7 +27,7 @@ pub struct Agent {
     pub(super) join_state: JoinState,
     pub(super) members: Members,
     pub(super) broadcasts: BroadcastQueue,
-    pub(super) suspicions: BTreeMap<NodeId, Suspicion>,
+    pub(super) suspicions: VecMap<NodeId, Suspicion>,
     /// Local health score (memberlist's "awareness"). Zero is healthy, and higher is worse.
     pub(super) health_score: u32,
     /// Number of members that this node declared dead although they were alive.
@@ -35,10 +35,10 @@ pub struct Agent {
     pub(super) sequence: Sequence,
     pub(super) probe: Option<Probe>,
     /// Pings sent on behalf of other nodes, keyed by local sequence number.
-    pub(super) relays: BTreeMap<Sequence, RelayedPing>,
+    pub(super) relays: VecMap<Sequence, RelayedPing>,
     /// Members that are considered dead and that the agent tries to reconnect to, including members
     /// already removed from the member list.
-    pub(super) failed: BTreeMap<NodeId, Member>,
+    pub(super) failed: VecMap<NodeId, Member>,
     /// Members whose records were changed by the last handler.
     changed_members: Vec<NodeId>,
     /// For the view: the first few of the members that were changed most recently.
@@ -102,13 +102,13 @@ impl Agent {
             join_state: JoinState::Joining,
             members: Members::default(),
             broadcasts: BroadcastQueue::default(),
-            suspicions: BTreeMap::new(),
+            suspicions: VecMap::new(),
             health_score: 0,
             false_deaths: 0,
             sequence: Sequence::default(),
             probe: None,
-            relays: BTreeMap::new(),
-            failed: BTreeMap::new(),
+            relays: VecMap::new(),
+            failed: VecMap::new(),
             changed_members: Vec::new(),
             last_changed: Vec::new(),
         }

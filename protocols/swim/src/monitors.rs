@@ -10,8 +10,8 @@ use super::evidence::{Evidence, MemberRecord};
 use super::message::{Incarnation, Status};
 use super::scale;
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet, sort_small};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 type Cluster<'a> = &'a dyn World<Swim>;
@@ -124,7 +124,7 @@ struct CrashDetectionMonitor {
     nodes: Vec<NodeUptime>,
     down: u32,
     /// Maps each detection deadline and crashed node to the time of the crash.
-    deadlines: BTreeMap<(Time, NodeId), Time>,
+    deadlines: VecMap<(Time, NodeId), Time>,
     evidence: Rc<RefCell<Evidence>>,
 }
 
@@ -149,8 +149,10 @@ impl CrashDetectionMonitor {
             Moment::Down(id) => self.on_node_crash(world, id, now),
             Moment::Mark(..) => {}
         }
-        while let Some(first) = self.deadlines.first_entry().filter(|first| first.key().0 <= now) {
-            let ((_, node), at) = first.remove_entry();
+        while let Some((&(due, node), &at)) = self.deadlines.first_key_value()
+            && due <= now
+        {
+            self.deadlines.pop_first();
             self.check_crash_detected(world, node, at)?;
         }
         Ok(())
@@ -225,7 +227,7 @@ impl CrashDetectionMonitor {
         let elapsed = world.time().since(since);
         let mut message =
             format!("{crashed} crashed at {crash}, {elapsed} ago, but {name} still lists it.");
-        let mut witnesses = BTreeSet::from([crash]);
+        let mut witnesses = VecSet::from([crash]);
         if let Some(record) = self.evidence.borrow().member(observer, node) {
             message += &format!(" {name} last {}.", record.describe("it"));
             witnesses.insert(record.since);
@@ -283,7 +285,7 @@ fn explain_disagreement(world: Cluster<'_>, evidence: &Evidence) -> (String, Vec
             format!("{other} crashed at {event}")
         });
         cite(left, &|event| format!("{other} left at {event}"));
-        witnesses.sort_unstable();
+        sort_small(&mut witnesses);
     }
     let problem = if present(node) {
         format!("{name} does not list {other}, which is a member")

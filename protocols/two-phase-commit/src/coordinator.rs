@@ -11,9 +11,10 @@ use super::{Member, Timer};
 use squall::engine::disk::Replay;
 use squall::models::{AuditedBankAnswer, AuditedBankOp, Balance};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::accounts::{ACCOUNTS, Accounts, Balances, account_owner};
 use squall_shared::requests::{RequestStatus, Requests};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Member>;
 
@@ -36,7 +37,7 @@ enum Record {
 #[derive(Clone, Default, PartialEq)]
 struct RecoveredDecisions {
     commits: Vec<(TxnId, bool)>,
-    unacknowledged: BTreeMap<TxnId, BTreeSet<NodeId>>,
+    unacknowledged: VecMap<TxnId, VecSet<NodeId>>,
 }
 
 impl Replay for RecoveredDecisions {
@@ -69,10 +70,10 @@ struct ClientRequest {
 #[derive(Debug)]
 enum Phase {
     /// Waiting for the managers to lock and read. Holds the results received so far.
-    Executing(BTreeMap<NodeId, (Stamp, Balances)>),
+    Executing(VecMap<NodeId, (Stamp, Balances)>),
     /// Waiting for votes. Holds the managers that have not voted, the managers that write, and the
     /// result for the client.
-    Preparing(BTreeSet<NodeId>, Vec<NodeId>, AuditedBankAnswer),
+    Preparing(VecSet<NodeId>, Vec<NodeId>, AuditedBankAnswer),
     /// Waiting for a majority to accept the commit (three-phase commit only).
     Proposing(BallotState, Vec<NodeId>, AuditedBankAnswer),
 }
@@ -81,7 +82,7 @@ enum Phase {
 struct ActiveTxn {
     task: ClientRequest,
     /// The participating managers, with the accounts accessed at each.
-    participants: BTreeMap<NodeId, Vec<u32>>,
+    participants: VecMap<NodeId, Vec<u32>>,
     phase: Phase,
 }
 
@@ -92,14 +93,14 @@ pub struct Coordinator {
     boot: u32,
     /// Number of transactions started since the last restart.
     txns_started: u32,
-    active: BTreeMap<TxnId, ActiveTxn>,
+    active: VecMap<TxnId, ActiveTxn>,
     /// Promised and accepted ballots of each transaction (three-phase commit only).
     ballots: BTreeMap<TxnId, Acceptor>,
     /// Committed transactions, with the managers that have not acknowledged the commit yet.
-    unacknowledged: BTreeMap<TxnId, BTreeSet<NodeId>>,
+    unacknowledged: VecMap<TxnId, VecSet<NodeId>>,
     requests: Requests<AuditedBankAnswer>,
     /// Requests that lost a lock conflict and are waiting to be retried.
-    retries: BTreeMap<u32, ClientRequest>,
+    retries: VecMap<u32, ClientRequest>,
     /// Committed transactions in order. The flag is always `true`; it is there to match the format
     /// of a manager's outcomes.
     commits: Vec<(TxnId, bool)>,
@@ -111,11 +112,11 @@ impl Coordinator {
             config: config.clone(),
             boot: boot.restarts,
             txns_started: 0,
-            active: BTreeMap::new(),
+            active: VecMap::new(),
             ballots: BTreeMap::new(),
-            unacknowledged: BTreeMap::new(),
+            unacknowledged: VecMap::new(),
             requests: Requests::new(boot),
-            retries: BTreeMap::new(),
+            retries: VecMap::new(),
             commits: Vec::new(),
         }
     }
@@ -218,7 +219,7 @@ impl Coordinator {
                 (Mode::Exclusive, Some(number), vec![from, to])
             }
         };
-        let mut participants: BTreeMap<NodeId, Vec<u32>> = BTreeMap::new();
+        let mut participants: VecMap<NodeId, Vec<u32>> = VecMap::new();
         for account in accounts {
             let manager = account_owner(cx.members("manager"), account);
             participants.entry(manager).or_default().push(account);
@@ -228,10 +229,8 @@ impl Coordinator {
             cx.send(*manager, Message::Execute { txn, age, mode, accounts, transfer });
         }
         cx.set_timer(Timer::Answers(txn), self.config.vote_timeout);
-        self.active.insert(
-            txn,
-            ActiveTxn { task, participants, phase: Phase::Executing(BTreeMap::new()) },
-        );
+        self.active
+            .insert(txn, ActiveTxn { task, participants, phase: Phase::Executing(VecMap::new()) });
     }
 
     fn on_executed(
@@ -247,7 +246,7 @@ impl Coordinator {
         if results.len() < open.participants.len() {
             return;
         }
-        let balances: BTreeMap<u32, Balance> =
+        let balances: VecMap<u32, Balance> =
             results.values().flat_map(|(_, balances)| balances.iter().copied()).collect();
         let (result, writes) = evaluate_operation(open.task.request.operation(), &balances);
         let writes_to = |accounts: &[u32]| -> Balances {
@@ -448,7 +447,7 @@ impl Coordinator {
 /// Computes an operation's result and writes from the balances that were read.
 fn evaluate_operation(
     operation: &AuditedBankOp,
-    balances: &BTreeMap<u32, Balance>,
+    balances: &VecMap<u32, Balance>,
 ) -> (AuditedBankAnswer, Vec<(u32, Balance)>) {
     let AuditedBankOp::Transfer { number, from, to, amount } = *operation else {
         return (AuditedBankAnswer::Balances(balances.values().copied().collect()), Vec::new());

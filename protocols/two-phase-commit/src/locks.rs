@@ -5,7 +5,8 @@
 
 use super::message::TxnId;
 use squall::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use squall::sorted::VecMap;
+use std::collections::VecDeque;
 
 /// A transaction's wait-die priority, based on the coordinator's wall clock at the first attempt.
 /// An earlier start is older, and retries keep the original age. Clock skew affects only fairness.
@@ -69,8 +70,8 @@ struct PendingLocks {
 /// The lock table of one manager.
 #[derive(Debug, Default)]
 pub(super) struct LockTable {
-    accounts: BTreeMap<u32, Lock>,
-    pending: BTreeMap<TxnId, PendingLocks>,
+    accounts: VecMap<u32, Lock>,
+    pending: VecMap<TxnId, PendingLocks>,
 }
 
 impl LockTable {

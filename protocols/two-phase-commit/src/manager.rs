@@ -11,6 +11,7 @@ use super::recovery::{PreparedTxn, Record, RecoveredState};
 use super::termination::{AcceptedProposal, Acceptor, Ballot, BallotState, acceptors};
 use super::{Member, Timer};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::accounts::{Balances, Ledger};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,13 +48,13 @@ pub struct Manager {
     boot: u32,
     ledger: Ledger,
     locks: LockTable,
-    active: BTreeMap<TxnId, TxnState>,
+    active: VecMap<TxnId, TxnState>,
     executions: u64,
     /// Aborted transactions, remembered so that a late or duplicate `Execute` message is ignored.
     aborted: BTreeSet<TxnId>,
     /// Promised and accepted ballots of each transaction (three-phase commit only).
     ballots: BTreeMap<TxnId, Acceptor>,
-    led_ballots: BTreeMap<TxnId, BallotState>,
+    led_ballots: VecMap<TxnId, BallotState>,
     /// Outcomes of the transactions that the manager voted yes on or finished itself, in order.
     outcome_history: Vec<(TxnId, bool)>,
     outcomes: BTreeMap<TxnId, bool>,
@@ -70,11 +71,11 @@ impl Manager {
             boot: boot.restarts,
             ledger: Ledger::new(boot),
             locks: LockTable::default(),
-            active: BTreeMap::new(),
+            active: VecMap::new(),
             executions: 0,
             aborted: BTreeSet::new(),
             ballots: BTreeMap::new(),
-            led_ballots: BTreeMap::new(),
+            led_ballots: VecMap::new(),
             outcome_history: Vec::new(),
             outcomes: BTreeMap::new(),
             transfers: BTreeSet::new(),
@@ -200,7 +201,7 @@ impl Manager {
         view.field("accounts", self.ledger.format_balances());
         view.field("work", self.active.len());
         view.field("in-doubt", in_doubt);
-        view.field("lock-holders", self.lock_holders().collect::<BTreeSet<_>>().len());
+        view.field("lock-holders", self.lock_holders().collect::<VecSet<_>>().len());
         match self.outcome_history.last() {
             Some((txn, true)) => view.field("last", format_args!("{txn} committed")),
             Some((txn, false)) => view.field("last", format_args!("{txn} aborted")),

@@ -4,10 +4,10 @@ use super::message::TxnId;
 use super::timeline::TxnTimeline;
 use super::{Member, TwoPhaseCommit};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::accounts::TOTAL;
 use squall_shared::outcomes::Outcomes;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(super) type Cluster<'a> = &'a dyn World<TwoPhaseCommit>;
@@ -68,7 +68,7 @@ fn check_atomicity(
 /// Checks `no-lock-forever`. Stores, per manager, the time and event at which each transaction
 /// first held a lock.
 #[derive(Default)]
-struct LockDurationMonitor(BTreeMap<NodeId, BTreeMap<TxnId, (Time, EventId)>>);
+struct LockDurationMonitor(VecMap<NodeId, VecMap<TxnId, (Time, EventId)>>);
 
 impl LockDurationMonitor {
     fn observe(

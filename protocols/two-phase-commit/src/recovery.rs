@@ -5,6 +5,7 @@ use super::message::TxnId;
 use super::termination::Acceptor;
 use squall::engine::disk::Replay;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::accounts::{Balances, Ledger};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -38,7 +39,7 @@ pub(super) struct RecoveredState {
     pub(super) outcomes: BTreeMap<TxnId, bool>,
     pub(super) transfers: BTreeSet<u64>,
     /// Transactions with a yes vote and no outcome.
-    pub(super) in_doubt: BTreeMap<TxnId, PreparedTxn>,
+    pub(super) in_doubt: VecMap<TxnId, PreparedTxn>,
 }
 
 impl RecoveredState {
@@ -49,7 +50,7 @@ impl RecoveredState {
             outcome_history: Vec::new(),
             outcomes: BTreeMap::new(),
             transfers: BTreeSet::new(),
-            in_doubt: BTreeMap::new(),
+            in_doubt: VecMap::new(),
         }
     }
 }

@@ -8,7 +8,7 @@
 
 use super::message::TxnId;
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
 
 /// Identifies one attempt to decide a transaction. The first ballot belongs to the coordinator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -69,15 +69,15 @@ impl Acceptor {
 pub(super) struct BallotState {
     pub(super) ballot: Ballot,
     acceptor_count: usize,
-    promises: BTreeMap<NodeId, AcceptedProposal>,
-    accepted: BTreeSet<NodeId>,
+    promises: VecMap<NodeId, AcceptedProposal>,
+    accepted: VecSet<NodeId>,
     outcome: Option<bool>,
 }
 
 impl BallotState {
     /// Starts a ballot that must first collect promises to learn of previously accepted outcomes.
     pub(super) fn new(ballot: Ballot, acceptor_count: usize) -> BallotState {
-        let (promises, accepted) = (BTreeMap::new(), BTreeSet::new());
+        let (promises, accepted) = (VecMap::new(), VecSet::new());
         BallotState { ballot, acceptor_count, promises, accepted, outcome: None }
     }
 

@@ -11,8 +11,8 @@ use super::monitoring::{INFO_PERIOD, PING_PERIOD};
 use super::votes::DESYNC;
 use super::{Cx, Sentinel};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 
 /// The time limit for an election, capped by `failover_timeout`.
 const ELECTION_TIMEOUT: Span = Span::secs(10);
@@ -42,7 +42,7 @@ enum Stage {
     /// The selected replica has been told to become the primary.
     Promotion(NodeId),
     /// The promotion is confirmed, and the other replicas are being reconfigured.
-    Others(NodeId, BTreeMap<NodeId, ReconfigureState>),
+    Others(NodeId, VecMap<NodeId, ReconfigureState>),
 }
 
 /// The progress of pointing one replica at the new primary.
@@ -195,7 +195,7 @@ impl Sentinel {
         let Some(failover) = &mut self.failover else { return false };
         match &mut failover.stage {
             Stage::Promotion(chosen) if *chosen == from && info.primary.is_none() => {
-                failover.enter_stage(Stage::Others(from, BTreeMap::new()), now);
+                failover.enter_stage(Stage::Others(from, VecMap::new()), now);
                 self.durable.config_epoch = failover.epoch;
                 cx.mark("failover");
                 self.persist(cx);

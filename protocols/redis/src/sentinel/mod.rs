@@ -13,8 +13,8 @@ use super::{REDIS, SENTINEL, Timer};
 use failover::Failover;
 use monitoring::MonitoredInstance;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 
 pub(super) type Cx<'a> = Context<'a, Sentinel>;
 
@@ -46,10 +46,10 @@ pub struct Sentinel {
     config: Config,
     durable: PersistentState,
     /// The monitored servers and the other Sentinels.
-    instances: BTreeMap<NodeId, MonitoredInstance>,
+    instances: VecMap<NodeId, MonitoredInstance>,
     /// The latest reply from each Sentinel about whether the primary is down, with its arrival
     /// time.
-    down_replies: BTreeMap<NodeId, (WallTime, DownReply)>,
+    down_replies: VecMap<NodeId, (WallTime, DownReply)>,
     objectively_down: bool,
     failover: Option<Failover>,
     /// The start time of the last failover attempt that this Sentinel led or voted for.
@@ -67,8 +67,8 @@ impl Sentinel {
         Sentinel {
             config: config.clone(),
             durable: PersistentState { epoch, primary, config_epoch: epoch, vote: None },
-            instances: BTreeMap::new(),
-            down_replies: BTreeMap::new(),
+            instances: VecMap::new(),
+            down_replies: VecMap::new(),
             objectively_down: false,
             failover: None,
             attempted_at: None,

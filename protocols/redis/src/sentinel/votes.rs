@@ -8,7 +8,7 @@ use super::super::config::Bug;
 use super::super::message::{DownQuery, DownReply, Epoch, Message, Vote};
 use super::{Cx, Sentinel};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The random delay that keeps Sentinels from starting failovers simultaneously
 /// (`SENTINEL_MAX_DESYNC`).
@@ -79,13 +79,13 @@ impl Sentinel {
         epoch: Epoch,
         now: WallTime,
     ) -> Option<NodeId> {
-        let mut votes: BTreeMap<NodeId, u32> = BTreeMap::new();
+        let mut votes: VecMap<NodeId, u32> = VecMap::new();
         for (_, reply) in self.down_replies.values() {
             if let Some(vote) = reply.vote.filter(|vote| vote.epoch == epoch) {
                 *votes.entry(vote.leader).or_default() += 1;
             }
         }
-        let front_runner = |votes: &BTreeMap<NodeId, u32>| {
+        let front_runner = |votes: &VecMap<NodeId, u32>| {
             votes
                 .iter()
                 .max_by_key(|(node, count)| (**count, std::cmp::Reverse(**node)))

@@ -14,6 +14,22 @@ pub use set::VecSet;
 use std::borrow::Borrow;
 use std::ops::{Bound, Range, RangeBounds};
 
+/// Sorts a short slice. The standard sorts compile to over a thousand lines of LLVM IR for each
+/// element type and closure. This insertion sort is tiny and stable, but takes quadratic time.
+pub fn sort_small<T: Ord + Copy>(items: &mut [T]) {
+    sort_small_by_key(items, |item| *item);
+}
+
+/// Like [`sort_small`], but compares the keys that `key` returns.
+pub fn sort_small_by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+    for mut index in 1..items.len() {
+        while index > 0 && key(&items[index]) < key(&items[index - 1]) {
+            items.swap(index - 1, index);
+            index -= 1;
+        }
+    }
+}
+
 /// Returns the index of `key` in `entries`, or the index at which it would be inserted.
 #[inline]
 fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(entries: &[(K, V)], key: &Q) -> Result<usize, usize> {
@@ -53,7 +69,7 @@ fn index_range<K: Borrow<Q>, V, Q: Ord + ?Sized>(
 
 #[cfg(test)]
 mod tests {
-    use super::{VecMap, VecSet};
+    use super::{VecMap, VecSet, sort_small_by_key};
     use proptest::prelude::*;
     use std::collections::{BTreeMap, BTreeSet};
 
@@ -100,6 +116,16 @@ mod tests {
             }
             let json = serde_json::to_string(&tree).unwrap();
             assert_eq!(serde_json::from_str::<VecMap<u8, u8>>(&json).unwrap(), ours);
+        }
+
+        #[test]
+        fn sort_small_is_a_stable_sort(
+            mut items in prop::collection::vec((0..5_u8, any::<u8>()), 0..20),
+        ) {
+            let mut expected = items.clone();
+            expected.sort_by_key(|item| item.0);
+            sort_small_by_key(&mut items, |item| item.0);
+            assert_eq!(items, expected);
         }
 
         #[test]

@@ -5,6 +5,7 @@
 //! cached bytes.
 
 use super::{Disk, DiskError, FileName, Log, frame};
+use crate::sorted::VecMap;
 use serde::de::DeserializeOwned;
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -20,6 +21,19 @@ pub trait Replay: Clone + PartialEq + 'static {
 
 /// A log of key-value pairs, in which the last value of each key wins.
 impl<K, V> Replay for BTreeMap<K, V>
+where
+    K: Clone + Ord + DeserializeOwned + 'static,
+    V: Clone + PartialEq + DeserializeOwned + 'static,
+{
+    type Record = (K, V);
+
+    fn apply(&mut self, (key, value): (K, V)) {
+        self.insert(key, value);
+    }
+}
+
+/// A log of key-value pairs with a bounded number of keys.
+impl<K, V> Replay for VecMap<K, V>
 where
     K: Clone + Ord + DeserializeOwned + 'static,
     V: Clone + PartialEq + DeserializeOwned + 'static,
