@@ -5,9 +5,10 @@
 
 use super::operation::{Answer, Operation, Outcome, Sequencer, SessionId};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_raft::Service;
 use squall_shared::watches::Revision;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The catalogue entry of one machine.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -48,14 +49,14 @@ pub struct LostUpdate {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Catalogue {
     index: Revision,
-    machines: BTreeMap<NodeId, Machine>,
+    machines: VecMap<NodeId, Machine>,
     /// The index at which `machines` was last modified.
     machines_index: Revision,
-    sessions: BTreeSet<SessionId>,
+    sessions: VecSet<SessionId>,
     /// Sessions that expired because they were not renewed.
     expired: BTreeSet<SessionId>,
     lock: Lock,
-    values: BTreeMap<Key, u64>,
+    values: VecMap<Key, u64>,
 }
 
 impl Catalogue {

@@ -4,8 +4,9 @@ use super::catalogue::{Catalogue, LostUpdate};
 use super::operation::{Operation, SessionId};
 use super::{Agent, Consul, Participant};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::watches::Revision;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 type Cluster<'a> = &'a dyn World<Consul>;
 type Explanation = (String, Vec<EventId>);
@@ -116,7 +117,7 @@ impl Evidence {
     /// Describes the write that the current event applied, which replaced a value it had not read.
     pub(super) fn explain_lost_update(&self, world: Cluster<'_>, lost: LostUpdate) -> Explanation {
         let (LostUpdate { value, read }, now) = (lost, world.event());
-        let mut witnesses = BTreeSet::from([now]);
+        let mut witnesses = VecSet::from([now]);
         let mut message = format!("version {value} of the protected value");
         if let Some(event) = self.value_changed.filter(|_| self.value == value) {
             message += &format!(", written at {event},");
@@ -150,7 +151,7 @@ impl Evidence {
         (machine, registered): (NodeId, EventId),
     ) -> Explanation {
         let (name, now) = (world.name(machine), world.event());
-        let mut witnesses = BTreeSet::from([registered, now]);
+        let mut witnesses = VecSet::from([registered, now]);
         let mut message = format!(
             "the instance on {name}, registered at {registered}, is still running, but {} removed \
              it from the catalogue at {now}.",
@@ -224,7 +225,7 @@ impl Evidence {
             record.health_changed.map(|event| (event, format!("the catalogue marked it {health}")));
         let list = self.nodes[consumer.index()].instances_changed;
         let list = list.map(|event| (event, "the consumer's list last changed".to_string()));
-        let steps: BTreeMap<EventId, String> =
+        let steps: VecMap<EventId, String> =
             [life, catalogue, list].into_iter().flatten().collect();
         let clauses: Vec<String> =
             steps.iter().map(|(event, step)| format!("{step} at {event}")).collect();

@@ -4,10 +4,10 @@ use super::evidence::Evidence;
 use super::operation::SessionId;
 use super::{Consul, Participant, Server};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -99,7 +99,7 @@ fn check_session_ttls(
 
 /// Checks that each running server enforces the lock delay after the holder's session ends.
 #[derive(Default)]
-struct LockDelayMonitor(BTreeMap<NodeId, LockDelayState>);
+struct LockDelayMonitor(VecMap<NodeId, LockDelayState>);
 
 struct LockDelayState {
     /// The index at which the lock was last lost. `seen` has the time and event, if the server
@@ -137,7 +137,7 @@ impl LockDelayMonitor {
             world.name(id),
             world.event()
         );
-        let witnesses = BTreeSet::from([event, world.event()]);
+        let witnesses = VecSet::from([event, world.event()]);
         Err(PropertyFailure::new("too-soon", message).with_witnesses(witnesses))
     }
 }
@@ -146,7 +146,7 @@ impl LockDelayMonitor {
 /// event at which its instance first appeared.
 #[derive(Default)]
 struct RegistrationMonitor {
-    machines: BTreeMap<NodeId, EventId>,
+    machines: VecMap<NodeId, EventId>,
     /// The highest number of entries that any server has applied.
     max_applied: u64,
 }

@@ -9,12 +9,12 @@ use super::config::{Bug, Config, ReadMode};
 use super::operation::{Operation, Outcome, SessionId};
 use super::{AGENT, Message, Participant, SERVER, Timer};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_raft::Service;
 use squall_shared::caller::Caller;
 use squall_shared::deadlines::Deadlines;
 use squall_shared::watches::Revision;
 use squall_swim::Status;
-use std::collections::BTreeMap;
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -37,11 +37,11 @@ pub struct Server {
     /// Number of lock requests that passed the lock delay check on this server.
     pub(super) admitted_lock_requests: u64,
     /// Node health updates that this leader has proposed and that may not be applied yet.
-    proposed_health: BTreeMap<NodeId, bool>,
+    proposed_health: VecMap<NodeId, bool>,
     blocked_queries: Vec<BlockedQuery>,
     /// The latest blocking query of each caller that this server has forwarded, and the leader
     /// that received it. The leader responds directly, so the query may have completed.
-    forwarded_queries: BTreeMap<NodeId, (NodeId, RequestOf<Operation>)>,
+    forwarded_queries: VecMap<NodeId, (NodeId, RequestOf<Operation>)>,
     /// The sessions that this server has declared expired since it booted, for monitors.
     pub(super) expired_sessions: Vec<SessionId>,
 }
@@ -71,9 +71,9 @@ impl Server {
             lock_lost_index: Revision::default(),
             delayed_until: LocalTime::default(),
             admitted_lock_requests: 0,
-            proposed_health: BTreeMap::new(),
+            proposed_health: VecMap::new(),
             blocked_queries: Vec::new(),
-            forwarded_queries: BTreeMap::new(),
+            forwarded_queries: VecMap::new(),
             expired_sessions: Vec::new(),
         }
     }

@@ -7,8 +7,8 @@
 use super::operation::{Answer, Compare, Entry, KeyRange, Operation, Outcome, Step, StoreKey, Txn};
 use squall::models::{Datum, TxnOp};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::watches::Revision;
-use std::collections::BTreeMap;
 
 /// A model of transactions on a small set of keys.
 #[derive(Clone, Copy, Debug)]
@@ -21,7 +21,7 @@ type VersionedValue = (StoreKey, u64, u64);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ModelState {
     /// The value and version of each key.
-    values: BTreeMap<StoreKey, (u64, u64)>,
+    values: VecMap<StoreKey, (u64, u64)>,
     /// A lower bound on the revision of the last change.
     revision: Revision,
 }

@@ -5,8 +5,8 @@ use super::store::Store;
 use super::worker::{LockClaim, Worker};
 use super::{Etcd, Participant};
 use squall::prelude::*;
+use squall::sorted::VecSet;
 use squall_shared::watches::Revision;
-use std::collections::BTreeSet;
 
 type Cluster<'a> = &'a dyn World<Etcd>;
 type Explanation = (String, Vec<EventId>);
@@ -140,7 +140,7 @@ impl Evidence {
         };
         let name = world.name(watcher);
         let mut message = format!("{name} has waited for revision {awaited} since {since}");
-        let mut witnesses = BTreeSet::from([since]);
+        let mut witnesses = VecSet::from([since]);
         if let Some((_, event)) = first_reaching(&self.revisions, awaited)
             && let Some((latest, _)) = self.revisions.last()
         {

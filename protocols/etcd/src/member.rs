@@ -9,11 +9,11 @@ use super::operation::{Answer, KeyRange, Lease, Operation, StoreKey};
 use super::store::{Change, Store};
 use super::{ETCD, Message, Participant, Timer};
 use squall::prelude::*;
+use squall::sorted::VecSet;
 use squall_raft::Service;
 use squall_shared::caller::Caller;
 use squall_shared::deadlines::Deadlines;
 use squall_shared::watches::{Revision, Watches};
-use std::collections::BTreeSet;
 
 type Cx<'a> = Context<'a, Participant>;
 
@@ -47,7 +47,7 @@ pub struct Member {
     /// When this member last knew a leader, or when it booted.
     last_had_leader: LocalTime,
     /// The nodes to which this member has a connection.
-    connected: BTreeSet<NodeId>,
+    connected: VecSet<NodeId>,
     /// Whether this member was the leader when it was told to stop, and waits for a successor.
     stopping: bool,
 }
@@ -70,7 +70,7 @@ impl Member {
             watches: Watches::default(),
             notified_revision: Revision::default(),
             last_had_leader: LocalTime::default(),
-            connected: BTreeSet::new(),
+            connected: VecSet::new(),
             stopping: false,
         }
     }

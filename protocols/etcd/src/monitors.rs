@@ -8,10 +8,11 @@ use super::worker::LockClaim;
 use super::{Etcd, Participant};
 use squall::check_histories::{WatchChecker, WatchFlaw};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_shared::lease_monitor::LeaseMonitor;
 use squall_shared::watches::Revision;
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -74,7 +75,7 @@ fn has_no_worker(world: Cluster<'_>) -> bool {
 #[derive(Default)]
 struct ChangeHistory {
     changes: BTreeMap<u64, Vec<Change>>,
-    events: BTreeMap<u64, EventId>,
+    events: VecMap<u64, EventId>,
     last: Revision,
 }
 
@@ -106,7 +107,7 @@ impl ChangeHistory {
     }
 
     /// Names `revision` and the event that first applied it, which is added to `witnesses`.
-    fn cite(&self, revision: Revision, witnesses: &mut BTreeSet<EventId>) -> String {
+    fn cite(&self, revision: Revision, witnesses: &mut VecSet<EventId>) -> String {
         let Some(event) = self.events.get(&revision.0) else {
             return format!("revision {revision}");
         };
@@ -131,7 +132,7 @@ impl ChangeHistory {
 struct WatchMonitor {
     history: ChangeHistory,
     /// For each watcher, the number of observations checked so far and the checker state.
-    progress: BTreeMap<NodeId, (usize, WatchChecker)>,
+    progress: VecMap<NodeId, (usize, WatchChecker)>,
 }
 
 impl WatchMonitor {
@@ -177,7 +178,7 @@ impl ChangeHistory {
         (watcher, at): (NodeId, Revision),
         flaw: WatchFlaw,
     ) -> PropertyFailure {
-        let mut witnesses = BTreeSet::from([world.event()]);
+        let mut witnesses = VecSet::from([world.event()]);
         let mut message = world.name(watcher);
         if let Some((awaited, since)) = evidence.awaited(watcher) {
             message += &format!(", waiting for revision {awaited} since {since},");
@@ -231,10 +232,10 @@ struct LockQueueMonitor {
     history: ChangeHistory,
     /// Maps the create revision of each lock key to the revision at which the key was deleted, if
     /// any.
-    lifetimes: BTreeMap<Revision, Option<Revision>>,
+    lifetimes: VecMap<Revision, Option<Revision>>,
     /// The create revision of each key that is currently in the queue.
-    queued: BTreeMap<StoreKey, Revision>,
-    checked_claims: BTreeMap<NodeId, LockClaim>,
+    queued: VecMap<StoreKey, Revision>,
+    checked_claims: VecMap<NodeId, LockClaim>,
 }
 
 impl LockQueueMonitor {
@@ -272,7 +273,7 @@ impl LockQueueMonitor {
     ) -> Verdict {
         let LockClaim { created: since, acquired: learnt, .. } = claim;
         let is_queued = |deleted: &Option<Revision>| deleted.is_none_or(|deleted| deleted > learnt);
-        let mut witnesses = BTreeSet::new();
+        let mut witnesses = VecSet::new();
         let (reason, problem) = if let Some(Some(deleted)) =
             self.lifetimes.get(&since).filter(|deleted| !is_queued(deleted))
         {
@@ -332,7 +333,7 @@ impl ChangeHistory {
         new: u64,
     ) -> PropertyFailure {
         let (read, now) = (new - 1, world.event());
-        let mut witnesses = BTreeSet::from([written, now]);
+        let mut witnesses = VecSet::from([written, now]);
         let mut message =
             format!("version {value}, written at {written}, was overwritten at {now} by ");
         if let Some((worker, PendingWrite { claim, locked, sent, delay, .. })) =

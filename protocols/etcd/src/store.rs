@@ -9,9 +9,9 @@ use super::operation::{
     Answer, Compare, Entry, KeyRange, Lease, Operation, Outcome, Step, StoreKey, Txn,
 };
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_raft::Service;
 use squall_shared::watches::{Changes, Revision};
-use std::collections::BTreeMap;
 use std::fmt;
 
 /// A write to a key, or its deletion.
@@ -36,8 +36,8 @@ impl fmt::Display for Change {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Store {
     revision: Revision,
-    entries: BTreeMap<StoreKey, Entry>,
-    leases: BTreeMap<Lease, Span>,
+    entries: VecMap<StoreKey, Entry>,
+    leases: VecMap<Lease, Span>,
     changes: Changes<Change>,
 }
 
@@ -46,8 +46,8 @@ impl Default for Store {
     fn default() -> Store {
         Store {
             revision: Revision(1),
-            entries: BTreeMap::new(),
-            leases: BTreeMap::new(),
+            entries: VecMap::new(),
+            leases: VecMap::new(),
             changes: Changes::default(),
         }
     }

@@ -8,6 +8,7 @@ use super::operation::{Channel, Operation, Tag};
 use super::queue::Queue;
 use super::{Message, Participant, RABBIT, Timer};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_shared::caller::Caller;
 use squall_shared::deadlines::Deadlines;
 use std::collections::BTreeMap;
@@ -24,11 +25,11 @@ pub struct Broker {
     pub(super) raft: squall_raft::Server<Queue>,
     caller: Caller<Operation>,
     /// Channels of the connected consumers, each with the time of its last heartbeat.
-    channels: BTreeMap<Channel, LocalTime>,
+    channels: VecMap<Channel, LocalTime>,
     /// Time of the last message from each broker.
-    last_seen: BTreeMap<NodeId, LocalTime>,
+    last_seen: VecMap<NodeId, LocalTime>,
     /// On the leader, the highest delivery tag sent to each channel.
-    last_sent_tags: BTreeMap<Channel, Tag>,
+    last_sent_tags: VecMap<Channel, Tag>,
     /// On the leader, the acknowledgement deadline of each unacknowledged delivery.
     deadlines: Deadlines<(Channel, Tag)>,
 }
@@ -41,9 +42,9 @@ impl Broker {
             raft: squall_raft::Server::with_members(boot.members(RABBIT), &raft, boot)
                 .with_batched_compaction(),
             caller: Caller::new(boot),
-            channels: BTreeMap::new(),
-            last_seen: BTreeMap::new(),
-            last_sent_tags: BTreeMap::new(),
+            channels: VecMap::new(),
+            last_seen: VecMap::new(),
+            last_sent_tags: VecMap::new(),
             deadlines: Deadlines::default(),
         }
     }

@@ -6,6 +6,7 @@ use super::operation::{Answer, Operation};
 use super::timeline::Timeline;
 use super::{Broker, Consumer, DEAD_LETTERS, Participant, REPROCESSED_MESSAGES, Rabbitmq};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_raft::Command;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +16,7 @@ pub(super) type Cluster<'a> = &'a dyn World<Rabbitmq>;
 type Verdict = Result<(), PropertyFailure>;
 
 pub(super) fn properties() -> Properties<Rabbitmq> {
-    let (mut acked, mut started) = (AckHistory::default(), BTreeMap::new());
+    let (mut acked, mut started) = (AckHistory::default(), VecMap::new());
     let timeline = Rc::new(RefCell::new(Timeline::default()));
     let [observed, losses, acks, closes] = [(); 4].map(|()| Rc::clone(&timeline));
     Properties::none()
@@ -176,7 +177,7 @@ impl AckHistory {
 /// Checks that no two consumers process the same message at the same time. `started` records each
 /// consumer's latest message and the event at which processing began.
 fn check_exclusive_processing(
-    started: &mut BTreeMap<NodeId, (u64, EventId)>,
+    started: &mut VecMap<NodeId, (u64, EventId)>,
     world: Cluster<'_>,
     moment: Moment,
     timeline: &RefCell<Timeline>,
@@ -212,7 +213,7 @@ fn check_exclusive_processing(
 
 fn record_measures(world: Cluster<'_>, _: &HistoryOf<Rabbitmq>, gauge: &mut Gauge) {
     let processed: Vec<u64> = processed_messages(world).collect();
-    let distinct: BTreeSet<&u64> = processed.iter().collect();
+    let distinct: BTreeSet<u64> = processed.iter().copied().collect();
     gauge.count(REPROCESSED_MESSAGES, (processed.len() - distinct.len()) as u64);
     let dead = brokers_at_rest(world).map(|broker| broker.queue().dead_letters().len()).max();
     gauge.count(DEAD_LETTERS, dead.unwrap_or_default() as u64);

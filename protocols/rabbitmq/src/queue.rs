@@ -5,6 +5,7 @@
 
 use super::operation::{Answer, Channel, Operation, Subscription, Tag};
 use serde::{Deserialize, Serialize};
+use squall::sorted::VecMap;
 use squall_raft::Service;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -34,7 +35,7 @@ pub struct Queue {
     ready: VecDeque<Message>,
     /// Requeued messages, which are delivered before those in `ready`.
     returned: VecDeque<Message>,
-    consumers: BTreeMap<Channel, Consumer>,
+    consumers: VecMap<Channel, Consumer>,
     /// Round-robin order in which channels receive messages.
     turns: VecDeque<Channel>,
     /// Messages that exceeded the delivery limit.

@@ -6,7 +6,7 @@ use super::monitors::Cluster;
 use super::operation::{Channel, Operation, Tag};
 use super::{Broker, Consumer, Participant};
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// A clause without a full stop, and the events that it cites. The last event did the damage.
 type Explanation = (String, Vec<EventId>);
@@ -15,13 +15,13 @@ type Explanation = (String, Vec<EventId>);
 #[derive(Default)]
 pub(super) struct Timeline {
     steps: Vec<Step>,
-    consumers: BTreeMap<NodeId, ObservedConsumer>,
+    consumers: VecMap<NodeId, ObservedConsumer>,
     /// Whether each node is a leader, indexed by node.
     leads: Vec<bool>,
     /// The highest number of entries that any broker has applied.
     applied: u64,
     /// The highest tag that the queue has assigned on each open channel.
-    last_tags: BTreeMap<Channel, Tag>,
+    last_tags: VecMap<Channel, Tag>,
 }
 
 #[derive(Default)]

@@ -2,6 +2,7 @@
 
 use squall::models::{AuditedBank, AuditedBankAnswer, AuditedBankOp, Balance};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::collections::BTreeMap;
 
 #[doc(hidden)]
@@ -39,7 +40,7 @@ pub fn describe_imbalance(totals: impl Iterator<Item = u64>) -> String {
 
 /// The accounts stored on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Ledger(BTreeMap<u32, Balance>);
+pub struct Ledger(VecMap<u32, Balance>);
 
 impl Ledger {
     /// Creates the ledger of the booting node, with each account at its initial balance.
@@ -99,7 +100,7 @@ pub struct Audits(BTreeMap<AuditId, Audit>);
 struct Audit {
     client: NodeId,
     request: Request<Accounts>,
-    balances: BTreeMap<u32, Balance>,
+    balances: VecMap<u32, Balance>,
 }
 
 /// Identifies an audit by its client process and request number.
@@ -109,7 +110,7 @@ impl Audits {
     /// Starts an audit and returns its id.
     pub fn begin(&mut self, client: NodeId, request: Request<Accounts>) -> AuditId {
         let id = (request.process, request.number);
-        self.0.insert(id, Audit { client, request, balances: BTreeMap::new() });
+        self.0.insert(id, Audit { client, request, balances: VecMap::new() });
         id
     }
 

@@ -4,7 +4,7 @@
 use crate::accounts::{ACCOUNTS, INITIAL_BALANCE, Ledger, describe_imbalance};
 use squall::models::Balance;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The most changes of one transfer that an explanation lists.
 const CHANGES_MAX: usize = 3;
@@ -17,7 +17,7 @@ pub struct BalanceTimeline {
     changes: Vec<BalanceChange>,
     crashes: Vec<(NodeId, EventId)>,
     /// The crashes of the nodes that have not come to rest since.
-    unrecovered: BTreeMap<NodeId, EventId>,
+    unrecovered: VecMap<NodeId, EventId>,
 }
 
 #[derive(Debug)]
@@ -57,7 +57,7 @@ impl Default for BalanceTimeline {
             accounts: [(None, Balance { amount: INITIAL_BALANCE, by: None }); ACCOUNTS as usize],
             changes: Vec::new(),
             crashes: Vec::new(),
-            unrecovered: BTreeMap::new(),
+            unrecovered: VecMap::new(),
         }
     }
 }
@@ -149,7 +149,7 @@ impl BalanceTimeline {
     }
 
     fn first_unbalanced_transfer(&self) -> Option<u64> {
-        let mut sums: BTreeMap<Option<u64>, i128> = BTreeMap::new();
+        let mut sums: VecMap<Option<u64>, i128> = VecMap::new();
         let kept = || self.changes.iter().filter(|change| change.lost_at.is_none());
         for change in kept() {
             *sums.entry(change.after.by).or_default() += change.difference();

@@ -4,18 +4,18 @@
 //! deadline at its full duration, because only the previous leader knew the remaining time.
 
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The expiry time of each key, measured on the leader's clock.
 #[derive(Debug)]
 pub struct Deadlines<K> {
     is_leader: bool,
-    expiries: BTreeMap<K, LocalTime>,
+    expiries: VecMap<K, LocalTime>,
 }
 
 impl<K> Default for Deadlines<K> {
     fn default() -> Deadlines<K> {
-        Deadlines { is_leader: false, expiries: BTreeMap::new() }
+        Deadlines { is_leader: false, expiries: VecMap::new() }
     }
 }
 

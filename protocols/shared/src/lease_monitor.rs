@@ -1,7 +1,8 @@
 //! Checks that leases and sessions last for their full TTL, measured from the owner's last renewal.
 
 use squall::prelude::*;
-use std::collections::{BTreeMap, BTreeSet};
+use squall::sorted::{VecMap, VecSet};
+use std::collections::BTreeMap;
 use std::fmt::Display;
 
 #[doc(hidden)]
@@ -31,12 +32,12 @@ impl<K> HeldLease<K> {
 pub struct LeaseMonitor<K> {
     /// The noun used in violation messages, such as "lease" or "session".
     noun: &'static str,
-    leases: BTreeMap<NodeId, (HeldLease<K>, Time, EventId)>,
+    leases: VecMap<NodeId, (HeldLease<K>, Time, EventId)>,
     /// The owners whose current lease has been seen on a server.
-    granted: BTreeSet<NodeId>,
+    granted: VecSet<NodeId>,
     /// The highest number of log entries that any server has applied.
     max_applied: u64,
-    servers: BTreeMap<NodeId, ServerRecord>,
+    servers: VecMap<NodeId, ServerRecord>,
     /// The latest decision to expire each lease, by the lease's name.
     expiries: BTreeMap<String, Expiry>,
 }
@@ -65,10 +66,10 @@ impl<K: Copy + Display> LeaseMonitor<K> {
     pub const fn new(noun: &'static str) -> LeaseMonitor<K> {
         LeaseMonitor {
             noun,
-            leases: BTreeMap::new(),
-            granted: BTreeSet::new(),
+            leases: VecMap::new(),
+            granted: VecSet::new(),
             max_applied: 0,
-            servers: BTreeMap::new(),
+            servers: VecMap::new(),
             expiries: BTreeMap::new(),
         }
     }
@@ -157,7 +158,7 @@ impl<K: Copy + Display> LeaseMonitor<K> {
             world.event(),
             now.since(*since),
         );
-        let mut witnesses = BTreeSet::from([*event, world.event()]);
+        let mut witnesses = VecSet::from([*event, world.event()]);
         if let Some(Expiry { server, record, at, event }) =
             self.expiries.get(&lease.key.to_string())
         {

@@ -1,14 +1,14 @@
 //! Tracks append-only lists on nodes, so that a monitor processes each item only once.
 
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 #[doc(hidden)]
 pub use crate::compat::list_cursors::*;
 
 /// A monitor's read position in each node's append-only list.
 #[derive(Debug, Default)]
-pub struct ListCursors(BTreeMap<NodeId, usize>);
+pub struct ListCursors(VecMap<NodeId, usize>);
 
 impl ListCursors {
     /// Returns the items appended to the node's list since the previous call.
@@ -27,7 +27,7 @@ impl ListCursors {
 /// Like [`ListCursors`], but for lists that nodes rebuild from disk after a crash. Stores a copy of
 /// each list, so that a monitor only processes the part that changed during recovery.
 #[derive(Debug)]
-pub struct RecoverableLists<T>(BTreeMap<NodeId, NodeList<T>>);
+pub struct RecoverableLists<T>(VecMap<NodeId, NodeList<T>>);
 
 #[derive(Debug)]
 struct NodeList<T> {
@@ -46,7 +46,7 @@ pub struct ListDiff<'a, T> {
 
 impl<T> Default for RecoverableLists<T> {
     fn default() -> Self {
-        RecoverableLists(BTreeMap::new())
+        RecoverableLists(VecMap::new())
     }
 }
 

@@ -4,7 +4,8 @@
 //! once and in order, or is notified that some changes have been compacted.
 
 use squall::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use squall::sorted::VecMap;
+use std::collections::VecDeque;
 use std::fmt;
 
 #[doc(hidden)]
@@ -81,7 +82,7 @@ impl<C> Changes<C> {
 
 /// The active watches, keyed by the watching node and the watch id that the node chose.
 #[derive(Debug)]
-pub struct Watches<W>(BTreeMap<(NodeId, u64), Watch<W>>);
+pub struct Watches<W>(VecMap<(NodeId, u64), Watch<W>>);
 
 #[derive(Debug)]
 struct Watch<W> {
@@ -102,7 +103,7 @@ pub enum WatchEvent<C> {
 
 impl<W> Default for Watches<W> {
     fn default() -> Watches<W> {
-        Watches(BTreeMap::new())
+        Watches(VecMap::new())
     }
 }
 

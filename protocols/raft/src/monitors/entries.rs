@@ -7,6 +7,7 @@ use super::{Cluster, Members, ObservedServer, PerIndex, PerNode, RaftProtocol, V
 use crate::log::{Command, Entry, Index, Log, Term};
 use crate::storage::durable_log;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::collections::BTreeMap;
 
 /// Checks the log matching property. If each index and term has the same command and preceding term
@@ -96,7 +97,7 @@ impl LogMatching {
 #[derive(Default)]
 pub(super) struct LeaderCompleteness {
     committed: Vec<CommittedEntry>,
-    leaders: BTreeMap<Term, NodeId>,
+    leaders: VecMap<Term, NodeId>,
     /// The most recently observed leader.
     last_leader: Option<(Term, NodeId)>,
     truncations: PerNode<Truncations>,

@@ -9,10 +9,10 @@ mod states;
 use super::log::{Index, Log, Position, Term};
 use entries::{CommitDurability, LeaderCompleteness, LogMatching};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use states::StateMachineSafety;
 use std::borrow::Cow;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 type Verdict = Result<(), PropertyFailure>;
@@ -180,7 +180,7 @@ fn get_or_grow<T: Default>(list: &mut Vec<T>, at: usize) -> &mut T {
 /// Checks that each term has at most one leader. Votes are recorded to explain a violation.
 #[derive(Default)]
 struct ElectionSafety {
-    leaders: BTreeMap<Term, (NodeId, EventId)>,
+    leaders: VecMap<Term, (NodeId, EventId)>,
     /// The most recently observed leader.
     last_leader: Option<(Term, NodeId)>,
     votes: PerNode<Vec<ObservedVote>>,
