@@ -141,39 +141,45 @@ pub(super) fn parse_answer(
             };
             Answer::Log(KafkaAnswer(request.0.iter().map(result).collect::<Result<_, String>>()?))
         }
-        Operation::Txn(TransactOp(steps)) => {
-            let results = parse_list(require_field(body, "txn")?, "`txn`")?;
-            if results.len() != steps.len() {
-                let noun = if results.len() == 1 { "step" } else { "steps" };
-                return Err(format!("`txn` has {} {noun}, not {}", results.len(), steps.len()));
-            }
-            if let Some(step) =
-                results.iter().find(|step| step.as_array().is_none_or(|parts| parts.len() != 3))
-            {
-                return Err(format!("{step} in `txn` is no step: a name, a key and a value"));
-            }
-            let reads = || {
-                let pairs = steps.iter().zip(results);
-                pairs
-                    .filter(|(step, _)| matches!(step, TransactStep::Read { .. }))
-                    .map(|(_, result)| &result[2])
-            };
-            let label = "what a step of `txn` has read";
-            if workload == Workload::TxnListAppend {
-                let read = |value: &Value| match value {
-                    Value::Null => Ok(Vec::new()),
-                    value => parse_numbers(value, label),
-                };
-                let found = reads().map(read).collect::<Result<_, _>>()?;
-                Answer::Lists(TransactAnswer { found })
-            } else {
-                let found = reads()
-                    .map(|value| parse_optional_number(value, label))
-                    .collect::<Result<_, _>>()?;
-                Answer::Registers(TransactAnswer { found })
-            }
-        }
+        Operation::Txn(TransactOp(steps)) => parse_transaction(steps, workload, body)?,
     })
+}
+
+/// Parses the values that the transaction with these `steps` has read.
+fn parse_transaction(
+    steps: &[TransactStep],
+    workload: Workload,
+    body: &Value,
+) -> Result<Answer, String> {
+    let results = parse_list(require_field(body, "txn")?, "`txn`")?;
+    if results.len() != steps.len() {
+        let noun = if results.len() == 1 { "step" } else { "steps" };
+        return Err(format!("`txn` has {} {noun}, not {}", results.len(), steps.len()));
+    }
+    if let Some(step) =
+        results.iter().find(|step| step.as_array().is_none_or(|parts| parts.len() != 3))
+    {
+        return Err(format!("{step} in `txn` is no step: a name, a key and a value"));
+    }
+    let reads = || {
+        let pairs = steps.iter().zip(results);
+        pairs
+            .filter(|(step, _)| matches!(step, TransactStep::Read { .. }))
+            .map(|(_, result)| &result[2])
+    };
+    let label = "what a step of `txn` has read";
+    if workload == Workload::TxnListAppend {
+        let read = |value: &Value| match value {
+            Value::Null => Ok(Vec::new()),
+            value => parse_numbers(value, label),
+        };
+        let found = reads().map(read).collect::<Result<_, _>>()?;
+        Ok(Answer::Lists(TransactAnswer { found }))
+    } else {
+        let found =
+            reads().map(|value| parse_optional_number(value, label)).collect::<Result<_, _>>()?;
+        Ok(Answer::Registers(TransactAnswer { found }))
+    }
 }
 
 /// Converts a float such as `7.0` to an integer, since some languages print every number with
