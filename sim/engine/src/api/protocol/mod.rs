@@ -35,6 +35,36 @@ use std::fmt::{Debug, Display};
 use std::rc::Rc;
 
 /// A distributed protocol under test.
+///
+/// # Required items
+///
+/// * Identify the protocol: [`NAME`](Self::NAME).
+/// * Configure and create nodes: [`Config`](Self::Config), [`Node`](Self::Node),
+///   [`node`](Self::node).
+/// * Serve clients: [`Model`](Self::Model), [`ask`](Self::ask), [`answer`](Self::answer).
+///
+/// A protocol without clients uses [`NoClients`] as its model.
+///
+/// # Optional items
+///
+/// * Check properties and the client history: [`properties`](Self::properties),
+///   [`CONSISTENCY`](Self::CONSISTENCY), [`ISOLATION`](Self::ISOLATION).
+/// * Give faults something to target: [`ROLES`](Self::ROLES), [`MARKS`](Self::MARKS),
+///   [`CHANCES`](Self::CHANCES).
+/// * Have several kinds of node: [`KINDS`](Self::KINDS), [`KINDS_OPTIONAL`](Self::KINDS_OPTIONAL),
+///   [`KINDS_FREE`](Self::KINDS_FREE).
+/// * Choose the transport: [`LINKS`](Self::LINKS),
+///   [`CLOSES_CONNECTIONS`](Self::CLOSES_CONNECTIONS), [`network`](Self::network).
+/// * Shut down gracefully: [`STOP_TIMEOUT`](Self::STOP_TIMEOUT).
+/// * Add and remove nodes: [`MEMBERSHIP`](Self::MEMBERSHIP), [`reconfigure`](Self::reconfigure),
+///   [`reconfigured`](Self::reconfigured).
+/// * Customise clients: [`ask_with`](Self::ask_with), [`adapt_operation`](Self::adapt_operation).
+/// * Report metrics: [`MEASURES`](Self::MEASURES), [`SAMPLED`](Self::SAMPLED),
+///   [`DERIVED`](Self::DERIVED).
+/// * Validate the configuration: [`check_config`](Self::check_config),
+///   [`check_cluster`](Self::check_cluster), [`ENFORCE_RANGES`](Self::ENFORCE_RANGES).
+/// * Debug failures: [`SHRINKABLE`](Self::SHRINKABLE), [`LOG_FILTER`](Self::LOG_FILTER).
+/// * Describe the protocol: [`ABOUT`](Self::ABOUT), [`PAGE`](Self::PAGE).
 pub trait Protocol: Sized + 'static {
     /// The name by which scenarios refer to the protocol.
     const NAME: &'static str;

@@ -185,8 +185,13 @@ impl<'a> Capacity<'a> {
         true
     }
 
-    /// Acquires exclusive access and returns the nodes that may be affected one at a time.
-    pub(crate) fn acquire_rolling(&mut self, at: Span, until: Span) -> Option<Vec<NodeId>> {
+    /// Acquires the whole budget for a fault that affects one node at a time, such as a rolling
+    /// partition. Returns the nodes of every kind whose budget allows at least one.
+    pub(crate) fn acquire_all_one_at_a_time(
+        &mut self,
+        at: Span,
+        until: Span,
+    ) -> Option<Vec<NodeId>> {
         let open = (0..self.remaining.len()).filter(|kind| self.remaining[*kind] > 0);
         let nodes: Vec<NodeId> = open.flat_map(|kind| self.roster.members(kind)).collect();
         (self.acquire_exclusive(at, until) && !nodes.is_empty()).then_some(nodes)

@@ -163,17 +163,20 @@ fn trace_derived(
 fn find_stretch(intervals: &[Contribution], first_checked: usize) -> Option<(usize, usize)> {
     let mut best = None;
     for last in first_checked..intervals.len() {
-        let (excess, _) = extend_backwards(&intervals[first_checked..=last]);
+        let (excess, _) = max_excess_suffix(&intervals[first_checked..=last]);
         if excess > best.map_or(0, |(excess, _)| excess) {
             best = Some((excess, last));
         }
     }
     let (_, last) = best?;
-    Some((extend_backwards(&intervals[..=last]).1, last))
+    Some((max_excess_suffix(&intervals[..=last]).1, last))
 }
 
-/// Returns the excess and the start of the worst stretch that ends with the last of `intervals`.
-fn extend_backwards(intervals: &[Contribution]) -> (i128, usize) {
+/// Finds the suffix of `intervals` with the greatest sum of [`Contribution::excess`], and returns
+/// that sum and the index at which the suffix starts. The suffix never contains
+/// [`RECOVERY_INTERVALS`] consecutive intervals within bounds. If no sum is positive, returns 0 and
+/// the last index.
+fn max_excess_suffix(intervals: &[Contribution]) -> (i128, usize) {
     let (mut sum, mut within_bounds) = (0i128, 0);
     let mut best = (0, intervals.len() - 1);
     for (index, interval) in intervals.iter().enumerate().rev() {

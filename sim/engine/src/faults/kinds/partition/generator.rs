@@ -125,7 +125,7 @@ fn generate_partition(
             shape_among(cut.iter().map(name).collect())
         }
         Shape::Rolling => {
-            let nodes = budget.acquire_rolling(at, until)?;
+            let nodes = budget.acquire_all_one_at_a_time(at, until)?;
             shape_among(nodes.iter().map(name).collect())
         }
         Shape::MajoritiesRing | Shape::RandomGraph => {
