@@ -145,6 +145,8 @@ impl<P: Protocol> Harness<P> {
         teardown.drop_node(self.now(), || self.host.crash(self.env.id));
         teardown.finish();
         self.timers.clear();
+        // A handler that panicked has left its effects behind.
+        self.staged.clear();
         self.boot();
     }
 

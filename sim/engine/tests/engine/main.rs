@@ -14,6 +14,7 @@ mod clocks;
 mod disk;
 mod fault_points;
 mod faults;
+mod harness;
 mod in_flight;
 mod isolation;
 mod laws;
