@@ -25,6 +25,12 @@ enum Slot<T> {
 
 const NONE: u32 = u32::MAX;
 
+/// Returns the index of the slot to append. `used` includes the value that will occupy that slot.
+fn new_slot_index(slots: usize, used: u32) -> u32 {
+    debug_assert_eq!(slots + 1, used as usize, "a slab grows only when every slot is occupied");
+    slots as u32
+}
+
 impl<T> Slab<T> {
     pub(crate) fn new() -> Slab<T> {
         Slab { slots: Vec::new(), free: NONE, used: 0 }
@@ -54,7 +60,7 @@ impl<T> Slab<T> {
 
     #[cold]
     fn grow(&mut self) {
-        self.free = self.slots.len() as u32;
+        self.free = new_slot_index(self.slots.len(), self.used);
         self.slots.push(ManuallyDrop::new(Slot::Free { next: NONE }));
     }
 

@@ -20,6 +20,17 @@ impl SendBuffers {
         SendBuffers { capacity, endpoints: RefCell::default(), room: RefCell::default() }
     }
 
+    /// Records and returns the room of an endpoint that holds `buffered` messages. `is_broken` says
+    /// that a session has ended without the owner's knowledge, so that all it sends is lost.
+    #[cfg_attr(not(debug_assertions), inline)]
+    pub(crate) fn update_room(&self, endpoint: u32, buffered: usize, is_broken: bool) -> u32 {
+        debug_assert!(buffered <= self.capacity as usize, "a send buffer exceeds its capacity");
+        debug_assert!(!is_broken || buffered == 0, "a message outlived its session");
+        let room = if is_broken { 0 } else { self.capacity.saturating_sub(buffered as u32) };
+        self.room.borrow_mut()[endpoint as usize] = room;
+        room
+    }
+
     /// Returns the number of messages that `owner` can still send to `peer`.
     pub(crate) fn room(&self, owner: NodeId, peer: NodeId) -> usize {
         let endpoint = self.endpoints.borrow().get(&(owner, peer)).copied();

@@ -288,6 +288,7 @@ impl Core {
         cause: EventId,
         text: Option<Box<str>>,
     ) {
+        debug_assert!(cause < self.last_event, "an event does not follow its cause");
         self.events.push(Event {
             id: self.last_event,
             at: self.now,

@@ -61,6 +61,12 @@ impl Core {
     fn next_input(&mut self, node: usize) -> NextInput {
         let state = &mut self.nodes[node];
         state.ready = false;
+        debug_assert_eq!(
+            state.busy,
+            !state.deferred.is_empty(),
+            "between events, a node is busy exactly while it has effects left"
+        );
+        debug_assert_eq!(state.env.offset, Span::ZERO, "a handler's offset outlived the handler");
         if !state.is_running() || !state.deferred.is_empty() {
             return NextInput::Nothing;
         }

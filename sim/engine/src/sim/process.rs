@@ -98,6 +98,11 @@ impl Core {
     fn kill_process(&mut self, id: NodeId, cause: EventId) -> (EventId, VecDeque<QueuedInput>) {
         let event = self.emit(Some(id), EventKind::Crash, cause, (), None);
         let state = &mut self.nodes[id.index()];
+        debug_assert_eq!(
+            state.inbox.iter().filter(|input| matches!(input, QueuedInput::Message { .. })).count(),
+            state.queued_messages as usize,
+            "the count of queued messages differs from the inbox"
+        );
         state.up = false;
         state.booting = false;
         state.busy = false;
@@ -170,6 +175,10 @@ impl Core {
         let delay = self.now.since(paused_at);
         let mut sequence = self.sequence;
         let state = &mut self.nodes[node];
+        debug_assert!(
+            state.deferred.iter().is_sorted_by_key(|effect| effect.at),
+            "the offsets of a handler's effects decrease"
+        );
         for effect in &mut state.deferred {
             sequence += 1;
             (effect.at, effect.sequence) = (effect.at + delay, sequence);

@@ -26,6 +26,10 @@ struct Replacement {
 
 impl DiskHistory {
     pub(super) fn record_change(&mut self, change: &Change) {
+        debug_assert!(
+            self.changes.last().is_none_or(|(at, _)| *at <= self.now),
+            "the disk's history is not chronological"
+        );
         self.changes.push((self.now, change.clone()));
     }
 

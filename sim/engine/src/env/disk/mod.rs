@@ -222,6 +222,7 @@ impl Change {
         }
         let boundaries = (end - 1 - first) / SECTOR + 1;
         let keep = (first + pick(boundaries) * SECTOR - at) as usize;
+        debug_assert!(0 < keep && keep < bytes.len(), "a torn write keeps a proper prefix");
         Some(Change::Write { file: file.clone(), at: *at, bytes: bytes[..keep].into() })
     }
 }
@@ -380,6 +381,11 @@ impl Disk {
 
     #[cold]
     fn stage_with_faults(&mut self, change: Change) {
+        debug_assert!(
+            !self.discards_changes
+                || (self.unreported_failure.is_some() && self.changes.is_empty()),
+            "changes are discarded only between a failed sync and its report, and none is left"
+        );
         let written = self.apply_write_faults(change);
         match self.discards_changes {
             true => self.failed.push(self.staged),
@@ -389,6 +395,7 @@ impl Disk {
 
     /// Marks the next staged change as submitted to the drive.
     pub(crate) fn perform_next_change(&mut self) {
+        debug_assert!(self.performed < self.staged, "a change is performed that was never staged");
         self.performed += 1;
     }
 
@@ -400,6 +407,7 @@ impl Disk {
     /// Completes a blocking sync of the performed changes to `file`, including those made under its
     /// earlier names.
     pub(crate) fn complete_file_sync(&mut self, file: &str, outcome: SyncOutcome) {
+        debug_assert!(self.performed <= self.issued, "a sync covers a change staged after it");
         if outcome == SyncOutcome::Lie {
             self.falsely_synced = self.performed;
             return;
@@ -442,6 +450,11 @@ impl Disk {
     }
 
     fn apply_sync_outcome(&mut self, covered: u64, outcome: SyncOutcome) {
+        // A slot overwrites its latest copy unless `issued` says that a sync covers that copy.
+        debug_assert!(
+            outcome == SyncOutcome::Failed || covered <= self.performed.min(self.issued),
+            "a sync covers a change that is not performed, or that was staged after the sync"
+        );
         if outcome == SyncOutcome::Lie {
             self.falsely_synced = self.falsely_synced.max(covered);
             return;
@@ -466,6 +479,10 @@ impl Disk {
         outcome: SyncOutcome,
         (start_event, at): (EventId, Time),
     ) {
+        debug_assert!(
+            self.syncs.back().is_none_or(|last| last.ticket < ticket),
+            "asynchronous syncs start out of order"
+        );
         self.syncs.push_back(PendingSync {
             ticket,
             covered: self.performed,
@@ -512,6 +529,10 @@ impl Disk {
         stream: &mut Stream,
         mut losses: Option<&mut Vec<String>>,
     ) -> u64 {
+        debug_assert!(
+            self.changes.iter().is_sorted_by(|(earlier, _), (later, _)| earlier < later),
+            "the unsynced changes are out of order"
+        );
         let mut kept: BTreeMap<FileName, u64> = BTreeMap::new();
         let mut lost = 0;
         let has_false_sync =

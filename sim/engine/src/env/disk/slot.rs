@@ -171,6 +171,13 @@ impl DiskAccess<'_> {
         let kept = slot.in_use.len() - usize::from(slot.in_use.last().is_some_and(replaces));
         let taken = |number: u64| slot.in_use[..kept].iter().any(|copy| copy.number == number);
         let number = (0..).find(|number| !taken(*number)).expect("some copy number is always free");
+        debug_assert!(
+            slot.in_use[kept..]
+                .iter()
+                .filter_map(|replaced| replaced.change)
+                .all(|change| { disk.syncs.back().is_none_or(|sync| sync.covered <= change) }),
+            "a slot replaces a copy that a pending sync covers"
+        );
         let name = slot.copy_name(number as usize);
         frame::seal(&mut record, version);
         self.write_raw(name, 0, record)?;

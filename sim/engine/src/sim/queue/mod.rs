@@ -180,6 +180,10 @@ impl Queue {
             near.0.push(far);
             wheel.advance_if_empty(far.at);
         }
+        debug_assert!(
+            wheel.len() == 0 || near.0.first().is_none_or(|latest| latest.at < wheel.start()),
+            "an entry in the list is not due before the wheel starts"
+        );
         near.0.last().map(|entry| entry.at)
     }
 
@@ -203,13 +207,14 @@ impl Queue {
     pub(super) fn move_to_front(&mut self, sequence: u64) -> Option<Time> {
         let mut entries = self.entries();
         let entry = entries.remove(entries.iter().position(|entry| entry.sequence == sequence)?);
-        entries.insert(0, entry);
         self.rebuild(entries);
+        self.near.0.push(entry);
         Some(entry.at)
     }
 
     /// Replaces all entries by `entries`, which must be in execution order.
     pub(super) fn rebuild(&mut self, entries: Vec<Entry>) {
+        debug_assert!(entries.is_sorted(), "the entries are not in execution order");
         *self = Queue::new();
         self.near.0.extend(entries.into_iter().rev());
     }
@@ -238,6 +243,8 @@ impl Queue {
     }
 
     fn replace_wheel(&mut self, wheel: Wheel) {
+        debug_assert!(self.near.0.iter().rev().is_sorted(), "the list is not in descending order");
+        debug_assert_eq!(self.wheel.entries().count(), self.wheel.len(), "the wheel miscounts");
         let old = std::mem::replace(&mut self.wheel, wheel);
         self.tunings = 0;
         for entry in self.near.0.drain(..).chain(old.entries()) {

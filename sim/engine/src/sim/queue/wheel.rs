@@ -35,6 +35,7 @@ impl Wheel {
     /// Creates an empty wheel with buckets of 2^shift nanoseconds. `buckets` must be a power of
     /// two.
     pub(super) fn new(now: Time, buckets: usize, shift: u32) -> Wheel {
+        debug_assert!(buckets.is_power_of_two(), "bucket indices are computed with a mask");
         let mut wheel =
             Wheel { buckets: vec![None; buckets], shift, start: now, ..Wheel::disabled() };
         wheel.advance_if_empty(now);
@@ -98,24 +99,28 @@ impl Wheel {
     /// Drains the first non-empty bucket into `sorted`, in descending order. The wheel must not be
     /// empty, and `sorted` must be empty.
     pub(super) fn drain_next_bucket(&mut self, sorted: &mut Vec<Entry>) {
-        let bucket = loop {
-            let bucket = self.bucket(self.start).take();
-            self.start_after(self.start);
-            if let Some(bucket) = bucket {
-                break bucket;
+        debug_assert!(self.len > 0, "an empty wheel has no bucket to drain");
+        debug_assert!(sorted.is_empty(), "the list still has entries");
+        let (from, bucket) = loop {
+            let from = self.start;
+            self.start_after(from);
+            if let Some(bucket) = self.bucket(from).take() {
+                break (from, bucket);
             }
         };
         self.len -= bucket.len();
         sorted.extend_from_slice(&bucket);
         if self.counting_sort(&bucket, sorted) > INSERTION_SORT_MAX {
-            return sorted.sort_by_key(|entry| Reverse(entry.key()));
+            sorted.sort_by_key(|entry| Reverse(entry.key()));
+        } else {
+            insertion_sort(sorted);
         }
-        for mut index in 1..sorted.len() {
-            while index > 0 && sorted[index - 1] < sorted[index] {
-                sorted.swap(index - 1, index);
-                index -= 1;
-            }
-        }
+        // Each entry is drained once, so these checks take constant time per entry.
+        debug_assert!(sorted.iter().rev().is_sorted(), "the bucket is not in descending order");
+        debug_assert!(
+            sorted.iter().all(|entry| (from..self.start).contains(&entry.at)),
+            "the bucket holds an entry from outside its time range"
+        );
     }
 
     /// Approximately sorts a bucket in descending order with a counting sort on time slices.
@@ -147,6 +152,16 @@ impl Wheel {
     /// Returns all entries in arbitrary order.
     pub(super) fn entries(&self) -> impl Iterator<Item = Entry> {
         self.buckets.iter().flatten().flat_map(|bucket| bucket.iter().copied())
+    }
+}
+
+/// Sorts entries in descending order, quickly if they are almost sorted.
+fn insertion_sort(entries: &mut [Entry]) {
+    for mut index in 1..entries.len() {
+        while index > 0 && entries[index - 1] < entries[index] {
+            entries.swap(index - 1, index);
+            index -= 1;
+        }
     }
 }
 

@@ -158,14 +158,12 @@ impl<M> Sessions<M> {
         (endpoint.peer, endpoint.owner)
     }
 
-    /// Opens a session on an endpoint. Joins the peer's current session if this endpoint has not
-    /// been in it yet, and otherwise starts a new one.
+    /// Opens a session on an endpoint that has none.
     pub(super) fn open_session(&mut self, endpoint: u32) {
         let peer_endpoint = self.endpoints[endpoint as usize].peer_endpoint;
         let (own_latest, other) =
             (self.endpoints[endpoint as usize].latest, &self.endpoints[peer_endpoint as usize]);
-        let new = own_latest.max(other.latest) + 1;
-        let session = if other.session > own_latest { other.session } else { new };
+        let session = choose_session(own_latest, other.session, other.latest);
         let retransmit_timeout = self.config.retransmit;
         self.endpoints[endpoint as usize].enter_session(session, retransmit_timeout);
     }
@@ -217,6 +215,25 @@ impl<M> Endpoint<M> {
     pub(super) fn undelivered_count(&self) -> u64 {
         self.unacknowledged.iter().filter(|segment| segment.message.is_some()).count() as u64
     }
+}
+
+/// Returns the session that an endpoint opens: the peer's current session if the endpoint has not
+/// been in it yet, and otherwise a new one.
+fn choose_session(own_latest: u64, peer_session: u64, peer_latest: u64) -> u64 {
+    debug_assert!(
+        peer_session == 0 || peer_session == peer_latest,
+        "the peer is in session {peer_session} after it was in session {peer_latest}"
+    );
+    if peer_session > own_latest { peer_session } else { own_latest.max(peer_latest) + 1 }
+}
+
+/// Returns how many of the `buffered` segments, numbered from `first`, an acknowledgement of all
+/// segments before `next` covers.
+#[cfg_attr(not(debug_assertions), inline)]
+pub(super) fn count_acknowledged(first: u64, buffered: usize, next: u64) -> u64 {
+    let count = next.saturating_sub(first);
+    debug_assert!(count <= buffered as u64, "the peer acknowledged a segment that was never sent");
+    count.min(buffered as u64)
 }
 
 #[cfg(test)]

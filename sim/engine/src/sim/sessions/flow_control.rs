@@ -54,12 +54,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     #[inline]
     pub(super) fn update_send_buffer(&mut self, endpoint: u32) {
         let state = &mut self.sessions.endpoints[endpoint as usize];
-        // Until the owner learns that a session has ended, everything that it sends is lost.
-        let room = match state.unreported_closes {
-            0 => self.sessions.config.buffer.saturating_sub(state.unacknowledged.len() as u32),
-            _ => 0,
-        };
-        self.sessions.buffers.room.borrow_mut()[endpoint as usize] = room;
+        let (buffered, is_broken) = (state.unacknowledged.len(), state.unreported_closes > 0);
+        let room = self.sessions.buffers.update_room(endpoint, buffered, is_broken);
         if room > 0
             && let Some(cause) = state.writable_request.take()
         {

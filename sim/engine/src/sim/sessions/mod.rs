@@ -20,7 +20,7 @@ use crate::api::protocol::{Links, Protocol};
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::stream::philox_hash;
 use crate::env::network::{Envelope, Loss, Transit};
-use endpoints::{Packet, Payload, Segment};
+use endpoints::{Packet, Payload, Segment, count_acknowledged};
 
 /// Salts for deriving the random values of a message's retransmissions and of its acknowledgement
 /// or reset.
@@ -280,7 +280,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let now = self.core.now;
         let state = &mut self.sessions.endpoints[endpoint as usize];
         let newly_acknowledged =
-            next.saturating_sub(state.first_unacknowledged).min(state.unacknowledged.len() as u64);
+            count_acknowledged(state.first_unacknowledged, state.unacknowledged.len(), next);
         state.unacknowledged.drain(..newly_acknowledged as usize);
         state.first_unacknowledged += newly_acknowledged;
         if newly_acknowledged > 0 || full {

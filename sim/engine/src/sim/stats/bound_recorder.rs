@@ -174,6 +174,7 @@ impl BoundRecorder {
             let totals = if self.is_derived { totals.clone() } else { Totals::default() };
             let interval = Interval { from, previous_event: last_event, totals, first_miss: None };
             self.intervals.push(interval);
+            debug_assert!(self.intervals.len() as u64 <= INTERVALS + 1, "too many intervals");
         }
     }
 

@@ -159,6 +159,7 @@ impl TimeSeriesBuilder {
 
     fn close_window(&mut self, totals: &Totals) {
         let TimeSeriesBuilder { done, start_totals, .. } = self;
+        debug_assert!((done.sent.len() as u64) < WINDOWS, "too many windows");
         done.called.push(totals.called - start_totals.called);
         done.ok.push(totals.ok - start_totals.ok);
         done.good.push(totals.good - start_totals.good);
