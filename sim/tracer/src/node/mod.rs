@@ -33,7 +33,7 @@ use crate::net::Stack;
 use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
-use crate::storage::Storage;
+use crate::storage::{Numbering, Storage};
 use crate::syscall::log::SyscallLog;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -230,8 +230,9 @@ impl Node {
             let (disk, memory) = (self.volumes.disk(), self.volumes.memory());
             self.storage = Storage::new(disk, memory, shared.settings.disk, self.clock)?;
         } else {
-            let changed = self.volumes.update(&shared.host, &boot)?;
-            self.storage.adopt(&changed)?;
+            let changes = self.volumes.update(&shared.host, &boot)?;
+            self.storage.adopt(&changes.files, Numbering::Sequential)?;
+            self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
         self.sdk_files = sdk::SdkFiles::new(&self.volumes);
         let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;

@@ -1,7 +1,7 @@
 //! The tracer's own namespaces, and the read-only root directory that all nodes share.
 
-use super::imports::TreeCache;
 use super::skeleton::Skeleton;
+use super::snapshot::Snapshot;
 use super::tree::sorted_entries;
 use super::user::Identity;
 use super::{CLOCK_PATH, mounts, sys, sysfs};
@@ -40,7 +40,7 @@ pub(crate) struct Host {
     pub(super) identity: Identity,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
-    pub(super) trees: TreeCache,
+    pub(super) snapshot: Snapshot,
 }
 
 /// Moves the tracer into its namespaces. This is its half of the handshake in `Tracer::start`.
@@ -79,7 +79,7 @@ impl Host {
             identity,
             var: Skeleton::scan(Path::new("/var")),
             run: Skeleton::scan(Path::new("/run")),
-            trees: TreeCache::default(),
+            snapshot: Snapshot::default(),
         };
         let root = host.root();
         create_directory(&host.scratch)?;

@@ -1,33 +1,43 @@
 //! Selects the host files that a node needs although they are below one of its private directories.
+//!
+//! A *reference* is an absolute path in a command or its environment. The node gets the whole tree
+//! around a reference, because programs load libraries and modules by relative paths. The other
+//! files of that tree are *neighbours*. Small files are copied, and are writable. Large files and
+//! large directories are bind-mounted read-only, so their size costs nothing.
+//!
+//! A neighbour must not affect a run that does not use it. So the directories that lead to a
+//! reference are writable whatever they contain, and copies do not count towards the disk limit.
 
-use super::tree::sorted_entries;
-use std::cell::RefCell;
+use super::snapshot::{HostFile, Snapshot};
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs::{self, Metadata};
-use std::os::unix::fs::MetadataExt;
 use std::path::{Component, Path, PathBuf};
+use std::rc::Rc;
 
-/// The most bytes in a file or a tree that is copied.
+/// The size limit for copying a referenced file, and for the sum of the files in a small tree.
 const MAX_COPY_BYTES: u64 = 1 << 20;
-/// The most entries in a tree that is copied.
-const MAX_COPY_ENTRIES: usize = 64;
-/// The most entries of a directory that are imported one by one, since each may need a mount.
-const MAX_WIDTH: usize = 256;
-/// The most entries of a tree that are searched for sockets and FIFOs.
-const MAX_SCAN_ENTRIES: usize = 20_000;
-/// The kernel's limit on symlinks in one path.
+/// The size limit for copying a neighbour. Up to this size, a copy is about as fast as a mount.
+const MAX_NEIGHBOUR_COPY_BYTES: u64 = 64 << 10;
+/// The maximum number of entries in a small tree, whose directories are copied rather than mounted.
+const MAX_SMALL_TREE_ENTRIES: usize = 64;
+/// A referenced directory with more entries, such as a library path, is mounted read-only.
+const MAX_REFERENCED_WIDTH: usize = 256;
+/// No directory with more entries is imported entry by entry, since each entry may need a mount
+/// and the kernel limits their number (`fs.mount-max`).
+const MAX_WIDTH: usize = 10_000;
+/// The kernel's limit on symlinks in one path (`MAXSYMLINKS`).
 const MAX_SYMLINKS: usize = 40;
 
 /// A directory that a node does not share with the host.
 struct Private {
     path: &'static str,
-    /// How many levels below it the trees of single applications begin.
+    /// The depth below `path` of a tree that is imported as a whole: 1 for `/tmp/build`.
     depth: usize,
-    /// Whether a reference to a directory imports it. Elsewhere it is a server's data directory.
+    /// Whether a reference to a directory imports that directory. If not, the directory is taken
+    /// for a server's data directory, which must start empty.
     imports_directories: bool,
 }
 
-/// The first match applies.
+/// The private directories. A path belongs to the first one that contains it.
 const PRIVATE: [Private; 7] = [
     Private { path: "/tmp", depth: 1, imports_directories: true },
     Private { path: "/var/tmp", depth: 1, imports_directories: true },
@@ -43,73 +53,33 @@ const PRIVATE: [Private; 7] = [
 pub(super) enum Import {
     Directory { mode: u32 },
     Symlink { target: PathBuf },
-    Copy { mode: u32 },
+    Copy { mode: u32, contents: Rc<[u8]> },
     Bind { is_directory: bool },
 }
 
-/// Imports by absolute path. Parents precede their children.
+/// A node's imports, by absolute path. A directory sorts before its entries.
 pub(super) type Imports = BTreeMap<PathBuf, Import>;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum TreeKind {
-    Small,
-    Large,
-    /// It contains a socket, a FIFO or a device, which a bind mount would expose.
-    Special,
-}
-
-/// The host trees that have been scanned, so that a run scans each one once.
-#[derive(Default)]
-pub(super) struct TreeCache(RefCell<BTreeMap<PathBuf, TreeKind>>);
-
-impl TreeCache {
-    fn kind(&self, tree: &Path) -> TreeKind {
-        *self.0.borrow_mut().entry(tree.to_owned()).or_insert_with(|| scan(tree))
-    }
-}
-
-fn scan(tree: &Path) -> TreeKind {
-    let (mut entries, mut bytes) = (0, 0);
-    let mut pending = vec![tree.to_owned()];
-    while entries < MAX_SCAN_ENTRIES
-        && let Some(directory) = pending.pop()
-    {
-        for (name, kind) in sorted_entries(&directory) {
-            entries += 1;
-            if kind.is_dir() {
-                pending.push(directory.join(name));
-            } else if !kind.is_file() && !kind.is_symlink() {
-                return TreeKind::Special;
-            } else if entries <= MAX_COPY_ENTRIES {
-                bytes += directory.join(name).symlink_metadata().map_or(0, |file| file.len());
-            }
-        }
-    }
-    if entries > MAX_COPY_ENTRIES || bytes > MAX_COPY_BYTES {
-        TreeKind::Large
-    } else {
-        TreeKind::Small
-    }
-}
-
 /// Selects the imports for the absolute paths in `words`.
-pub(super) fn select(words: &[String], trees: &TreeCache) -> Imports {
+pub(super) fn select(words: &[String], host: &Snapshot) -> Imports {
     let is_separator = |c: char| c.is_whitespace() || "=:,;'\"".contains(c);
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));
-    let mut named = BTreeSet::new();
+    let mut references = BTreeSet::new();
     for part in parts.filter(|part| part.starts_with('/')) {
         // A Java class path names the archives of a directory with a wildcard.
-        named.extend(resolve(Path::new(part.trim_end_matches('*'))).unwrap_or_default());
+        let path = Path::new(part.trim_end_matches('*'));
+        references.extend(resolve(path, host).unwrap_or_default());
     }
-    let mut selection = Selection { named: &named, trees, imports: Imports::new() };
-    for path in &named {
+    let mut selection = Selection { references: &references, host, imports: Imports::new() };
+    for path in &references {
         selection.add_reference(path);
     }
     selection.imports
 }
 
-/// The symlinks that `path` passes through and the file that it names, if that exists.
-fn resolve(path: &Path) -> Option<Vec<PathBuf>> {
+/// Returns the symlinks that `path` passes through, followed by the file that it resolves to.
+/// Returns `None` if that file does not exist.
+fn resolve(path: &Path, host: &Snapshot) -> Option<Vec<PathBuf>> {
     let (mut found, mut current, mut rest) = (Vec::new(), PathBuf::new(), path.to_owned());
     while found.len() <= MAX_SYMLINKS {
         let mut components = rest.components();
@@ -122,12 +92,12 @@ fn resolve(path: &Path) -> Option<Vec<PathBuf>> {
             current.pop();
         } else if component != Component::CurDir {
             current.push(component);
-            // Links such as `/proc/self/fd/1` lead elsewhere in a node than in the tracer.
+            // Links such as `/proc/self/fd/1` have other targets in a node than in the tracer.
             if current.starts_with("/proc") {
                 return None;
             }
-            if current.symlink_metadata().ok()?.is_symlink() {
-                remainder = fs::read_link(&current).ok()?.join(remainder);
+            if let HostFile::Symlink { target } = host.file(&current)? {
+                remainder = target.join(remainder);
                 found.push(current.clone());
                 current.pop();
             }
@@ -137,22 +107,42 @@ fn resolve(path: &Path) -> Option<Vec<PathBuf>> {
     None
 }
 
+fn is_small_tree(tree: &Path, host: &Snapshot) -> bool {
+    let (mut entries, mut bytes) = (0, 0_u64);
+    let mut pending = vec![tree.to_owned()];
+    while let Some(directory) = pending.pop() {
+        let children = host.children(&directory);
+        entries += children.len();
+        if entries > MAX_SMALL_TREE_ENTRIES {
+            return false;
+        }
+        for child in children.iter() {
+            match host.file(child) {
+                Some(HostFile::Directory { .. }) => pending.push(child.clone()),
+                Some(HostFile::Regular { size, .. }) => bytes = bytes.saturating_add(size),
+                _ => {}
+            }
+        }
+    }
+    bytes <= MAX_COPY_BYTES
+}
+
 struct Selection<'a> {
-    named: &'a BTreeSet<PathBuf>,
-    trees: &'a TreeCache,
+    references: &'a BTreeSet<PathBuf>,
+    host: &'a Snapshot,
     imports: Imports,
 }
 
 impl Selection<'_> {
     fn add_reference(&mut self, path: &Path) {
         let Some(private) = PRIVATE.iter().find(|it| path.starts_with(it.path)) else { return };
-        let Ok(metadata) = path.symlink_metadata() else { return };
+        let Some(file) = self.host.file(path) else { return };
         let base = Path::new(private.path).components().count();
         let depth = path.components().count() - base;
-        let is_wanted = if metadata.is_dir() {
-            private.imports_directories && depth >= private.depth
-        } else {
-            metadata.is_file() || metadata.is_symlink()
+        let is_wanted = match file {
+            HostFile::Directory { .. } => private.imports_directories && depth >= private.depth,
+            HostFile::Regular { .. } | HostFile::Symlink { .. } => true,
+            HostFile::Special => false,
         };
         if !is_wanted {
             return;
@@ -161,91 +151,122 @@ impl Selection<'_> {
         for parent in top.ancestors().skip(1).take_while(|it| *it != Path::new(private.path)) {
             self.imports.entry(parent.to_owned()).or_insert(Import::Directory { mode: 0o755 });
         }
-        self.add(&top);
-        if top == path && metadata.is_file() {
+        self.add(&top, MAX_NEIGHBOUR_COPY_BYTES);
+        if top == path && matches!(file, HostFile::Regular { .. }) {
             self.add_siblings(path);
         }
     }
 
-    /// Adds the modules that a script may load from a directory that it shares with other things.
+    /// For a script that lies directly in a shared directory such as `/tmp`, adds the files beside
+    /// it that have the same extension. They may be its modules.
     fn add_siblings(&mut self, script: &Path) {
         let Some((directory, extension)) = script.parent().zip(script.extension()) else { return };
-        let siblings = sorted_entries(directory).into_iter().filter(|(name, kind)| {
-            !kind.is_dir() && Path::new(name).extension() == Some(extension)
+        let (host, children) = (self.host, self.host.children(directory));
+        let siblings = children.iter().filter(|path| {
+            path.extension() == Some(extension)
+                && !matches!(host.file(path), Some(HostFile::Directory { .. }))
         });
-        for (name, _) in siblings.take(MAX_WIDTH) {
-            self.add(&directory.join(name));
+        for sibling in siblings.take(MAX_WIDTH) {
+            self.add(sibling, MAX_NEIGHBOUR_COPY_BYTES);
         }
     }
 
-    fn add(&mut self, path: &Path) {
+    /// Adds a file or a tree. `copy_limit` is the size limit for copying a file that is not a
+    /// reference.
+    fn add(&mut self, path: &Path, copy_limit: u64) {
         if self.imports.contains_key(path) {
             return;
         }
-        let Ok(metadata) = path.symlink_metadata() else { return };
-        let import = if metadata.is_dir() {
-            self.add_children(path, &metadata)
-        } else if let Ok(target) = fs::read_link(path) {
-            Import::Symlink { target }
-        } else if !metadata.is_file() {
-            return;
-        } else if metadata.len() <= MAX_COPY_BYTES {
-            Import::Copy { mode: metadata.mode() & 0o777 }
-        } else {
-            Import::Bind { is_directory: false }
+        let file_limit = if self.references.contains(path) { MAX_COPY_BYTES } else { copy_limit };
+        let import = match self.host.file(path) {
+            Some(HostFile::Directory { mode }) => self.add_children(path, mode, copy_limit),
+            Some(HostFile::Symlink { target }) => Import::Symlink { target },
+            Some(HostFile::Regular { mode, size }) if size <= file_limit => {
+                let Some(contents) = self.host.contents(path, size) else { return };
+                Import::Copy { mode: mode & 0o777, contents }
+            }
+            Some(HostFile::Regular { .. }) => Import::Bind { is_directory: false },
+            Some(HostFile::Special) | None => return,
         };
         self.imports.insert(path.to_owned(), import);
     }
 
-    /// Returns the import of the directory itself.
-    fn add_children(&mut self, directory: &Path, metadata: &Metadata) -> Import {
-        let children = sorted_entries(directory);
-        let leads_to_reference = self.named.iter().any(|path| path.starts_with(directory));
-        let must_be_writable = leads_to_reference && children.len() <= MAX_WIDTH;
-        if !must_be_writable && self.trees.kind(directory) == TreeKind::Large {
+    /// Adds the entries of a directory, unless it is mounted. Returns the directory's own import.
+    fn add_children(&mut self, directory: &Path, mode: u32, copy_limit: u64) -> Import {
+        let children = self.host.children(directory);
+        let is_copied_reference =
+            self.references.contains(directory) && children.len() <= MAX_REFERENCED_WIDTH;
+        let leads_to_reference = children.len() <= MAX_WIDTH
+            && self.references.iter().any(|path| path != directory && path.starts_with(directory));
+        if !is_copied_reference && !leads_to_reference && !is_small_tree(directory, self.host) {
             return Import::Bind { is_directory: true };
         }
-        for (name, _) in children {
-            self.add(&directory.join(name));
+        for child in children.iter() {
+            self.add(child, if is_copied_reference { MAX_COPY_BYTES } else { copy_limit });
         }
-        Import::Directory { mode: metadata.mode() & 0o1777 | 0o700 }
+        Import::Directory { mode: mode & 0o1777 | 0o700 }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::fs;
     use std::os::unix::fs::symlink;
     use std::os::unix::net::UnixListener;
 
-    #[test]
-    fn reference_imports_its_tree_without_sockets() {
-        let top = PathBuf::from(format!("/tmp/squall-imports-{}", std::process::id()));
-        for directory in ["bin", "large", "mixed"] {
-            fs::create_dir_all(top.join(directory)).unwrap();
+    /// Creates a tree below `/tmp` with files of the given sizes.
+    fn create_tree(name: &str, files: &[(&str, u64)]) -> PathBuf {
+        let top = PathBuf::from(format!("/tmp/squall-imports-{name}-{}", std::process::id()));
+        for (file, size) in files {
+            fs::create_dir_all(top.join(file).parent().unwrap()).unwrap();
+            fs::File::create(top.join(file)).unwrap().set_len(*size).unwrap();
         }
-        for file in ["large/blob", "mixed/blob"] {
-            fs::File::create(top.join(file)).unwrap().set_len(MAX_COPY_BYTES + 1).unwrap();
-        }
-        fs::write(top.join("bin/server"), "").unwrap();
-        symlink("bin/server", top.join("link")).unwrap();
-        UnixListener::bind(top.join("mixed/socket")).unwrap();
+        top
+    }
 
-        let words = [format!("--exec={}/link", top.display())];
-        let imports = select(&words, &TreeCache::default());
+    #[test]
+    fn references_and_small_neighbours_are_copied_and_large_neighbours_mounted() {
+        let (medium, large) = (MAX_NEIGHBOUR_COPY_BYTES + 1, MAX_COPY_BYTES + 1);
+        let copied = [("bin/server", medium), ("bin/small", 1), ("data/state", medium)];
+        let mounted = [("bin/other", medium), ("large/blob", large)];
+        let top = create_tree("kinds", &[&copied[..], &mounted].concat());
+        symlink("bin/server", top.join("link")).unwrap();
+        UnixListener::bind(top.join("bin/socket")).unwrap();
+
+        let words = [format!("--exec={0}/link --data={0}/data", top.display())];
+        let imports = select(&words, &Snapshot::default());
         fs::remove_dir_all(&top).unwrap();
 
         let import = |path| imports.get(&top.join(path));
         assert_eq!(import("link"), Some(&Import::Symlink { target: "bin/server".into() }));
-        assert!(matches!(import("bin/server"), Some(Import::Copy { .. })));
+        for (path, _) in copied {
+            assert!(matches!(import(path), Some(Import::Copy { .. })), "{path}");
+        }
+        assert_eq!(import("bin/other"), Some(&Import::Bind { is_directory: false }));
         assert_eq!(import("large"), Some(&Import::Bind { is_directory: true }));
-        assert_eq!(import("mixed/blob"), Some(&Import::Bind { is_directory: false }));
-        assert_eq!(import("mixed/socket"), None);
+        assert_eq!(import("bin/socket"), None);
+    }
+
+    #[test]
+    fn host_changes_do_not_affect_a_later_selection() {
+        let top = create_tree("changes", &[("server", 1), ("changes", 1), ("vanishes", 1)]);
+        let words = [format!("{0}/server {0}/appears", top.display())];
+        let snapshot = Snapshot::default();
+        let first = select(&words, &snapshot);
+        fs::write(top.join("appears"), "new").unwrap();
+        fs::write(top.join("changes"), "new").unwrap();
+        fs::remove_file(top.join("vanishes")).unwrap();
+        let second = select(&words, &snapshot);
+        fs::remove_dir_all(&top).unwrap();
+
+        assert_eq!(first.len(), 4);
+        assert_eq!(second, first);
     }
 
     #[test]
     fn data_directories_and_missing_files_import_nothing() {
         let words = ["/tmp", "/var/lib", "/tmp/squall-no-such-file", "/dev/stdout", "/bin/sh"];
-        assert_eq!(select(&words.map(String::from), &TreeCache::default()), Imports::new());
+        assert_eq!(select(&words.map(String::from), &Snapshot::default()), Imports::new());
     }
 }

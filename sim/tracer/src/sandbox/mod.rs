@@ -10,6 +10,7 @@ mod init;
 mod mounts;
 mod node;
 mod skeleton;
+mod snapshot;
 mod sys;
 mod sysfs;
 mod tree;

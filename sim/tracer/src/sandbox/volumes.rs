@@ -10,52 +10,103 @@ use crate::ipc::Boot;
 use rustix::fs::{Mode, OFlags};
 use std::cell::Cell;
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 const PAGE_SIZE: u64 = 4096;
+/// The size of a volume while imports are copied to it. The copies can never fill it.
+const UNLIMITED: u64 = 1 << 60;
+
+/// A tmpfs that has the same free space however many host files are imported into it.
+struct Volume {
+    tree: Tree,
+    /// The bytes that the node may use.
+    limit: u64,
+    /// The bytes that copies of host files use. The tmpfs is larger than `limit` by this amount.
+    imported: u64,
+}
+
+impl Volume {
+    fn mount(path: PathBuf, limit: u64) -> Result<Volume, Error> {
+        create_directory(&path)?;
+        mounts::tmpfs(&path, limit)?;
+        Ok(Volume { tree: Tree::open(path).during("open a tmpfs")?, limit, imported: 0 })
+    }
+
+    fn used(&self) -> Result<u64, Error> {
+        let usage = rustix::fs::statvfs(self.tree.path()).during("measure a tmpfs")?;
+        Ok((usage.f_blocks - usage.f_bfree) * usage.f_frsize)
+    }
+
+    fn resize(&self, size: u64) -> Result<(), Error> {
+        rustix::mount::mount_remount(self.tree.path(), mounts::FLAGS, format!("size={size}"))
+            .during("resize a tmpfs")
+    }
+
+    fn restore_size(&self) -> Result<(), Error> {
+        self.resize(self.limit.saturating_add(self.imported))
+    }
+
+    /// Creates imports at paths relative to the volume. Returns the paths that it has created.
+    fn import(
+        &mut self,
+        imports: Vec<(PathBuf, &Import)>,
+        owner: Owner,
+    ) -> Result<Vec<PathBuf>, Error> {
+        let used = self.used()?;
+        self.resize(UNLIMITED.max(self.limit))?;
+        let mut created = Vec::new();
+        for (path, import) in imports {
+            if create_import(&self.tree, &path, import, owner)? {
+                created.push(path);
+            }
+        }
+        self.imported += self.used()?.saturating_sub(used);
+        self.restore_size()?;
+        Ok(created)
+    }
+}
+
+/// The paths that a boot has created, replaced or removed, relative to the disk. In each list, a
+/// directory precedes its entries.
+pub(crate) struct BootChanges {
+    /// The changes due to [`Boot::files`].
+    pub(crate) files: Vec<PathBuf>,
+    /// The newly imported host files.
+    pub(crate) imports: Vec<PathBuf>,
+}
 
 /// A node's disk, and the tmpfs that a power loss empties.
 pub(crate) struct Volumes {
     pub(super) directory: PathBuf,
-    disk: Tree,
-    memory: Tree,
-    /// The size of the disk in bytes, while it is not full.
-    size: u64,
-    /// The bytes that copies of host files take. They extend the disk, because a node's free space
-    /// must not depend on which other files lie beside its program.
-    imported: u64,
+    disk: Volume,
+    memory: Volume,
     is_full: Cell<bool>,
     /// An unnamed file of one page. An empty tmpfs cannot be full, as a size of 0 means no limit.
     ballast: File,
     files: BTreeMap<String, Vec<u8>>,
     imports: Imports,
+    has_mounted_directories: bool,
 }
 
 impl Volumes {
     pub(crate) fn create(host: &Host, boot: &Boot) -> Result<Volumes, Error> {
         let directory = host.create_node_directory()?;
         let size = boot.limits.disk.max(PAGE_SIZE);
-        let mount = |name| {
-            let path = directory.join(name);
-            create_directory(&path)?;
-            mounts::tmpfs(&path, size)?;
-            Tree::open(path).during("open a tmpfs")
-        };
-        let (disk, memory) = (mount("disk")?, mount("memory")?);
+        let disk = Volume::mount(directory.join("disk"), size)?;
+        let memory = Volume::mount(directory.join("memory"), size)?;
         let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
-        let ballast = rustix::fs::open(disk.path(), flags, Mode::empty());
+        let ballast = rustix::fs::open(disk.tree.path(), flags, Mode::empty());
         let mut volumes = Volumes {
             ballast: ballast.during("create the disk")?.into(),
             directory,
             disk,
             memory,
-            size,
-            imported: 0,
             is_full: Cell::new(false),
             files: BTreeMap::new(),
             imports: Imports::new(),
+            has_mounted_directories: false,
         };
         volumes.ballast.write_all(&[0]).during("create the disk")?;
         volumes.reset_disk(host, boot)?;
@@ -65,21 +116,21 @@ impl Volumes {
 
     /// The tmpfs that contains `srv`, `tmp` and `var`.
     pub(crate) fn disk(&self) -> &Path {
-        self.disk.path()
+        self.disk.tree.path()
     }
 
     /// The tmpfs that contains `run` and `shm`.
     pub(crate) fn memory(&self) -> &Path {
-        self.memory.path()
+        self.memory.tree.path()
     }
 
     /// Gives the disk the contents of a new one.
     pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
         let owner = User::find(host.identity, boot.user.as_deref())?.owner();
         self.with_free_space(|volumes| {
-            create_disk_layout(&volumes.disk, host, owner).during("create the disk")?;
+            create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
             volumes.files.clear();
-            volumes.imported = 0;
+            volumes.disk.imported = 0;
             volumes.imports.retain(|path, _| in_memory(path).is_some());
             volumes.install(host, boot).map(drop)
         })
@@ -88,33 +139,32 @@ impl Volumes {
     /// Empties `/run` and `/dev/shm`.
     pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
         let owner = User::find(host.identity, boot.user.as_deref())?.owner();
-        create_memory_layout(&self.memory, host, owner).during("create /run")?;
-        for (path, import) in &self.imports {
-            if let Some(relative) = in_memory(path) {
-                create_import(&self.memory, &relative, path, import, owner)?;
-            }
-        }
-        Ok(())
+        create_memory_layout(&self.memory.tree, host, owner).during("create /run")?;
+        self.memory.imported = 0;
+        let imports = self.imports.iter();
+        let imports = imports.filter_map(|(path, import)| Some((in_memory(path)?, import)));
+        self.memory.import(imports.collect(), owner).map(drop)
     }
 
-    /// Applies what has changed since the previous boot, and returns the paths that this created,
-    /// replaced or removed. They are relative to the disk, and parents precede their children.
-    pub(crate) fn update(&mut self, host: &Host, boot: &Boot) -> Result<Vec<PathBuf>, Error> {
+    /// Installs the files and imports in which `boot` differs from the previous boot.
+    pub(crate) fn update(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
         self.with_free_space(|volumes| volumes.install(host, boot))
     }
 
-    /// Shrinks the disk to what it contains now, or restores its size.
+    /// Shrinks the disk to the size of its current contents, or restores its normal size.
     pub(crate) fn set_full(&self, is_full: bool) -> Result<(), Error> {
-        let size = if is_full { self.used()? } else { self.size + self.imported };
-        rustix::mount::mount_remount(self.disk(), mounts::FLAGS, format!("size={size}"))
-            .during("resize the disk")?;
+        if is_full {
+            self.disk.resize(self.disk.used()?)?;
+        } else {
+            self.disk.restore_size()?;
+        }
         self.is_full.set(is_full);
         Ok(())
     }
 
-    fn used(&self) -> Result<u64, Error> {
-        let usage = rustix::fs::statvfs(self.disk()).during("measure the disk")?;
-        Ok((usage.f_blocks - usage.f_bfree) * usage.f_frsize)
+    /// Returns true if a host directory is mounted below one of the node's private directories.
+    pub(crate) fn has_mounted_directories(&self) -> bool {
+        self.has_mounted_directories
     }
 
     /// The host paths that each boot binds read-only, at the same path.
@@ -136,32 +186,30 @@ impl Volumes {
         result
     }
 
-    fn install(&mut self, host: &Host, boot: &Boot) -> Result<Vec<PathBuf>, Error> {
+    fn install(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
         let owner = User::find(host.identity, boot.user.as_deref())?.owner();
-        let mut changed = self.install_files(boot, owner)?;
-        let used = self.used()?;
-        for (path, import) in imports::select(&boot.referenced, &host.trees) {
-            let is_new = match (self.imports.get(&path), &import) {
+        let files = self.install_files(boot, owner)?;
+        let mut added = imports::select(&boot.referenced, &host.snapshot);
+        added.retain(|path, import| {
+            let is_new = match (self.imports.get(path), import) {
                 (None, _) | (Some(Import::Bind { .. }), Import::Directory { .. }) => true,
                 (Some(_), _) => false,
             };
-            let hides_file = |name: &String| Path::new("/srv").join(name).starts_with(&path);
-            if !is_new || self.files.keys().any(hides_file) {
-                continue;
+            let hides_file = |name: &String| Path::new("/srv").join(name).starts_with(path);
+            is_new && !self.files.keys().any(hides_file)
+        });
+        let (mut for_disk, mut for_memory) = (Vec::new(), Vec::new());
+        for (path, import) in &added {
+            self.has_mounted_directories |= *import == Import::Bind { is_directory: true };
+            match in_memory(path) {
+                Some(relative) => for_memory.push((relative, import)),
+                None => for_disk.push((path.components().skip(1).collect(), import)),
             }
-            if let Some(relative) = in_memory(&path) {
-                create_import(&self.memory, &relative, &path, &import, owner)?;
-            } else {
-                let relative: PathBuf = path.components().skip(1).collect();
-                if create_import(&self.disk, &relative, &path, &import, owner)? {
-                    changed.push(relative);
-                }
-            }
-            self.imports.insert(path, import);
         }
-        self.imported += self.used()?.saturating_sub(used);
-        self.set_full(false)?;
-        Ok(changed)
+        self.memory.import(for_memory, owner)?;
+        let imports = self.disk.import(for_disk, owner)?;
+        self.imports.extend(added);
+        Ok(BootChanges { files, imports })
     }
 
     fn install_files(&mut self, boot: &Boot, owner: Owner) -> Result<Vec<PathBuf>, Error> {
@@ -169,7 +217,7 @@ impl Volumes {
         let mut changed = Vec::new();
         for name in self.files.keys().filter(|name| !files.contains_key(*name)) {
             let path = Path::new("srv").join(name);
-            if self.disk.remove_file(&path) {
+            if self.disk.tree.remove_file(&path) {
                 changed.push(path);
             }
         }
@@ -181,14 +229,14 @@ impl Volumes {
             let mut parent = PathBuf::new();
             for component in path.parent().into_iter().flat_map(Path::components) {
                 parent.push(component);
-                if self.disk.create_directory(&parent, 0o755, owner).is_ok() {
+                if self.disk.tree.create_directory(&parent, 0o755, owner).is_ok() {
                     changed.push(parent.clone());
                 }
             }
-            self.disk.remove_file(&path);
+            self.disk.tree.remove_file(&path);
             let is_executable = contents.starts_with(b"#!") || boot.executables.contains(name);
             let mode = if is_executable { 0o755 } else { 0o644 };
-            let file = self.disk.create_file(&path, mode, owner);
+            let file = self.disk.tree.create_file(&path, mode, owner);
             file.and_then(|mut file| file.write_all(contents))
                 .during(format_args!("write /srv/{name}"))?;
             changed.push(path);
@@ -227,27 +275,20 @@ fn in_memory(path: &Path) -> Option<PathBuf> {
     path.strip_prefix("/dev").ok().map(Path::to_owned)
 }
 
-/// Creates a copy or a mount point, unless the node has its own file there. Returns whether it did.
-fn create_import(
-    tree: &Tree,
-    path: &Path,
-    source: &Path,
-    import: &Import,
-    owner: Owner,
-) -> Result<bool, Error> {
+/// Creates a copy or a mount point. Returns false if the node has its own file at `path`, or has
+/// removed the parent directory.
+fn create_import(tree: &Tree, path: &Path, import: &Import, owner: Owner) -> Result<bool, Error> {
     let created = match import {
         Import::Directory { mode } => tree.create_directory(path, *mode, owner),
         Import::Symlink { target } => tree.create_symlink(path, target, owner),
         Import::Bind { is_directory: true } => tree.create_directory(path, 0o755, owner),
         Import::Bind { is_directory: false } => tree.create_file(path, 0o644, owner).map(drop),
-        Import::Copy { mode } => {
-            // The file may be unreadable, or another process may have removed it.
-            let Ok(contents) = fs::read(source) else { return Ok(false) };
-            tree.create_file(path, *mode, owner).and_then(|mut file| file.write_all(&contents))
+        Import::Copy { mode, contents } => {
+            tree.create_file(path, *mode, owner).and_then(|mut file| file.write_all(contents))
         }
     };
     match created.as_ref().map_err(io::Error::kind) {
         Err(ErrorKind::AlreadyExists | ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(false),
-        _ => created.map(|()| true).during(format_args!("copy {}", source.display())),
+        _ => created.map(|()| true).during(format_args!("import {}", path.display())),
     }
 }

@@ -9,6 +9,15 @@ use rustix::io::{Errno, Result};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
+/// How an adopted file gets its inode number.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Numbering {
+    /// The file gets the next number, as if a program had created it.
+    Sequential,
+    /// The file gets a hash of its path, so that it does not shift the numbers of later files.
+    ByPath,
+}
+
 impl Storage {
     pub(super) fn import_disk(&mut self) -> Result<()> {
         let root = OpenFile::at(CWD, &self.disk.path)?;
@@ -43,16 +52,20 @@ impl Storage {
         Ok(())
     }
 
-    /// Makes files durable that the tracer has written or removed, and their parent directories.
-    /// The paths are relative to the disk.
-    pub(crate) fn adopt(&mut self, relative_paths: &[PathBuf]) -> std::result::Result<(), Error> {
-        for path in relative_paths {
-            self.adopt_path(path).during(format_args!("read /{}", path.display()))?;
+    /// Records the files that the tracer has written or removed for a later boot, and makes them
+    /// and their parent directories durable. The paths are relative to the disk.
+    pub(crate) fn adopt(
+        &mut self,
+        paths: &[PathBuf],
+        numbering: Numbering,
+    ) -> std::result::Result<(), Error> {
+        for path in paths {
+            self.adopt_path(path, numbering).during(format_args!("read /{}", path.display()))?;
         }
         Ok(())
     }
 
-    fn adopt_path(&mut self, path: &Path) -> Result<()> {
+    fn adopt_path(&mut self, path: &Path, numbering: Numbering) -> Result<()> {
         let mut directory = OpenFile::at(CWD, &self.disk.path)?;
         for component in path.components().filter(|it| *it != Component::CurDir) {
             let name = component.as_os_str().as_bytes().to_vec();
@@ -66,6 +79,10 @@ impl Storage {
                 file => file?,
             };
             if !self.knows(file.key()) {
+                if numbering == Numbering::ByPath {
+                    let path = [b"disk/", path.as_os_str().as_bytes()].concat();
+                    self.identities.assign_by_path(file.key(), &path);
+                }
                 self.created(&name, &file)?;
             } else if file.file_type() == FileType::RegularFile {
                 self.resized(file.key(), 0);

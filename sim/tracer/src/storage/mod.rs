@@ -17,6 +17,7 @@ mod tests;
 pub(crate) use aio::{AioContext, AioContextId, AioEvent};
 pub(crate) use changes::Name;
 pub(crate) use file::{FileKey, OpenFile};
+pub(crate) use import::Numbering;
 pub(crate) use syncs::SyncRequest;
 
 use crate::disk::{Disk, InodeId, Survival};

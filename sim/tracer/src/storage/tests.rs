@@ -102,7 +102,8 @@ fn adopted_files_survive_power_loss() {
     fs::write(fixture.root.join("srv/new/b"), "added").unwrap();
     fs::write(fixture.root.join("srv/a"), "ok").unwrap();
     fs::remove_file(fixture.root.join("srv/soft")).unwrap();
-    fixture.storage.adopt(&["srv/new/b", "srv/a", "srv/soft"].map(PathBuf::from)).unwrap();
+    let paths = ["srv/new/b", "srv/a", "srv/soft"].map(PathBuf::from);
+    fixture.storage.adopt(&paths, Numbering::Sequential).unwrap();
     assert!(fixture.storage.lose_power(Survival::None, 0).unwrap().is_empty());
     assert_eq!([fixture.read("srv/new/b"), fixture.read("srv/a")], ["added", "ok"]);
     assert!(!fixture.root.join("srv/soft").exists());

@@ -1,8 +1,8 @@
 //! Runs scenarios with `squall-trial`, and compiles the C test programs.
 
 use serde_json::Value;
-use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -68,6 +68,41 @@ pub(crate) fn create_empty_dir(name: &str) -> PathBuf {
     }
     fs::create_dir_all(&dir).expect("the scratch directory is writable");
     dir
+}
+
+/// A temporary directory of the host that every user can read. It is removed when dropped.
+pub(crate) struct TmpDir(PathBuf);
+
+impl TmpDir {
+    pub(crate) fn new(name: &str) -> TmpDir {
+        TmpDir::below("/tmp", name)
+    }
+
+    pub(crate) fn below(parent: &str, name: &str) -> TmpDir {
+        let path = PathBuf::from(format!("{parent}/squall-test-{name}-{}", std::process::id()));
+        fs::create_dir(&path).expect("the parent is writable");
+        fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("the directory is ours");
+        TmpDir(path)
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.0
+    }
+
+    /// Copies a program with a subprocess. If this process wrote the copy, a child that another
+    /// test forks would inherit the descriptor, and executing the copy would fail with ETXTBSY.
+    pub(crate) fn install(&self, program: &str, name: &str) -> String {
+        let copy = self.0.join(name);
+        let status = Command::new("install").arg(program).arg(&copy).status();
+        assert!(status.expect("coreutils are installed").success());
+        copy.to_string_lossy().into_owned()
+    }
+}
+
+impl Drop for TmpDir {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
 }
 
 /// Counts the processes whose command line contains `text`.

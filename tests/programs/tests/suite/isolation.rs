@@ -1,7 +1,7 @@
 //! Tests that a node is isolated from the host. They read the node's credentials and mounts, and
 //! touch only files and sockets that they created.
 
-use crate::harness::{TRIAL, create_empty_dir, is_root};
+use crate::harness::{TRIAL, TmpDir, create_empty_dir, is_root};
 use crate::lifecycle::PROGRAM;
 use crate::probe::{PROBE, Probe};
 use serde_json::Value;
@@ -11,7 +11,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 tests![
@@ -99,43 +99,16 @@ fn unix_socket_of_host_is_unreachable() {
 
 fn nodes_have_separate_temporary_directories() {
     let dir = TmpDir::new("separate");
-    fs::write(dir.0.join("marker"), "host\n").expect("the directory is writable");
+    fs::write(dir.path().join("marker"), "host\n").expect("the directory is writable");
     // The script builds the path, since paths that a command names stay visible to the node.
-    let name = dir.0.file_name().expect("the directory has a name").to_string_lossy();
+    let name = dir.path().file_name().expect("the directory has a name").to_string_lossy();
     let script = format!(
         "cd /tmp; mkdir -p {name}; echo {{name}} >>{name}/marker; sleep 1; cat {name}/marker
         exec sleep 999"
     );
     let run = Probe { cluster: "nodes = 2", ..PROBE }.run("isolation-tmp", &["sh", "-c", &script]);
     assert_eq!([run.lines("n1"), run.lines("n2")], [["n1"], ["n2"]]);
-    assert_eq!(fs::read_to_string(dir.0.join("marker")).expect("the file exists"), "host\n");
-}
-
-/// A directory below the host's `/tmp` that every user can read. It is removed when dropped.
-struct TmpDir(PathBuf);
-
-impl TmpDir {
-    fn new(name: &str) -> TmpDir {
-        let path = PathBuf::from(format!("/tmp/squall-test-{name}-{}", std::process::id()));
-        fs::create_dir(&path).expect("/tmp is writable");
-        fs::set_permissions(&path, Permissions::from_mode(0o755)).expect("the directory is ours");
-        TmpDir(path)
-    }
-
-    /// Copies in another process: a child that another test forks meanwhile would inherit the
-    /// descriptor, and executing the copy would fail with ETXTBSY.
-    fn install(&self, program: &str, name: &str) -> String {
-        let copy = self.0.join(name);
-        let status = Command::new("install").arg(program).arg(&copy).status();
-        assert!(status.expect("coreutils are installed").success());
-        copy.to_string_lossy().into_owned()
-    }
-}
-
-impl Drop for TmpDir {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+    assert_eq!(fs::read_to_string(dir.path().join("marker")).expect("the file exists"), "host\n");
 }
 
 fn program_below_tmp_runs_with_private_tmp() {
@@ -160,7 +133,7 @@ fn files_beside_a_program_change_neither_free_space_nor_mounts() {
 
 fn unprivileged_user_can_run_programs_when_root() {
     let dir = TmpDir::new("unprivileged");
-    let (trial, file) = (dir.install(TRIAL, "trial"), dir.0.join("scenario.toml"));
+    let (trial, file) = (dir.install(TRIAL, "trial"), dir.path().join("scenario.toml"));
     let scenario = format!(
         "format = 1
         faults = [{{ at = '2s', nodes = 'n1', crash = {{ down = '1s', unsynced = 'drop' }} }}]
@@ -174,7 +147,7 @@ fn unprivileged_user_can_run_programs_when_root() {
     fs::write(&file, scenario).expect("the directory is writable");
     fs::set_permissions(&file, Permissions::from_mode(0o644)).expect("the file is ours");
     let mut command = Command::new(&trial);
-    command.arg("run").arg(&file).arg("1").current_dir(&dir.0).uid(65534).gid(65534);
+    command.arg("run").arg(&file).arg("1").current_dir(dir.path()).uid(65534).gid(65534);
     let output = command.output().expect("squall-trial starts");
     let report: Value =
         serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));

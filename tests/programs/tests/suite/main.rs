@@ -20,6 +20,7 @@ mod disk;
 mod exits;
 mod extension;
 mod harness;
+mod imports;
 mod isolation;
 mod keep;
 mod lifecycle;
@@ -45,6 +46,7 @@ const MODULES: &[&[Test]] = &[
     disk::TESTS,
     exits::TESTS,
     extension::TESTS,
+    imports::TESTS,
     isolation::TESTS,
     keep::TESTS,
     lifecycle::TESTS,

@@ -30,7 +30,11 @@ pub(crate) struct Run {
 impl Probe<'_> {
     /// Runs the scenario. No other test may use the same `name`.
     pub(crate) fn run(self, name: &str, command: &[&str]) -> Run {
-        let kept = create_empty_dir(&format!("{name}-kept"));
+        self.run_keeping(name, create_empty_dir(&format!("{name}-kept")), command)
+    }
+
+    /// Runs the scenario with `kept` as its `keep` directory.
+    pub(crate) fn run_keeping(self, name: &str, kept: PathBuf, command: &[&str]) -> Run {
         let outcome = run_ok(name, self.seed, &self.scenario(&kept, command))["outcome"].take();
         Run { outcome, kept }
     }
