@@ -266,6 +266,13 @@ impl Disk {
     }
 
     fn mark_if_clean(&mut self, id: InodeId) {
+        debug_assert!(
+            self.dirty.get(&id).is_none_or(|file| match file.since {
+                Some(since) => self.dirty_since.contains(&(since, id)),
+                None => !file.has_unsynced(),
+            }),
+            "{id:?} is dirty but not queued for writeback"
+        );
         let Some(file) = self.dirty.get_mut(&id).filter(|file| !file.has_unsynced()) else {
             return;
         };

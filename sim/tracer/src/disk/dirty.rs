@@ -71,7 +71,10 @@ impl DirtyFile {
     pub(super) fn fail(&mut self, pages: Range<u64>, before: Sequence) {
         let is_covered = |write: &Write| write.sequence < before;
         let clean = self.unsynced.extract_if(pages, |_, writes| writes.iter().all(is_covered));
-        self.failed.extend(clean);
+        for (page, writes) in clean {
+            let earlier = self.failed.insert(page, writes);
+            debug_assert!(earlier.is_none(), "page {page} had both unsynced and failed writes");
+        }
     }
 
     /// Applies a truncation or a hole to the unsynced writes that preceded it.

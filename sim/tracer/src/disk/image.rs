@@ -74,6 +74,7 @@ impl Inode {
 
     /// Sets initial contents. `offset` is a multiple of the page size.
     pub(crate) fn load(&mut self, offset: u64, bytes: &[u8]) {
+        debug_assert!(offset.is_multiple_of(PAGE_SIZE), "offset {offset} is not page-aligned");
         for (index, chunk) in (offset / PAGE_SIZE..).zip(bytes.chunks(PAGE_SIZE as usize)) {
             let mut page: Page = [0; _];
             page[..chunk.len()].copy_from_slice(chunk);

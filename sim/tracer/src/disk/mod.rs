@@ -121,6 +121,7 @@ impl Disk {
         {
             file.discard_failed(&metadata);
         }
+        debug_assert_eq!(self.journal.is_empty(), self.involving.is_empty(), "the index is stale");
         self.involving.extend(metadata.inodes().into_iter().map(|id| (id, sequence)));
         self.journal.insert(sequence, Change { sequence, at: self.now, wall: self.wall, metadata });
     }

@@ -116,6 +116,11 @@ impl Sender {
         self.buffer.drain(..self.buffer.len().min(count as usize));
         self.acknowledged = segment.ack;
         self.next = self.next.max(segment.ack);
+        debug_assert_eq!(
+            self.buffer.len() as u64,
+            self.written.saturating_sub(self.acknowledged),
+            "the send buffer must hold exactly the unacknowledged bytes"
+        );
         self.window_growth = (self.window_growth + count).min(MAX_WINDOW);
         let covered = self.flight.partition_point(|sent| sent.end <= segment.ack);
         let newest = self.flight.drain(..covered).next_back();

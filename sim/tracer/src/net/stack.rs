@@ -188,6 +188,7 @@ impl Stack {
             self.transmit(id);
         }
         self.send_delayed_acks();
+        debug_assert!(self.loopback.is_empty(), "a call has left loopback packets undelivered");
         self.outbox.take()
     }
 

@@ -144,6 +144,7 @@ impl Node {
         while let Some(pid) = self.processes.keys().next().copied() {
             self.remove_process(pid);
         }
+        self.debug_assert_idle();
         sandbox.wait();
         self.storage.on_kill();
         while let Some(id) = self.descriptions.all.keys().next().copied() {

@@ -72,8 +72,10 @@ impl Node {
     }
 
     fn release_vfork_parent(&mut self, pid: Tid) {
+        // If a sibling of the parent has called `execve`, the parent's id is now another thread's.
         if let Some(parent) = self.process_mut(pid).vfork_parent.take()
             && let Some(thread) = self.threads.get_mut(&parent)
+            && thread.suspension == Some(Suspension::Vfork)
         {
             thread.suspension = None;
             self.scheduler.enqueue(parent);

@@ -37,9 +37,37 @@ impl Node {
                 self.notice_all_signals()?;
             }
             if !self.scheduler.has_runnable() {
+                self.debug_assert_idle();
                 return Ok(());
             }
         }
+    }
+
+    /// Asserts that every thread is either blocked or suspended, and that the tables of threads
+    /// and processes agree.
+    pub(super) fn debug_assert_idle(&self) {
+        if !cfg!(debug_assertions) {
+            return;
+        }
+        for (tid, thread) in &self.threads {
+            self.debug_assert_not_running(*tid);
+            let process = &self.processes[&thread.pid];
+            debug_assert!(process.threads.contains(tid), "{tid:?} is missing from its process");
+            debug_assert!(process.threads.contains(&thread.pid), "{tid:?} has no group leader");
+        }
+        let members: usize = self.processes.values().map(|process| process.threads.len()).sum();
+        debug_assert_eq!(members, self.threads.len(), "a process lists a thread that has exited");
+        let blocked = self.threads.values().filter(|thread| thread.suspension.is_none()).count();
+        self.scheduler.debug_assert_idle(blocked);
+    }
+
+    /// Asserts that a thread has exited, is suspended or is in the scheduler, and only one of them.
+    fn debug_assert_not_running(&self, tid: Tid) {
+        debug_assert_eq!(
+            self.scheduler.contains(tid),
+            self.threads.get(&tid).is_some_and(|thread| thread.suspension.is_none()),
+            "{tid:?} must be in the scheduler exactly if it is alive and not suspended"
+        );
     }
 
     fn run_turn(&mut self, tid: Tid) -> Result<(), Error> {
@@ -49,6 +77,7 @@ impl Node {
         }
         let wait = self.scheduler.unblock(tid);
         self.watch.remove(wait);
+        debug_assert_eq!(self.threads[&tid].suspension, None, "{tid:?} runs while suspended");
         let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
         interrupts::set_last_syscall(self.threads[&tid].last_syscall);
         self.publish_cpu(tid);
@@ -65,6 +94,7 @@ impl Node {
             Err(Failure::Errno(errno)) => return Err(errno).during("trace a thread"),
             Err(Failure::Fatal(error)) => return Err(error),
         }
+        self.debug_assert_not_running(tid);
         if turn.has_seen_signals {
             self.notice_all_signals()?;
         }

@@ -1,7 +1,43 @@
-//! Decides which thread of a node runs next, and keeps the conditions that the others wait for.
+//! The scheduler decides which thread of a node runs next, and records what the others wait for.
 //!
-//! Invariant: a thread is running, in the run queue, blocked or suspended. A thread that was woken
-//! stays in its wait queues until it runs, as in the kernel. Blocked threads cost nothing.
+//! # Thread states
+//!
+//! | state | where the thread is recorded |
+//! |---|---|
+//! | running | nowhere; at most one thread is running |
+//! | runnable | in the run queue, once |
+//! | blocked | among the waiters, and in the wait queue of each of its [`WaitKey`]s |
+//! | woken | both of the above: as in Linux, it stays in its wait queues until it runs |
+//! | suspended | only in `Thread::suspension` |
+//!
+//! Debug builds assert these states at each transition, and for all threads when the node is idle.
+//! A thread runs until it blocks, yields, sends a signal or is preempted (see `preemption.rs`).
+//!
+//! # Making time pass
+//!
+//! Computation takes no virtual time: the clock advances only when all threads are blocked. A
+//! thread that never blocks would therefore stop the clock, and one that wakes very often would use
+//! most of the host's CPU time. These rules prevent both. They count syscalls and virtual time
+//! only, so they do not depend on the host.
+//!
+//! * **Polling** ([`Polling`]). A poll is a syscall that finds nothing to do, such as one that
+//!   fails with `EAGAIN`, has a zero timeout, or is `sched_yield`. Reading the clock 20,000 times
+//!   counts as 8 polls. After 32 polls without blocking or progress, each poll puts the thread to
+//!   sleep for 1/32 of the time that it has been polling, between 10 µs and 5 ms. Activity of
+//!   another thread, or an input, ends that sleep early.
+//! * **Overwork** (`dispatch.rs`). After 20,000 trapped syscalls of a node at one instant, the
+//!   running thread sleeps for 5 ms, and again after every 1,000 syscalls until it blocks. This
+//!   covers loops that make progress, and threads that keep waking each other.
+//! * **Short futex waits** ([`ShortWaits`]). After 4 consecutive timeouts of at most 150 µs, each
+//!   further one expires late, by up to 1 ms.
+//! * **Go's monitor thread** (`sysmon`; `syscall/time.rs`) sleeps for 20 µs in a loop. Its sleep is
+//!   extended to 10 ms. While another thread is blocked in a syscall, the monitor has to retake
+//!   that thread's processor, so it sleeps for only 1 ms, and for the 20 µs during a disk sync.
+//! * **Go's background sweeper** (`go_sweeper.rs`) can spin without any syscall if threads are
+//!   interleaved. A trap in its loop counts as `sched_yield`.
+//!
+//! Sleeps for polling and overwork count as CPU time of the process. Any other loop without a
+//! syscall or a clock read is not detected, and hangs the run.
 
 use super::descriptors::DescriptionId;
 use super::process::{AddressSpace, Tid};
@@ -189,7 +225,9 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
+    /// Appends a new, running or suspended thread to the run queue.
     pub(super) fn enqueue(&mut self, tid: Tid) {
+        debug_assert!(!self.contains(tid), "{tid:?} is already runnable or blocked");
         self.runnable.push_back(tid);
     }
 
@@ -206,19 +244,55 @@ impl Scheduler {
     pub(super) fn pick(&mut self, shuffle: Option<&mut Random>) -> Option<Tid> {
         let count = self.runnable.len() as u64;
         let index = shuffle.filter(|_| count > 1).map_or(0, |random| random.below(count));
-        self.runnable.remove(index as usize)
+        let tid = self.runnable.remove(index as usize)?;
+        debug_assert!(!self.runnable.contains(&tid), "{tid:?} was in the run queue twice");
+        debug_assert!(
+            self.waiters.get(&tid).is_none_or(|waiter| waiter.is_woken),
+            "{tid:?} was in the run queue although it is blocked"
+        );
+        Some(tid)
     }
 
     pub(super) fn has_runnable(&self) -> bool {
         !self.runnable.is_empty()
     }
 
+    /// Returns true if a thread is runnable, blocked or woken.
+    pub(super) fn contains(&self, tid: Tid) -> bool {
+        self.waiters.contains_key(&tid) || self.runnable.contains(&tid)
+    }
+
+    /// Asserts that `blocked` threads are blocked and none is runnable or woken, and that every
+    /// entry of a wait queue belongs to the current wait of its thread.
+    pub(super) fn debug_assert_idle(&self, blocked: usize) {
+        debug_assert_eq!(self.waiters.len(), blocked, "a thread has exited but is still blocked");
+        debug_assert!(self.runnable.is_empty(), "{:?} are still runnable", self.runnable);
+        debug_assert!(
+            self.waiters.values().all(|waiter| !waiter.is_woken),
+            "a woken thread is missing from the run queue"
+        );
+        let is_current = |sequence: u64, tid: Tid| {
+            self.waiters.get(&tid).is_some_and(|waiter| waiter.sequence == sequence)
+        };
+        debug_assert!(
+            self.queues.iter().all(|&(_, sequence, tid)| is_current(sequence, tid))
+                && self.deadlines.iter().all(|&(_, sequence, tid)| is_current(sequence, tid)),
+            "a wait has ended but is still in a queue"
+        );
+    }
+
+    /// Blocks the running thread.
     pub(super) fn block(&mut self, tid: Tid, wait: Wait) {
+        debug_assert!(!self.contains(tid), "{tid:?} blocks although it is not running");
+        self.add_waiter(tid, wait, false);
+    }
+
+    fn add_waiter(&mut self, tid: Tid, wait: Wait, is_woken: bool) {
         self.sequence += 1;
         let sequence = self.sequence;
         self.queues.extend(wait.keys.iter().map(|key| (*key, sequence, tid)));
         self.deadlines.extend(wait.deadline.map(|deadline| (deadline, sequence, tid)));
-        self.waiters.insert(tid, Waiter { wait, sequence, is_woken: false });
+        self.waiters.insert(tid, Waiter { wait, sequence, is_woken });
     }
 
     /// Removes a thread from its wait queues, and returns what it waited for.
@@ -252,6 +326,7 @@ impl Scheduler {
         if let Some(waiter) = self.waiters.get_mut(&tid)
             && !std::mem::replace(&mut waiter.is_woken, true)
         {
+            debug_assert!(!self.runnable.contains(&tid), "{tid:?} was both blocked and runnable");
             self.runnable.push_back(tid);
         }
     }
@@ -282,8 +357,7 @@ impl Scheduler {
         let was_woken = self.is_woken(tid);
         let Some(mut wait) = self.unblock(tid) else { return };
         wait.keys.iter_mut().filter(|key| **key == from).for_each(|key| *key = to);
-        self.block(tid, wait);
-        self.waiters.entry(tid).and_modify(|waiter| waiter.is_woken = was_woken);
+        self.add_waiter(tid, wait, was_woken);
     }
 
     /// Iterates over the deadlines of each clock, earliest first.
@@ -333,6 +407,15 @@ mod tests {
         scheduler.wake(WaitKey::Ipc);
         assert_eq!(run_all(&mut scheduler), [9, 3, 5]);
         assert_eq!(scheduler.waiting_for(WaitKey::Ipc), []);
+    }
+
+    #[test]
+    #[cfg(debug_assertions)]
+    #[should_panic(expected = "already runnable or blocked")]
+    fn enqueueing_a_blocked_thread_is_detected() {
+        let mut scheduler = Scheduler::default();
+        scheduler.block(Tid(2), Wait::new(Interruption::Fails));
+        scheduler.enqueue(Tid(2));
     }
 
     #[test]
