@@ -39,6 +39,16 @@ static void *exit_process(void *unused) {
   _exit(9);
 }
 
+static void *exec_sleep(void *unused) {
+  nap(10);
+  execlp("sleep", "sleep", "0.1", NULL);
+}
+
+// The vfork child exits after its parent thread has been replaced by the new program.
+static void exec_during_vfork(void) {
+  SHOW(reap(CHILD(spawn(exec_sleep, 0); if (!vfork()) { nap(50); _exit(0); } pause())));
+}
+
 static void threads(void) {
   SHOW(reap(CHILD(spawn(exec_shell, 0); pause())));
   SHOW(reap(CHILD(spawn(outlive, pthread_self()); pthread_exit(NULL))));
@@ -108,5 +118,5 @@ static void orphans(void) {
   SHOW(reap(-1));
 }
 
-MAIN(CASE(fork_and_vfork), CASE(threads), CASE(close_on_exec), CASE(wait_variants), CASE(pidfd),
-     CASE(orphans))
+MAIN(CASE(fork_and_vfork), CASE(exec_during_vfork), CASE(threads), CASE(close_on_exec),
+     CASE(wait_variants), CASE(pidfd), CASE(orphans))
