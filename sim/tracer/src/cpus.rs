@@ -1,8 +1,9 @@
-//! Sets of a node's CPUs. Programs see them all, but only one thread runs at a time.
+//! Sets of a node's simulated CPUs. Programs see several CPUs, although only one thread runs at a
+//! time.
 
 use crate::ipc::Limits;
 
-/// A non-empty set of CPUs, with one bit for each.
+/// A non-empty set of CPUs, stored as a bit mask.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct CpuSet(u64);
 
@@ -16,7 +17,7 @@ impl CpuSet {
         CpuSet(1 << cpu)
     }
 
-    /// Returns the CPUs that are also in `mask`, if there are any.
+    /// Returns the intersection of this set and `mask`, or `None` if it is empty.
     pub(crate) fn intersect(self, mask: u64) -> Option<CpuSet> {
         (self.0 & mask != 0).then_some(CpuSet(self.0 & mask))
     }
@@ -34,7 +35,7 @@ impl CpuSet {
     }
 
     /// Returns the CPU on which the thread with this id runs. Consecutive ids get different CPUs.
-    pub(crate) fn place(self, tid: i32) -> u32 {
+    pub(crate) fn cpu_for_thread(self, tid: i32) -> u32 {
         let index = tid.unsigned_abs() % self.count();
         self.iter().nth(index as usize).expect("the index is less than the count")
     }
@@ -54,7 +55,8 @@ impl CpuSet {
         ranges.into_iter().map(format).collect::<Vec<_>>().join(",")
     }
 
-    /// Formats the set as 32-bit hexadecimal words, with as many digits as `all` needs.
+    /// Formats the set in the mask format of cpuset(7), with as many hexadecimal digits as the set
+    /// `all` needs.
     pub(crate) fn format_mask(self, all: CpuSet) -> String {
         let digits = all.count().div_ceil(4) as usize;
         let mut text = format!("{:0digits$x}", self.0);
@@ -85,7 +87,7 @@ mod tests {
     #[test]
     fn threads_are_spread_over_their_allowed_cpus() {
         let allowed = first(4).intersect(0b1_1010).unwrap();
-        assert_eq!([2, 3, 4].map(|tid| allowed.place(tid)), [1, 3, 1]);
+        assert_eq!([2, 3, 4].map(|tid| allowed.cpu_for_thread(tid)), [1, 3, 1]);
         assert_eq!(first(4).intersect(0b1_0000), None);
     }
 }

@@ -1,4 +1,5 @@
-//! Why the tracer cannot start or continue. None of these is a verdict on a program.
+//! The errors that prevent the tracer from starting or continuing. None of them is a verdict on a
+//! traced program.
 
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
@@ -16,7 +17,7 @@ pub enum Error {
     /// The host forbids user namespaces, or mounts in them.
     #[error("namespaces: {0}")]
     Namespaces(String),
-    /// The host forbids ptrace, seccomp or fixed addresses.
+    /// The host forbids ptrace, seccomp filters or disabling address space layout randomization.
     #[error("ptrace: {0}")]
     Ptrace(String),
     /// The host has no user with this name.
@@ -27,7 +28,7 @@ pub enum Error {
     Exec {
         /// The first word of the command.
         program: String,
-        /// The reason that the kernel gave.
+        /// The error message of the failed `execve`.
         reason: String,
     },
     /// A node exceeded its memory limit, given in bytes.
@@ -39,14 +40,14 @@ pub enum Error {
     /// An operation of the tracer failed.
     #[error("{operation}: {reason}")]
     Failed {
-        /// What the tracer tried to do.
+        /// The operation that the tracer attempted.
         operation: String,
-        /// Why it failed.
+        /// The reason why the operation failed.
         reason: String,
     },
 }
 
-/// Converts any error to [`Error::Failed`].
+/// Converts the error of a `Result` to [`Error::Failed`], with the name of the failed operation.
 pub(crate) trait During<T> {
     fn during(self, operation: impl Display) -> Result<T, Error>;
 }

@@ -1,4 +1,4 @@
-//! The requests that a simulator sends to its tracer, the responses, and their framing.
+//! The messages between a simulator and its tracer process, and their framing.
 
 use crate::error::Error;
 use serde::de::DeserializeOwned;
@@ -32,14 +32,14 @@ pub struct Settings {
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct DiskSettings {
-    /// Which changes a sync makes durable.
+    /// The file system model, which determines the changes that a sync makes durable.
     pub model: FilesystemModel,
     /// The age in nanoseconds at which dirty data is written back. `None` means never.
     pub writeback: Option<u64>,
     /// Whether the run can have an [`Input::PowerLoss`] or [`Input::Wipe`]. If not, the tracer
     /// keeps no durable copy of files.
     pub can_lose_power: bool,
-    /// Whether the run can restore a backup, which needs the history of the disk.
+    /// Whether the run can restore a backup. If so, the tracer records the history of each disk.
     pub has_backups: bool,
     /// Whether the disk can be full. If not, `fallocate` leaves files sparse.
     pub can_fill: bool,
@@ -49,18 +49,19 @@ pub struct DiskSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Limits {
-    /// Resident memory, in bytes.
+    /// The limit on resident memory, in bytes.
     pub memory: u64,
-    /// The size of the disk, and that of `/run` and `/dev/shm` together, in bytes.
+    /// The size of the disk, in bytes. `/run` and `/dev/shm` share a second volume of the same
+    /// size.
     pub disk: u64,
-    /// Processes and threads.
+    /// The maximum number of threads in all of the node's processes.
     pub processes: u32,
-    /// The CPUs that programs see, from 1 to [`Limits::MAX_CPUS`].
+    /// The number of CPUs that programs see, from 1 to [`Limits::MAX_CPUS`].
     pub cpus: u32,
 }
 
 impl Limits {
-    /// The most CPUs that a node can have.
+    /// The maximum number of CPUs of a node.
     pub const MAX_CPUS: u32 = 64;
 }
 
@@ -70,7 +71,8 @@ impl Default for Limits {
     }
 }
 
-/// How often a thread is delayed before a trapped syscall, and again after it. Default: never.
+/// The probabilities of delaying a thread before and after each trapped syscall. By default, no
+/// thread is delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Preemption {
@@ -85,9 +87,9 @@ pub struct Preemption {
 /// The readings of a node's clocks, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Clock {
-    /// `CLOCK_MONOTONIC`.
+    /// The value of `CLOCK_MONOTONIC`.
     pub monotonic: u64,
-    /// `CLOCK_REALTIME`.
+    /// The value of `CLOCK_REALTIME`.
     pub wall: u64,
 }
 
@@ -103,13 +105,13 @@ pub struct ClientId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct SyncId(pub u64);
 
-/// Applies inputs to a node, and runs its threads until all of them are blocked.
+/// A request to apply inputs to a node, and to run its threads until all of them are blocked.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Request {
-    /// The index of the node. Its first input must be [`Input::Boot`].
+    /// The index of the node. The first input that a node ever receives must be [`Input::Boot`].
     pub node: u32,
-    /// The node's clocks, which stand still during the request.
+    /// The node's clock readings. The clocks do not advance during the request.
     pub clock: Clock,
     /// The time since the run began, in nanoseconds, for the syscall log.
     pub run_time: u64,
@@ -117,77 +119,83 @@ pub struct Request {
     pub disk_full: bool,
     /// Whether the node is paused. If so, only its network stack runs.
     pub paused: bool,
-    /// The inputs, in order. None are needed if only time has passed.
+    /// The inputs to apply, in order. The list is empty if only time has passed.
     pub inputs: Vec<Input>,
 }
 
-/// Something that happens to a node.
+/// An event that the simulator delivers to a node.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input {
-    /// Prepares the node for commands: at first, and after a kill or a power loss.
+    /// Boots the node, so that it can run commands. A node needs this input first, and again after
+    /// a kill or a power loss.
     Boot(Box<Boot>),
     /// Starts a command.
     Spawn(JobId, Box<Command>),
     /// Appends bytes to the standard input of a command.
     Stdin(JobId, #[serde(with = "serde_bytes")] Vec<u8>),
-    /// Sends SIGTERM to the first process of a command, and to those that it leaves behind.
+    /// Sends SIGTERM to the first process of a command, and to the command's processes that become
+    /// orphans.
     Terminate(JobId),
-    /// Kills all processes. The machine keeps running, so their connections are closed.
+    /// Kills all processes of the node. Its network stack keeps running, and closes their
+    /// connections.
     Kill,
-    /// Stops the machine without sending anything, and decides the fate of unsynced changes.
+    /// Cuts the node's power. The node sends no more packets, and may lose unsynced changes to its
+    /// disk.
     PowerLoss {
         /// Which unsynced changes survive.
         survival: Survival,
-        /// The seed for that decision.
+        /// The seed for choosing the changes that survive.
         seed: u64,
     },
-    /// Like a power loss, but replaces the disk.
+    /// Cuts the node's power, and replaces its disk with a new one or a backup.
     Wipe {
         /// The age in nanoseconds of the backup to restore, or `None` for a new disk.
         backup: Option<u64>,
     },
     /// A packet arrives from another node.
     Packet(Packet),
-    /// A sync has completed or failed.
+    /// A disk sync has completed or failed.
     SyncDone {
-        /// The sync, as reported in [`Response::syncs`].
+        /// The id of the sync, as reported in [`Response::syncs`].
         id: SyncId,
-        /// Whether it succeeded.
+        /// Whether the sync succeeded.
         ok: bool,
     },
-    /// A client of the simulator acts on its connection, with no latency.
+    /// A client that the simulator implements acts on its connection to this node. The action takes
+    /// effect without network latency.
     Client(ClientId, ClientAction),
 }
 
-/// The machine of a node.
+/// The configuration with which a node boots.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Boot {
-    /// The host name.
+    /// The node's host name.
     pub name: String,
-    /// The address of `eth0`.
+    /// The IPv4 address of the node's `eth0` interface.
     pub address: Ipv4Addr,
-    /// The seed of all randomness until the next boot.
+    /// The seed for all of the node's random numbers until its next boot.
     pub seed: u64,
-    /// Files for `/srv`, as relative paths and contents. A new disk gets all of them; later boots
-    /// write those that have changed since the previous boot.
+    /// The files to install in `/srv`, as relative paths and contents. A new disk gets all of them;
+    /// a later boot writes only those that differ from the previous boot's.
     pub files: Vec<(String, Vec<u8>)>,
-    /// The paths in `files` that are executable, besides those that begin with `#!`.
+    /// The paths in `files` that get execute permission. Files that begin with `#!` always get it.
     pub executables: Vec<String>,
     /// The user who owns `/srv` and runs commands. Default: the user who runs the tracer.
     pub user: Option<String>,
-    /// The words of all commands and environment values. Host files that they name stay visible
-    /// even if they are below a directory that is private to the node.
+    /// The arguments and environment values of all of the node's commands. Host files that they
+    /// name by absolute path stay visible, even below a directory that is private to the node, such
+    /// as `/tmp`.
     pub referenced: Vec<String>,
     /// The resources that the node may use.
     pub limits: Limits,
-    /// How often its threads are preempted or stalled.
+    /// How often the node's threads are preempted or stalled.
     pub preemption: Preemption,
 }
 
 impl Boot {
-    /// Creates a machine with no files and the default user and limits.
+    /// Creates a boot configuration with no files and the default user and limits.
     #[must_use]
     pub fn new(name: String, address: Ipv4Addr, seed: u64) -> Boot {
         let (files, executables, referenced) = Default::default();
@@ -202,8 +210,8 @@ impl Boot {
 pub struct Command {
     /// The program and its arguments.
     pub words: Vec<String>,
-    /// Environment variables, in addition to `PATH`, `HOME`, `LANG`, `PYTHONUNBUFFERED` and
-    /// those that name the file of [`Stream::Sdk`].
+    /// The command's environment variables. The tracer also sets `PATH`, `HOME`, `LANG`,
+    /// `PYTHONUNBUFFERED` and the variables that name the file of [`Stream::Sdk`].
     pub environment: Vec<(String, String)>,
     /// Whether standard input is a pipe for [`Input::Stdin`] rather than `/dev/null`.
     pub has_stdin: bool,
@@ -213,14 +221,15 @@ pub struct Command {
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientAction {
-    /// Connects from this address to a port of the node.
+    /// Opens a TCP connection from the client's address to a port of the node.
     Connect {
         /// The client's address, which must be in 10.1.0.0/16.
         from: Ipv4Addr,
         /// The server's port.
         port: u16,
     },
-    /// Sends bytes. May follow `Connect` immediately.
+    /// Sends bytes to the server. This action may follow `Connect` before the connection is
+    /// established.
     Send(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Resets the connection.
     Reset,
@@ -234,7 +243,7 @@ pub enum ClientEvent {
     Connected,
     /// The server sent bytes.
     Data(#[serde(with = "serde_bytes")] Vec<u8>),
-    /// The connection was refused, closed or reset. The id is no longer valid.
+    /// The connection was refused, closed or reset. Its [`ClientId`] is no longer valid.
     Closed,
 }
 
@@ -250,15 +259,16 @@ pub enum Stream {
     Sdk,
 }
 
-/// Bytes that a command wrote. They need not end with a line or a character.
+/// Bytes that a command wrote to an output stream. They may end in the middle of a line or of a
+/// UTF-8 character.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Output {
-    /// The command.
+    /// The command that wrote the bytes.
     pub job: JobId,
-    /// The stream that it wrote to.
+    /// The stream that the command wrote to.
     pub stream: Stream,
-    /// What it wrote.
+    /// The bytes that the command wrote.
     #[serde(with = "serde_bytes")]
     pub bytes: Vec<u8>,
 }
@@ -267,9 +277,9 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ExitStatus {
-    /// It exited with this code.
+    /// The process exited with this code.
     Code(u8),
-    /// It was killed by the signal with this name, such as `SIGABRT`.
+    /// The process was killed by the signal with this name, such as `SIGABRT`.
     Signal(String),
 }
 
@@ -277,19 +287,21 @@ pub enum ExitStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Connection {
-    /// The other end.
+    /// The address of the connection's remote end.
     pub peer: SocketAddrV4,
     /// Whether this node opened the connection.
     pub outgoing: bool,
 }
 
-/// Something that the user should know about a program.
+/// A warning for the user about a program's behaviour.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Warning {
-    /// It made a syscall, or used a feature of one, that the tracer refuses. The text names it.
+    /// The program used a syscall, or a feature of one, that the tracer refuses. The string names
+    /// the syscall or feature.
     Refused(String),
-    /// It uses something that can make runs differ. The text is a noun phrase.
+    /// The program uses a feature that can make runs differ. The string names the feature with a
+    /// noun phrase.
     NotRepeatable(String),
 }
 
@@ -304,16 +316,18 @@ pub struct Response {
     pub clients: Vec<(ClientId, ClientEvent)>,
     /// The monotonic time at which the node needs another request.
     pub wake: Option<u64>,
-    /// What its commands wrote, in order.
+    /// The output of the node's commands, in the order in which it was written.
     pub output: Vec<Output>,
-    /// Syncs that have begun. Each needs an [`Input::SyncDone`], unless the node is killed.
+    /// The disk syncs that have begun. The simulator must answer each with an [`Input::SyncDone`],
+    /// unless it kills the node first.
     pub syncs: Vec<SyncId>,
-    /// TCP ports on which it has begun to listen.
+    /// The TCP ports on which the node has begun to listen.
     pub listening: Vec<u16>,
-    /// Its connections, in order, if they have changed.
+    /// The node's established connections, sorted, or `None` if they have not changed.
     pub connections: Option<Vec<Connection>>,
-    /// Commands that have ended, with the status of their first process. A command whose first
-    /// process exits with 0, or that was terminated, ends with its last process.
+    /// The commands that have ended, each with the exit status of its first process. If that
+    /// process exited with 0, or the command was terminated, the command ends only when its last
+    /// process exits.
     pub exits: Vec<(JobId, ExitStatus)>,
     /// The unsynced changes that a power loss lost or tore, such as `write to /srv/wal`.
     pub lost: Vec<String>,
@@ -324,7 +338,7 @@ pub struct Response {
 /// The tracer's reply to its settings or to a request.
 pub(crate) type Reply = Result<Response, Error>;
 
-/// Writes a value, preceded by its length.
+/// Writes a serialized value, preceded by its length as four little-endian bytes.
 pub(crate) fn send(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
     let mut frame = postcard::to_extend(value, vec![0; 4]).map_err(io::Error::other)?;
     let length = u32::try_from(frame.len() - 4).map_err(io::Error::other)?;

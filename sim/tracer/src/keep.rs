@@ -8,13 +8,13 @@ use std::io::{self, Read};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The directory that receives the files.
+/// The host directory to which the nodes' files are copied after a run.
 pub(crate) struct Keep {
     directory: PathBuf,
 }
 
 impl Keep {
-    /// Creates the directory if it does not exist.
+    /// Opens the `keep` directory, and creates it if it does not exist.
     pub(crate) fn open(directory: &Path) -> Result<Keep, Error> {
         let created = fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
         Ok(Keep { directory: created.during(format_args!("create {}", directory.display()))? })
@@ -39,7 +39,7 @@ fn copy_tree(from: &Path, to: &Path) -> io::Result<()> {
             continue;
         };
         match copied {
-            // A program that hangs may still be removing files.
+            // After a hang, a program may still be running and removing files.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             result => result?,
         }

@@ -60,14 +60,14 @@ pub use error::Error;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub use syscall::table::refused_syscalls;
 
-/// Where nothing can be traced, no syscall is refused.
+/// Returns empty lists, because this platform cannot trace programs.
 #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
 #[must_use]
 pub fn refused_syscalls() -> [Vec<&'static str>; 2] {
     Default::default()
 }
 
-/// The only argument of a tracer process.
+/// The command-line argument that makes the executable run as a tracer.
 const MARKER: &str = "--squall-tracer";
 
 /// Runs the tracer and returns its exit code if this process was started as one. Otherwise returns

@@ -1,4 +1,4 @@
-//! The random numbers of a node (SplitMix64).
+//! A node's pseudorandom number generator (SplitMix64).
 
 #[derive(Clone, Debug)]
 pub(crate) struct Random(u64);

@@ -20,7 +20,7 @@ use std::os::fd::AsFd;
 use std::process::ExitCode;
 use std::rc::Rc;
 
-/// Standard input, which ends when the tracer is terminated.
+/// The tracer's standard input, which reports end-of-file once the tracer has received SIGTERM.
 struct Requests(File);
 
 impl Read for Requests {
@@ -95,8 +95,9 @@ impl Server {
         node.handle(request)
     }
 
-    /// Saves what the user asked for. After an error, a thread may still be running or be unknown,
-    /// so the processes are left to the kernel, which kills them with their tracer.
+    /// Kills the nodes, saves their files and flushes the syscall log. After an error (`is_idle` is
+    /// false), a thread may still be running or untracked, so the processes are killed but not
+    /// reaped.
     fn shut_down(&mut self, is_idle: bool) -> Result<(), Error> {
         for node in self.nodes.values_mut() {
             if is_idle {

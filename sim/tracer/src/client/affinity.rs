@@ -1,20 +1,22 @@
-//! Pins a run to one core. Only one of its threads runs at a time, and a wake-up on the same core
-//! is much cheaper than one on another.
+//! Pins a run to one host core. Only one thread of a run executes at a time, and waking a thread on
+//! the same core is much cheaper than on another.
 
 use rustix::process::Pid;
 use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_getcpu, sched_setaffinity};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
-/// Further runs are left to the host's scheduler.
+/// The maximum number of runs that are pinned to one core. When all cores are at this limit,
+/// further runs are not pinned.
 const MAX_RUNS_PER_CORE: usize = 16;
 
-/// Restores the thread's affinity and releases the core when it is dropped.
+/// A thread's claim on a core. Dropping it restores the thread's affinity and releases the core.
 #[derive(Debug)]
 pub(super) struct Pin {
     thread: Pid,
     previous: CpuSet,
-    /// An abstract socket name is unique among processes, and is released when its owner dies.
+    /// An abstract Unix socket that acts as a lock: its name is unique among processes, and is
+    /// released when its owner exits.
     _claim: UnixDatagram,
 }
 
@@ -23,7 +25,8 @@ impl Pin {
     pub(super) fn acquire() -> Option<Pin> {
         let previous = sched_getaffinity(None).ok()?;
         let mut cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|it| previous.is_set(*it)).collect();
-        // Runs in other network namespaces do not see the claims, so prefer the kernel's choice.
+        // Runs in other network namespaces do not see these abstract sockets, so prefer the core
+        // that the kernel has chosen for this thread.
         let current = sched_getcpu();
         cores.sort_by_key(|core| *core != current);
         let (core, claim) = (0..MAX_RUNS_PER_CORE)

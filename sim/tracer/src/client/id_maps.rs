@@ -1,4 +1,5 @@
-//! Writes the id mappings of the tracer's user namespace, which only its parent can do in full.
+//! Writes `uid_map` and `gid_map` for the tracer's user namespace. Only a process in the parent
+//! namespace can map more than one id.
 
 use rustix::process::{getegid, geteuid};
 use rustix::thread::{CapabilitySet, capabilities};
@@ -12,7 +13,7 @@ pub(super) fn write(pid: u32) -> io::Result<()> {
         && fs::read("/proc/self/setgroups")?.starts_with(b"allow")
     {
         for file in ["uid_map", "gid_map"] {
-            write(file, &identity(&fs::read_to_string(format!("/proc/self/{file}"))?))?;
+            write(file, &identity_map(&fs::read_to_string(format!("/proc/self/{file}"))?))?;
         }
         return Ok(());
     }
@@ -21,9 +22,10 @@ pub(super) fn write(pid: u32) -> io::Result<()> {
     write("gid_map", &format!("0 {} 1", getegid().as_raw()))
 }
 
-/// Maps each id that `own_map` defines to itself. The highest possible id is left out, because
-/// programs take a complete map to mean that they are in the initial user namespace.
-fn identity(own_map: &str) -> String {
+/// Returns an id map in which each id that `own_map` defines maps to itself. The highest possible
+/// id is omitted, because programs take a complete map to mean that they are in the initial user
+/// namespace.
+fn identity_map(own_map: &str) -> String {
     let mut map = String::new();
     for line in own_map.lines() {
         let fields: Vec<u32> = line.split_whitespace().filter_map(|it| it.parse().ok()).collect();
@@ -36,11 +38,11 @@ fn identity(own_map: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::identity;
+    use super::identity_map;
 
     #[test]
     fn identity_covers_own_ranges_but_never_all_ids() {
-        assert_eq!(identity("   0   0 4294967295\n"), "0 0 4294967294\n");
-        assert_eq!(identity("0 1000 1\n1 100000 65536\n"), "0 0 1\n1 1 65536\n");
+        assert_eq!(identity_map("   0   0 4294967295\n"), "0 0 4294967294\n");
+        assert_eq!(identity_map("0 1000 1\n1 100000 65536\n"), "0 0 1\n1 1 65536\n");
     }
 }

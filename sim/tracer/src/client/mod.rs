@@ -10,15 +10,17 @@ mod process;
 use crate::error::Error;
 use crate::ipc::{Request, Response, Settings};
 
-/// The tracer process of one run. Dropping it ends the process and waits for it.
+/// The tracer process of one run. Dropping a `Tracer` ends the process and waits for it to exit.
 ///
-/// The thread that starts it must outlive it, and is pinned to the tracer's core until then.
+/// The thread that starts a `Tracer` must outlive it, and is pinned to the tracer's core until the
+/// `Tracer` is dropped.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Tracer(process::Process);
 
 impl Tracer {
-    /// Runs the current executable with the argument `--squall-tracer`.
+    /// Starts a tracer process, by running the current executable with the argument
+    /// `--squall-tracer`.
     ///
     /// # Errors
     /// If the platform is not supported, or the host forbids user namespaces.
@@ -43,19 +45,22 @@ impl Tracer {
     }
 }
 
-/// Signals a tracer from any thread. It has no effect once the tracer has exited.
+/// A handle with which any thread can signal a tracer process. Its methods have no effect once the
+/// tracer has exited.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct TracerHandle(process::Handle);
 
 impl TracerHandle {
-    /// Asks the tracer what it is waiting for. The text is empty if it does not answer in time.
+    /// Asks the tracer what the running thread is doing. Returns an empty string if the tracer does
+    /// not answer in time.
     #[must_use]
     pub fn diagnose(&self) -> String {
         self.0.diagnose()
     }
 
-    /// Asks the tracer to save the files to keep and to exit, and waits until it has.
+    /// Asks the tracer to save the nodes' files to the `keep` directory and to exit, and waits for
+    /// the exit.
     pub fn terminate(&self) {
         self.0.terminate();
     }

@@ -1,4 +1,4 @@
-//! The tracer as a child process on Linux.
+//! Manages the tracer as a child process, on Linux.
 
 use super::affinity::Pin;
 use super::id_maps;
@@ -56,7 +56,8 @@ impl Process {
     }
 
     pub(super) fn handle(&self) -> Result<Handle, Error> {
-        // The pid cannot have been reused while the input is open: the child is not reaped yet.
+        // The tracer is reaped only after its standard input is closed, so while that is open, its
+        // pid cannot have been reused.
         self.child.stdin.as_ref().ok_or(Error::Terminated)?;
         let pidfd = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty());
         Ok(Handle { pidfd: Arc::new(pidfd.during("pidfd_open")?), stderr: self.stderr.clone() })
@@ -66,7 +67,7 @@ impl Process {
         let input = self.child.stdin.as_mut().ok_or(Error::Terminated)?;
         match ipc::send(input, message) {
             Ok(()) => self.receive(),
-            // The tracer may have sent the reason before it exited.
+            // The tracer may have sent an error before it exited.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.receive(),
             Err(error) => Err(error).during("send a request to the tracer"),
         }
@@ -76,7 +77,8 @@ impl Process {
         ipc::receive(&mut self.output).unwrap_or_else(|error| Err(self.explain_exit(&error)))
     }
 
-    /// Reaps a tracer that has stopped answering.
+    /// Reaps a tracer whose reply could not be read, and returns an error with its exit status and
+    /// its standard error.
     fn explain_exit(&mut self, error: &io::Error) -> Error {
         let handle = self.handle();
         self.child.stdin = None;
@@ -96,9 +98,10 @@ impl Process {
 
 impl Drop for Process {
     fn drop(&mut self) {
-        // This closes the tracer's input first, which makes it exit.
+        // `Child::wait` first closes the tracer's standard input, which makes the tracer exit.
         let _ = self.child.wait();
-        // A failure to save the nodes' files has no other way to reach the user.
+        // Forward the tracer's standard error, which is the only report of a failure to save the
+        // nodes' files.
         eprint!("{}", read_message(&self.stderr, 0));
     }
 }
@@ -137,7 +140,7 @@ fn becomes_readable(descriptor: &impl AsFd, seconds: i64) -> bool {
     retry_on_intr(|| poll(&mut descriptors, Some(&timeout))) == Ok(1)
 }
 
-/// Reads up to a NUL byte, the end of the pipe, or a silence of `seconds`.
+/// Reads from a pipe until a NUL byte, end-of-file, or `seconds` without any data.
 fn read_message(pipe: &OwnedFd, seconds: i64) -> String {
     let (mut message, mut buffer) = (Vec::new(), [0; 4096]);
     while !message.contains(&0) && becomes_readable(pipe, seconds) {

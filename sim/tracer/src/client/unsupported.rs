@@ -1,4 +1,4 @@
-//! Replaces the tracer process on platforms that cannot run it.
+//! A substitute for the tracer process on unsupported platforms, where starting it always fails.
 
 use crate::error::Error;
 use crate::ipc::{Request, Response, Settings};

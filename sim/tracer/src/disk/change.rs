@@ -1,15 +1,15 @@
-//! The changes that a disk logs and commits.
+//! The changes that the disk model logs and later commits to its durable image.
 
 use super::Sequence;
 use super::image::{Attributes, Image, Inode, InodeId, PAGE_SIZE, Page};
 use std::ops::Range;
 
-/// Sets or removes one directory entry.
+/// A change that sets or removes one directory entry.
 #[derive(Clone, Debug)]
 pub(crate) struct Entry {
     pub(crate) directory: InodeId,
     pub(crate) name: Vec<u8>,
-    /// The inode that had the name before.
+    /// The inode that the entry named before the change, if any.
     pub(crate) old: Option<InodeId>,
     pub(crate) new: Option<InodeId>,
 }
@@ -19,7 +19,7 @@ pub(crate) enum NameOperation {
     Create,
     Link,
     Remove,
-    /// The first entry is the source, and the second is the destination.
+    /// A rename, which changes two entries: first the source, then the destination.
     Rename,
 }
 
@@ -30,7 +30,8 @@ pub(crate) enum Metadata {
     Attributes(InodeId, Attributes),
     Resize(InodeId, u64),
     Hole(InodeId, Range<u64>),
-    /// ext4 allocates blocks for the file's earlier writes, so they commit with this change.
+    /// ext4 allocates blocks for the file's earlier writes, so those writes commit together with
+    /// this change.
     Allocate(InodeId),
 }
 
@@ -55,7 +56,7 @@ impl Metadata {
         }
     }
 
-    /// The file whose size or extents this changes.
+    /// Returns the file that this change truncates, extends or punches a hole in.
     pub(super) fn resized_file(&self) -> Option<InodeId> {
         match self {
             Metadata::Resize(id, _) | Metadata::Hole(id, _) => Some(*id),
@@ -63,7 +64,7 @@ impl Metadata {
         }
     }
 
-    /// The bytes of that file which are discarded.
+    /// Returns the byte range that a truncation or a punched hole discards.
     pub(super) fn zeroed(&self) -> Option<Range<u64>> {
         match self {
             Metadata::Resize(_, size) => Some(*size..u64::MAX),
@@ -72,7 +73,7 @@ impl Metadata {
         }
     }
 
-    /// The file whose data ext4 writes before it commits this change (`auto_da_alloc`).
+    /// Returns the file whose data ext4 writes before it commits this change (`auto_da_alloc`).
     pub(super) fn allocated_file(&self) -> Option<InodeId> {
         match self {
             Metadata::Allocate(id) => Some(*id),
@@ -85,13 +86,14 @@ impl Metadata {
 #[derive(Clone, Debug)]
 pub(super) struct Change {
     pub(super) sequence: Sequence,
-    /// When it was made, in nanoseconds since the disk was created.
+    /// The time of the change, in nanoseconds since the disk was created.
     pub(super) at: u64,
     pub(super) wall: i128,
     pub(super) metadata: Metadata,
 }
 
-/// The part of a write that falls into one page. All parts have the same sequence number.
+/// The part of a `write` call that falls into one page. All parts of one call have the same
+/// sequence number.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) sequence: Sequence,
@@ -114,13 +116,13 @@ impl Write {
         page[start..start + self.bytes.len()].copy_from_slice(&self.bytes);
     }
 
-    /// Drops the bytes from the file offset `end` onwards.
+    /// Truncates this write at the file offset `end`.
     pub(super) fn clip(&mut self, end: u64) {
         self.bytes.truncate(end.saturating_sub(self.offset).min(PAGE_SIZE) as usize);
     }
 }
 
-/// A change to the image.
+/// A change that is applied to the durable image.
 pub(super) enum Commit {
     Create(InodeId, Box<Inode>),
     Metadata(Change),

@@ -7,18 +7,19 @@ use super::{Disk, FilesystemModel, Sequence};
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-/// The default of ext4's mount option `commit`, in nanoseconds.
+/// The interval at which ext4 commits its journal, in nanoseconds: the default of the `commit`
+/// mount option.
 const JOURNAL_INTERVAL: u64 = 5_000_000_000;
 
-/// What a sync covers.
+/// The files and byte ranges that a sync makes durable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SyncScope {
     Everything,
     Inode {
         id: InodeId,
-        /// All pages that overlap these bytes are written.
+        /// The byte range to sync. Every page that overlaps the range is written.
         bytes: Range<u64>,
-        /// Whether metadata is covered only if it is needed to read the data, as in `fdatasync`.
+        /// Whether to skip metadata that is not needed to read the data, as `fdatasync` does.
         data_only: bool,
     },
 }
@@ -28,7 +29,8 @@ fn pages(bytes: &Range<u64>) -> Range<u64> {
 }
 
 impl Disk {
-    /// Sets the clocks, and performs the writeback that has become due, at the time when it did.
+    /// Advances the disk's clocks, and performs the writeback that has become due. Each commit is
+    /// dated at the time when it was due.
     pub(crate) fn advance(&mut self, now: u64, wall: i128) {
         let metadata_age = match self.model {
             FilesystemModel::Ext4 => Some(self.writeback.unwrap_or(u64::MAX).min(JOURNAL_INTERVAL)),
@@ -56,12 +58,13 @@ impl Disk {
         self.wall = wall;
     }
 
-    /// Commits all unsynced writes to a file. Like Linux, this ignores the age of single pages.
+    /// Commits all unsynced writes to a file. As in Linux, writeback covers the whole file,
+    /// regardless of the age of individual pages.
     pub(crate) fn write_back(&mut self, id: InodeId) {
         self.commit_writes(id, ALL_PAGES, self.next);
     }
 
-    /// Completes a sync that began when `before` was the next sequence number.
+    /// Completes a sync, which commits the changes in `scope` with sequence numbers below `before`.
     pub(crate) fn sync(&mut self, scope: &SyncScope, before: Sequence) {
         let SyncScope::Inode { id, bytes, data_only } = scope else {
             self.commit_journal(before);
@@ -76,12 +79,13 @@ impl Disk {
         if self.model == FilesystemModel::Ext4 {
             let has_changes = changes.next().is_some();
             drop(changes);
-            // Every write changes the modification time, which only `fdatasync` ignores.
+            // Every write changes the modification time, so `fsync` commits the journal after any
+            // write. `fdatasync` does so only after a write that allocates blocks.
             let has_written_metadata = if *data_only {
                 self.last_allocation(*id, pages(bytes), before).is_some()
             } else {
                 let file = self.dirty.get(id);
-                file.is_some_and(|file| file.covered(ALL_PAGES, before).next().is_some())
+                file.is_some_and(|file| file.unsynced_before(ALL_PAGES, before).next().is_some())
             };
             if has_changes || has_written_metadata {
                 self.commit_journal(before);
@@ -97,7 +101,8 @@ impl Disk {
         self.commit_writes(*id, pages(bytes), before);
     }
 
-    /// Fails a sync. Its metadata stays in the journal.
+    /// Handles a failed sync. The data that it covered is marked as failed, and is not written
+    /// back. Metadata changes stay in the journal.
     pub(crate) fn fail_sync(&mut self, scope: &SyncScope, before: Sequence) {
         let (files, pages) = match scope {
             SyncScope::Everything => (self.dirty.keys().copied().collect(), ALL_PAGES),
@@ -117,16 +122,18 @@ impl Disk {
         }
     }
 
-    /// Commits a subset of the journal. It has all relevant changes to the entries of `complete`.
+    /// Commits the journal entries in `unvisited`, and the earlier entries that they depend on. If
+    /// `synced_directory` is given, `unvisited` must already include the earlier changes to that
+    /// directory's entries, so they are not searched for.
     pub(super) fn commit_with_dependencies(
         &mut self,
         mut unvisited: Vec<Sequence>,
-        complete: Option<InodeId>,
+        synced_directory: Option<InodeId>,
     ) {
         let mut chosen = BTreeSet::new();
         while let Some(sequence) = unvisited.pop() {
             if chosen.insert(sequence) {
-                unvisited.extend(self.dependencies(&self.journal[&sequence], complete));
+                unvisited.extend(self.dependencies(&self.journal[&sequence], synced_directory));
             }
         }
         for sequence in chosen {
@@ -134,8 +141,9 @@ impl Disk {
         }
     }
 
-    /// The earlier changes without which any file system would be corrupt after this one.
-    fn dependencies(&self, change: &Change, complete: Option<InodeId>) -> Vec<Sequence> {
+    /// Returns the earlier journal entries that must commit before `change` to keep any file system
+    /// consistent.
+    fn dependencies(&self, change: &Change, synced_directory: Option<InodeId>) -> Vec<Sequence> {
         let earlier = |id| self.changes_involving(id, change.sequence);
         let mut needed: Vec<&Change> = Vec::new();
         match &change.metadata {
@@ -150,7 +158,7 @@ impl Disk {
             Metadata::Names(..) | Metadata::Allocate(_) => {}
         }
         for entry in change.metadata.entries() {
-            if Some(entry.directory) != complete {
+            if Some(entry.directory) != synced_directory {
                 let is_same = |it: &Entry| it.directory == entry.directory && it.name == entry.name;
                 let has_name = |it: &&Change| it.metadata.entries().iter().any(is_same);
                 needed.extend(self.latest_involving(entry.directory, change.sequence, has_name));
@@ -162,7 +170,8 @@ impl Disk {
                 needed.extend(earlier(old));
             }
         }
-        // Reordered moves of directories could form a cycle.
+        // Moves of directories commit in order, because reordering them could create a directory
+        // cycle.
         if self.moves_directory(change) {
             let mut journal = self.journal.range(..change.sequence).map(|(_, it)| it);
             needed.extend(journal.rfind(|it| self.moves_directory(it)));
@@ -228,7 +237,8 @@ impl Disk {
         self.apply(Commit::Free(id));
     }
 
-    /// The last covered write that extends the file or fills a hole, which changes metadata.
+    /// Returns the sequence number of the last unsynced write, within `pages` and below `before`,
+    /// that extends the file or fills a hole. Such a write also changes metadata.
     fn last_allocation(
         &self,
         id: InodeId,
@@ -236,7 +246,7 @@ impl Disk {
         before: Sequence,
     ) -> Option<Sequence> {
         let inode = self.image.get(id)?;
-        let writes = self.dirty.get(&id)?.covered(pages, before);
+        let writes = self.dirty.get(&id)?.unsynced_before(pages, before);
         let allocating =
             writes.filter(|it| it.end() > inode.size || !inode.pages.contains_key(&it.page()));
         allocating.map(|write| write.sequence).max()
@@ -244,7 +254,7 @@ impl Disk {
 
     fn commit_writes(&mut self, id: InodeId, pages: Range<u64>, before: Sequence) {
         let Some(file) = self.dirty.get(&id) else { return };
-        let last = file.covered(pages.clone(), before).map(|write| write.sequence).max();
+        let last = file.unsynced_before(pages.clone(), before).map(|write| write.sequence).max();
         let Some(last) = last else { return };
         let is_resize = |change: &&Change| change.metadata.resized_file().is_some();
         let resize = self.latest_involving(id, last, is_resize).map(|change| change.sequence);

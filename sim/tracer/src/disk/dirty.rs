@@ -1,4 +1,4 @@
-//! The writes to one file that are not durable.
+//! Tracks the writes to one file that are not yet durable.
 
 use super::Sequence;
 use super::change::{Metadata, Write};
@@ -6,18 +6,19 @@ use super::image::{PAGE_SIZE, zero};
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// Writes by page index, each list in order.
+/// The writes to each page of a file, by page index and in sequence order.
 type Pages = BTreeMap<u64, Vec<Write>>;
 
 pub(super) const ALL_PAGES: Range<u64> = 0..u64::MAX;
 
-/// No page has both unsynced and failed writes.
+/// The unsynced and the failed writes of one file. No page has writes of both kinds.
 #[derive(Default)]
 pub(super) struct DirtyFile {
-    /// When the file became dirty, if it has unsynced writes.
+    /// The time at which the file became dirty, or `None` if it has no unsynced writes.
     pub(super) since: Option<u64>,
     unsynced: Pages,
-    /// Writes whose sync failed. Linux marks their pages clean, so it does not try again.
+    /// The writes whose sync failed. Linux marks their pages clean, so a later sync does not retry
+    /// them.
     failed: Pages,
 }
 
@@ -46,7 +47,7 @@ impl DirtyFile {
         writes.push(write);
     }
 
-    pub(super) fn covered(
+    pub(super) fn unsynced_before(
         &self,
         pages: Range<u64>,
         before: Sequence,
@@ -55,7 +56,8 @@ impl DirtyFile {
         writes.filter(move |write| write.sequence < before)
     }
 
-    /// Removes the covered writes, and returns them by page and then in order.
+    /// Removes the unsynced writes within `pages` whose sequence numbers are below `before`.
+    /// Returns them sorted by page, then by sequence number.
     pub(super) fn take(&mut self, pages: Range<u64>, before: Sequence) -> Vec<Write> {
         let mut taken = Vec::new();
         let emptied = self.unsynced.extract_if(pages, |_, writes| {
@@ -67,7 +69,8 @@ impl DirtyFile {
         taken
     }
 
-    /// Marks the covered writes as failed, except in pages that have been dirtied again.
+    /// Marks the unsynced writes within `pages` as failed, except in pages that have been written
+    /// again since the sync began at `before`.
     pub(super) fn fail(&mut self, pages: Range<u64>, before: Sequence) {
         let is_covered = |write: &Write| write.sequence < before;
         let clean = self.unsynced.extract_if(pages, |_, writes| writes.iter().all(is_covered));
@@ -77,12 +80,14 @@ impl DirtyFile {
         }
     }
 
-    /// Applies a truncation or a hole to the unsynced writes that preceded it.
+    /// Discards the bytes that a truncation or a punched hole removes from the unsynced writes that
+    /// preceded it.
     pub(super) fn discard_unsynced(&mut self, metadata: &Metadata, before: Sequence) {
         discard(&mut self.unsynced, metadata, before);
     }
 
-    /// Applies a truncation or a hole to the failed writes.
+    /// Discards the bytes that a truncation or a punched hole removes from the writes whose sync
+    /// failed.
     pub(super) fn discard_failed(&mut self, metadata: &Metadata) {
         discard(&mut self.failed, metadata, Sequence(u64::MAX));
     }
@@ -96,7 +101,8 @@ fn discard(pages: &mut Pages, metadata: &Metadata, before: Sequence) {
             if let Metadata::Resize(_, size) = metadata {
                 write.clip(*size);
             } else {
-                // The write keeps its length, because it may have extended the file.
+                // A hole zeroes the write's bytes but does not shorten the write, which may have
+                // extended the file.
                 zero(&mut write.bytes, write.offset, &range);
             }
         }

@@ -58,11 +58,12 @@ pub(crate) struct Inode {
     pub(crate) kind: Kind,
     pub(crate) attributes: Attributes,
     pub(crate) size: u64,
-    /// Missing pages are holes. Bytes beyond `size` are zero.
+    /// The file's data, by page index. Missing pages are holes, and bytes beyond `size` are zero.
     pub(crate) pages: BTreeMap<u64, Rc<Page>>,
     pub(crate) entries: BTreeMap<Vec<u8>, InodeId>,
     pub(super) links: u32,
-    /// The change that last set the modification time. Changes can commit out of order.
+    /// The sequence number of the change that last set the modification time. An older change that
+    /// commits later must not overwrite that time.
     stamped: Sequence,
 }
 
@@ -72,7 +73,7 @@ impl Inode {
         Inode { kind, attributes, size: 0, pages, entries, links: 0, stamped: Sequence(0) }
     }
 
-    /// Sets initial contents. `offset` is a multiple of the page size.
+    /// Sets part of a file's initial contents. `offset` must be a multiple of the page size.
     pub(crate) fn load(&mut self, offset: u64, bytes: &[u8]) {
         debug_assert!(offset.is_multiple_of(PAGE_SIZE), "offset {offset} is not page-aligned");
         for (index, chunk) in (offset / PAGE_SIZE..).zip(bytes.chunks(PAGE_SIZE as usize)) {
@@ -82,7 +83,7 @@ impl Inode {
         }
     }
 
-    fn stamp(&mut self, sequence: Sequence, wall: i128) {
+    fn set_modified_time(&mut self, sequence: Sequence, wall: i128) {
         if sequence >= self.stamped {
             self.stamped = sequence;
             self.attributes.times.modified = wall;
@@ -94,7 +95,7 @@ impl Inode {
         let page = self.pages.entry(write.page()).or_insert_with(|| Rc::new([0; _]));
         write.copy_to(Rc::make_mut(page));
         self.size = self.size.max(write.end());
-        self.stamp(write.sequence, write.wall);
+        self.set_modified_time(write.sequence, write.wall);
     }
 
     fn punch_hole(&mut self, range: &Range<u64>) {
@@ -120,7 +121,8 @@ impl Inode {
     }
 }
 
-/// Zeroes those of `bytes`, which lie at the file offset `offset`, that are in `range`.
+/// Zeroes the part of `bytes` that lies within the file range `range`. `bytes` starts at the file
+/// offset `offset`.
 pub(super) fn zero(bytes: &mut [u8], offset: u64, range: &Range<u64>) {
     let index = |position: u64| position.saturating_sub(offset).min(bytes.len() as u64) as usize;
     let indices = index(range.start)..index(range.end);
@@ -137,7 +139,7 @@ impl Image {
         self.inodes.get(&id)
     }
 
-    /// Returns the inodes that lost a name.
+    /// Applies a commit to the image, and returns the inodes that lost a directory entry.
     pub(super) fn apply(&mut self, commit: &Commit) -> Vec<InodeId> {
         match commit {
             Commit::Metadata(change) => return self.apply_metadata(change),
@@ -163,7 +165,7 @@ impl Image {
             && let Some(range) = change.metadata.zeroed()
         {
             inode.punch_hole(&range);
-            inode.stamp(change.sequence, change.wall);
+            inode.set_modified_time(change.sequence, change.wall);
             if let Metadata::Resize(_, size) = change.metadata {
                 inode.size = size;
             }
@@ -173,7 +175,7 @@ impl Image {
 
     fn set_entry(&mut self, entry: &Entry, change: &Change) -> Option<InodeId> {
         let directory = self.inodes.get_mut(&entry.directory)?;
-        directory.stamp(change.sequence, change.wall);
+        directory.set_modified_time(change.sequence, change.wall);
         let old = match entry.new {
             Some(id) => directory.entries.insert(entry.name.clone(), id),
             None => directory.entries.remove(&entry.name),
@@ -189,7 +191,8 @@ impl Image {
         old
     }
 
-    /// One absolute path for each reachable inode. That of the root is empty.
+    /// Returns one absolute path for each reachable inode. The root directory's path is the empty
+    /// string.
     pub(super) fn paths(&self) -> BTreeMap<InodeId, String> {
         let mut paths = BTreeMap::from([(InodeId::ROOT, String::new())]);
         let mut unvisited = vec![InodeId::ROOT];
@@ -205,7 +208,7 @@ impl Image {
         paths
     }
 
-    /// Frees orphans and recounts links, as `fsck` does.
+    /// Frees unreachable inodes and recomputes link counts, as `fsck` does.
     pub(super) fn remove_unreachable(&mut self) {
         let reachable = self.paths();
         self.inodes.retain(|id, _| reachable.contains_key(id));

@@ -1,8 +1,10 @@
-//! A model of what is durable on a disk: an image, and a log of changes that are not yet in it.
+//! A model of what is durable on a disk. It consists of the durable image, and a log of the changes
+//! that have not been committed to the image.
 //!
 //! Every change has a sequence number. Metadata and file contents commit independently, with two
-//! rules that keep the image consistent: a write commits after the earlier truncations of its
-//! file, and a truncation that commits is also applied to the earlier writes that have not.
+//! rules that keep the image consistent. A write commits only after the earlier truncations of its
+//! file. When a truncation commits, it is also applied to the earlier writes that are still
+//! uncommitted.
 
 mod change;
 mod commit;
@@ -21,7 +23,7 @@ use dirty::DirtyFile;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Which changes a sync makes durable.
+/// The file system's rules for which changes a sync makes durable.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum FilesystemModel {
@@ -29,8 +31,8 @@ pub enum FilesystemModel {
     /// its name.
     #[default]
     Ext4,
-    /// Only what POSIX promises: a sync covers the data and attributes of one file, or the entries
-    /// of one directory.
+    /// A file system that guarantees only what POSIX requires: a sync covers the data and
+    /// attributes of one file, or the entries of one directory.
     Posix,
 }
 
@@ -41,17 +43,19 @@ pub enum FilesystemModel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Survival {
-    /// All are lost.
+    /// All unsynced changes are lost.
     None,
-    /// A random prefix of each file's writes survives. The last may be torn at a sector boundary.
+    /// A random prefix of each file's unsynced writes survives. The last surviving write may be
+    /// torn at a sector boundary.
     Prefix,
-    /// Each file's first write that crosses a sector boundary is torn, and later ones are lost.
+    /// In each file, the first unsynced write that crosses a sector boundary is torn, and all later
+    /// writes are lost.
     Tear,
     /// Each page is written back independently. On ext4, appends still survive as a prefix.
     Reorder,
 }
 
-/// The position of a change in the order of all changes to a disk.
+/// The sequence number of a change: its position in the order of all changes to a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sequence(u64);
 
@@ -65,19 +69,20 @@ pub(crate) struct Disk {
     wall: i128,
     next: Sequence,
     image: Image,
-    /// Uncommitted metadata.
+    /// The metadata changes that have not been committed, by sequence number.
     journal: BTreeMap<Sequence, Change>,
-    /// The changes in `journal` that involve each inode.
+    /// An index of `journal`: the sequence numbers of the changes that involve each inode.
     involving: BTreeSet<(InodeId, Sequence)>,
     dirty: BTreeMap<InodeId, DirtyFile>,
     /// The files with unsynced writes, by the time at which they became dirty.
     dirty_since: BTreeSet<(u64, InodeId)>,
-    /// All commits with their times, if backups are needed.
+    /// Every commit and its time, from which backups are reconstructed. `None` if backups are
+    /// disabled.
     history: Option<Vec<(u64, Commit)>>,
 }
 
 impl Disk {
-    /// Creates a disk without inodes. The caller adds [`InodeId::ROOT`].
+    /// Creates a disk without inodes. The caller must create the root directory, [`InodeId::ROOT`].
     pub(crate) fn new(model: FilesystemModel, writeback: Option<u64>, has_backups: bool) -> Disk {
         Disk {
             model,
@@ -98,7 +103,8 @@ impl Disk {
         &self.image
     }
 
-    /// The sequence number of the next change. A sync that begins now covers all lower ones.
+    /// Returns the sequence number of the next change. A sync that begins now covers all changes
+    /// with lower numbers.
     pub(crate) fn next_sequence(&self) -> Sequence {
         self.next
     }
@@ -109,7 +115,7 @@ impl Disk {
         sequence
     }
 
-    /// Adds an inode. It is unreachable until an entry that names it commits.
+    /// Adds an inode to the image. The inode is unreachable until a directory entry for it commits.
     pub(crate) fn create(&mut self, id: InodeId, inode: Inode) {
         self.apply(Commit::Create(id, Box::new(inode)));
     }
@@ -126,7 +132,8 @@ impl Disk {
         self.journal.insert(sequence, Change { sequence, at: self.now, wall: self.wall, metadata });
     }
 
-    /// Logs a write, unless the file has no name left that a power loss could restore.
+    /// Logs a write to a file. The write is ignored if the file has been freed in the image, since
+    /// no power loss could bring the file back.
     pub(crate) fn write(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
         if bytes.is_empty() || self.image.get(id).is_none() {
             return;
@@ -146,7 +153,8 @@ impl Disk {
         }
     }
 
-    /// The contents of a page according to all changes so far, durable or not.
+    /// Returns a page as the page cache would hold it, with all changes applied, whether durable or
+    /// not.
     pub(crate) fn cached_page(&self, id: InodeId, index: u64) -> Page {
         let durable = self.image.get(id).and_then(|inode| inode.pages.get(&index));
         let mut page = durable.map_or([0; PAGE_SIZE as usize], |page| **page);
@@ -171,7 +179,8 @@ impl Disk {
         keys.map(|(_, sequence)| &self.journal[sequence])
     }
 
-    /// Changes the image, and returns the inodes that lost a name.
+    /// Applies a commit to the image and records it for backups. Returns the inodes that lost a
+    /// directory entry.
     fn apply(&mut self, commit: Commit) -> Vec<InodeId> {
         let unlinked = self.image.apply(&commit);
         if let Some(history) = &mut self.history {
@@ -187,7 +196,8 @@ impl Disk {
         self.dirty_since.clear();
     }
 
-    /// Replaces the disk with what was durable `age` nanoseconds ago, or else at its creation.
+    /// Replaces the disk with the state that was durable `age` nanoseconds ago. If the disk is
+    /// younger than that, its initial state is used.
     pub(crate) fn restore_backup(&mut self, age: u64) {
         let history = self.history.as_ref().expect("backups are enabled in the settings");
         let taken = self.now.saturating_sub(age);

@@ -1,4 +1,4 @@
-//! Decides which unsynced changes survive a power loss, and describes the others.
+//! Decides which unsynced changes survive a power loss, and describes those that are lost.
 
 use super::change::{Commit, Metadata, NameOperation, Write};
 use super::dirty::ALL_PAGES;
@@ -12,7 +12,8 @@ const SECTOR_SIZE: u64 = 512;
 type Paths = BTreeMap<InodeId, String>;
 
 impl Disk {
-    /// Leaves only the image. Returns the changes that were lost or torn, without duplicates.
+    /// Simulates a power loss: commits the unsynced changes that survive, and discards the rest.
+    /// Returns descriptions of the lost or torn changes, without duplicates.
     pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Vec<String> {
         let mut random = Random::new(seed);
         let paths = self.latest_paths();
@@ -29,10 +30,10 @@ impl Disk {
             match survival {
                 Survival::None => writes.clear(),
                 Survival::Prefix => keep_prefix(&mut writes, &mut random),
-                Survival::Tear => tear_first(&mut writes, &mut random),
+                Survival::Tear => tear_first_write(&mut writes, &mut random),
                 Survival::Reorder => {
                     let ordered_from = (self.model == FilesystemModel::Ext4).then_some(size);
-                    writes = keep_pages(writes, ordered_from, &mut random);
+                    writes = keep_prefix_per_page(writes, ordered_from, &mut random);
                 }
             }
             if (byte_count(&writes) < unsynced || file.has_failed())
@@ -52,7 +53,8 @@ impl Disk {
         lost
     }
 
-    /// The paths that programs see, or else the durable ones.
+    /// Returns a path for each inode: its current path as programs see it, or its durable path if
+    /// it has been unlinked.
     fn latest_paths(&self) -> Paths {
         let mut latest = self.image.clone();
         for change in self.journal.values() {
@@ -74,12 +76,13 @@ impl Disk {
         }
     }
 
-    /// Drops the writes from the first that cannot survive without metadata that was lost.
+    /// Drops a file's writes from the first one that depends on a lost metadata change onwards.
     fn drop_dependent_writes(&self, id: InodeId, size: u64, writes: &mut Vec<Write>) {
         let mut changes = self.changes_involving(id, self.next);
         let resize = changes.find(|change| change.metadata.resized_file().is_some());
         let mut limit = resize.map_or(self.next, |change| change.sequence);
-        // The new size after an append would follow the lost changes in the journal.
+        // On ext4, an append updates the file size through the journal, so it cannot survive if an
+        // earlier journal entry is lost.
         if self.model == FilesystemModel::Ext4
             && let Some(&lost) = self.journal.keys().next()
             && let Some(append) = writes.iter().find(|it| it.sequence > lost && it.end() > size)
@@ -94,20 +97,22 @@ fn byte_count(writes: &[Write]) -> usize {
     writes.iter().map(|write| write.bytes.len()).sum()
 }
 
-/// Groups the parts of each write.
-fn whole_writes(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
+/// Groups per-page writes by the `write` call that they belong to.
+fn group_by_call(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
     writes.chunk_by(|a, b| a.sequence == b.sequence)
 }
 
-/// A random sector boundary strictly inside a write.
-fn inner_boundary(parts: &[Write], random: &mut Random) -> Option<u64> {
+/// Returns a random sector boundary strictly inside a write, or `None` if the write lies within one
+/// sector.
+fn random_inner_sector_boundary(parts: &[Write], random: &mut Random) -> Option<u64> {
     let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
     let last = (parts.iter().map(Write::end).max()? - 1) / SECTOR_SIZE;
     (first < last).then(|| (first + 1 + random.below(last - first)) * SECTOR_SIZE)
 }
 
-/// Keeps the writes before `sequence`, and that write up to the file offset `end`.
-fn cut(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
+/// Truncates the write with the number `sequence` at the file offset `end`, and drops all later
+/// writes.
+fn truncate_writes(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
     writes.retain_mut(|write| {
         if write.sequence == sequence {
             write.clip(end);
@@ -117,24 +122,29 @@ fn cut(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
 }
 
 fn keep_prefix(writes: &mut Vec<Write>, random: &mut Random) {
-    let count = random.below(whole_writes(writes).count() as u64 + 1);
-    let Some(parts) = whole_writes(writes).nth(count as usize) else { return };
-    let end = if random.below(2) == 0 { inner_boundary(parts, random) } else { None };
+    let count = random.below(group_by_call(writes).count() as u64 + 1);
+    let Some(parts) = group_by_call(writes).nth(count as usize) else { return };
+    let end = if random.below(2) == 0 { random_inner_sector_boundary(parts, random) } else { None };
     let sequence = parts[0].sequence;
-    cut(writes, sequence, end.unwrap_or(0));
+    truncate_writes(writes, sequence, end.unwrap_or(0));
 }
 
-fn tear_first(writes: &mut Vec<Write>, random: &mut Random) {
-    let torn = whole_writes(writes)
-        .find_map(|parts| Some((parts[0].sequence, inner_boundary(parts, random)?)));
+fn tear_first_write(writes: &mut Vec<Write>, random: &mut Random) {
+    let torn = group_by_call(writes)
+        .find_map(|parts| Some((parts[0].sequence, random_inner_sector_boundary(parts, random)?)));
     if let Some((sequence, end)) = torn {
-        cut(writes, sequence, end);
+        truncate_writes(writes, sequence, end);
     }
 }
 
-/// Keeps a prefix of the writes to each page, because the page cache writes whole pages. If the
-/// file grows beyond `ordered_from`, the pages from there on share one prefix.
-fn keep_pages(writes: Vec<Write>, ordered_from: Option<u64>, random: &mut Random) -> Vec<Write> {
+/// Keeps a random prefix of the writes to each page, since the page cache writes back whole pages
+/// independently. If the file grows beyond the size `ordered_from`, the pages from that offset
+/// onwards keep one common prefix.
+fn keep_prefix_per_page(
+    writes: Vec<Write>,
+    ordered_from: Option<u64>,
+    random: &mut Random,
+) -> Vec<Write> {
     let grown_from = ordered_from.filter(|&size| writes.iter().any(|write| write.end() > size));
     let last_group = grown_from.map_or(u64::MAX, |size| size / PAGE_SIZE);
     let mut groups: BTreeMap<u64, Vec<Write>> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! Examples of both models, and a property test against a reference that copies whole states.
+//! Example tests of both file system models, and a property test against a reference implementation
+//! that stores every state.
 
 use super::*;
 use crate::random::Random;
@@ -202,7 +203,8 @@ fn removed_file_is_freed_when_removal_commits() {
     assert!(machine.disk.image().get(id).is_none());
 }
 
-/// Every state since the last one that a sync has guaranteed.
+/// The reference implementation: every state of the disk since the last one that a sync has made
+/// durable.
 #[derive(Default)]
 struct Reference {
     names: Vec<BTreeMap<u8, InodeId>>,

@@ -5,10 +5,10 @@ use super::{NetError, Protocol, SocketId, Stack};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::RangeInclusive;
 
-/// `net.ipv4.ip_local_port_range`.
+/// The range of ephemeral ports (`net.ipv4.ip_local_port_range`).
 const EPHEMERAL: RangeInclusive<u16> = 32768..=60999;
 
-/// Whether this is a multicast or broadcast address, which the stack cannot reach.
+/// Returns true for a multicast or broadcast address, which the network stack does not support.
 pub(crate) fn is_group_address(address: Ipv4Addr) -> bool {
     address.is_multicast() || address.is_broadcast() || address.octets() == [10, 255, 255, 255]
 }
@@ -33,13 +33,14 @@ impl Stack {
         address == self.address || address.is_loopback()
     }
 
-    /// Whether the address belongs to this node or to a client of the simulator.
+    /// Returns true if the address belongs to this node or to one of the simulator's clients, whose
+    /// sockets are in this stack too.
     pub(super) fn is_in_stack(&self, address: Ipv4Addr) -> bool {
         self.is_own(address) || matches!(address.octets(), [10, 1, _, _])
     }
 
-    /// Returns the source and destination addresses of packets from a socket that is bound to
-    /// `from`. Either argument may be the wildcard.
+    /// Returns the source and destination addresses of a packet that a socket bound to `from` sends
+    /// to `to`. Either argument may be `INADDR_ANY`.
     pub(crate) fn route(
         &self,
         from: Ipv4Addr,
@@ -79,7 +80,8 @@ impl Stack {
         })
     }
 
-    /// Returns the next unreserved ephemeral port that `usable` accepts.
+    /// Returns the next ephemeral port that no socket has reserved and for which `usable` returns
+    /// true.
     pub(super) fn ephemeral_port(
         &mut self,
         protocol: Protocol,
@@ -110,7 +112,7 @@ impl Stack {
         Ok(())
     }
 
-    /// Binds a socket to an ephemeral port, unless it has a port.
+    /// Binds a socket to an ephemeral port, unless it is already bound.
     pub(super) fn autobind(&mut self, id: SocketId) -> Result<(), NetError> {
         if self.has_port(id) { Ok(()) } else { self.reserve(id, self.sockets[id].requested) }
     }
@@ -136,8 +138,9 @@ impl Stack {
         }
     }
 
-    /// Finds the listener or UDP socket for a packet. The most specific binding wins, and then the
-    /// newest socket, except that the seed chooses within an `SO_REUSEPORT` group.
+    /// Finds the TCP listener or UDP socket that receives a packet. The most specific binding wins.
+    /// Among equals, the newest socket wins, except that a seeded hash of the sender chooses within
+    /// an `SO_REUSEPORT` group.
     pub(super) fn find_bound(
         &mut self,
         protocol: Protocol,

@@ -1,4 +1,5 @@
-//! The connections of the simulator's clients, which are sockets in the stack of their server.
+//! The connections of the simulator's clients. A client's end is a socket in the network stack of
+//! the node that it connects to.
 
 use super::socket::{Owner, Socket, State};
 use super::{Protocol, SocketId, Stack};
@@ -10,7 +11,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 pub(super) struct Clients {
     sockets: BTreeMap<ClientId, SocketId>,
     events: Vec<(ClientId, ClientEvent)>,
-    /// The index of the `Data` event that takes each client's further bytes.
+    /// For each client, the index in `events` of the `Data` event to which further received bytes
+    /// are appended.
     data_events: BTreeMap<ClientId, usize>,
 }
 
@@ -34,7 +36,8 @@ impl Clients {
 }
 
 impl Stack {
-    /// Ignores actions on a closed connection: the client may not have seen `Closed` yet.
+    /// Performs a client's action. An action on a closed connection is ignored, because the client
+    /// may not have received `Closed` yet.
     pub(crate) fn client(&mut self, client: ClientId, action: ClientAction) {
         match (action, self.clients.sockets.get(&client).copied()) {
             (ClientAction::Connect { from, port }, old) => {
@@ -75,9 +78,9 @@ impl Stack {
         self.start_handshake(id, server);
     }
 
-    /// If the socket is a client's, reads it and closes it at the end of the stream. This happens
-    /// at once, because the server may be waiting for the client's FIN.
-    pub(super) fn serve_client(&mut self, id: SocketId) {
+    /// If the socket belongs to a client, reports its received bytes and closes it at the end of
+    /// the stream. The close is immediate, because the server may be waiting for the client's FIN.
+    pub(super) fn drain_client_socket(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
         let Owner::Client(client) = socket.owner else { return };
         if socket.receiver.available() > 0 {

@@ -1,6 +1,6 @@
 //! The errors of socket operations.
 
-/// The discriminants are the errno values of Linux.
+/// The error of a socket operation. Each discriminant is the corresponding Linux `errno` value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NetError {
     WouldBlock = 11,

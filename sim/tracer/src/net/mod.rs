@@ -1,7 +1,8 @@
 //! The IPv4 network stack of one node: TCP and UDP, in virtual time and without I/O.
 //!
 //! Every message between nodes is an event of the simulator, which costs CPU time and appears in
-//! reports. So the stack coalesces writes, delays ACKs, and bundles the segments for one host.
+//! reports. So the stack coalesces writes, delays ACKs, and bundles the segments for one host into
+//! one message.
 
 mod address;
 mod client;

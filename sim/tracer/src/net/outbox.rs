@@ -1,10 +1,11 @@
-//! Groups the packets for other nodes into messages.
+//! Groups the packets for other nodes into messages, each of which the simulator delivers as one
+//! event.
 
 use super::Packet;
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 
-/// The most payload of one message, in bytes.
+/// The maximum payload of one message, in bytes.
 pub(super) const MAX_MESSAGE: usize = 64 << 10;
 
 #[derive(Debug)]
@@ -16,7 +17,7 @@ struct OpenMessage {
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     messages: Vec<Vec<Packet>>,
-    /// The message that takes the next segment for each host.
+    /// For each destination host, the message to which the next TCP segment is appended.
     open: BTreeMap<Ipv4Addr, OpenMessage>,
 }
 
@@ -40,11 +41,11 @@ impl Outbox {
     }
 
     /// Makes the next segment for `host` start a new message.
-    pub(super) fn seal(&mut self, host: Ipv4Addr) {
+    pub(super) fn close_message(&mut self, host: Ipv4Addr) {
         self.open.remove(&host);
     }
 
-    /// Returns the hosts for which there is a message with TCP segments.
+    /// Returns the hosts that have an open message, to which more TCP segments can be appended.
     pub(super) fn tcp_hosts(&self) -> Vec<Ipv4Addr> {
         self.open.keys().copied().collect()
     }

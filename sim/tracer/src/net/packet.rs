@@ -13,9 +13,9 @@ pub enum Packet {
     Udp(Datagram),
     /// The ICMP reply to a datagram for a closed port.
     PortUnreachable {
-        /// The closed port.
+        /// The address of the closed port to which the datagram was sent.
         source: SocketAddrV4,
-        /// The sender of the datagram.
+        /// The address from which the undeliverable datagram was sent.
         destination: SocketAddrV4,
     },
 }
@@ -41,7 +41,7 @@ impl Packet {
         }
     }
 
-    /// Returns the application's bytes.
+    /// Returns the packet's application data.
     #[must_use]
     pub fn payload(&self) -> &[u8] {
         match self {
@@ -61,7 +61,8 @@ pub struct Segment {
     pub(super) kind: SegmentKind,
     pub(super) sequence: u64,
     pub(super) ack: u64,
-    /// How long the ACK was held back, in nanoseconds. The RTT estimate excludes it.
+    /// How long the sender of this segment delayed its ACK, in nanoseconds. The peer subtracts this
+    /// time from its RTT sample.
     pub(super) ack_delay: u64,
     /// The first sequence number beyond the receive window.
     pub(super) window_end: u64,
@@ -72,7 +73,7 @@ pub struct Segment {
 }
 
 impl Segment {
-    /// Returns the purpose of the segment.
+    /// Returns the kind of the segment, such as SYN or FIN.
     #[must_use]
     pub fn kind(&self) -> SegmentKind {
         self.kind
@@ -84,7 +85,8 @@ impl Segment {
         self.sequence
     }
 
-    /// Creates an empty segment in the opposite direction, for a sender that has no socket.
+    /// Creates a reply without payload to this segment, such as an RST. No socket is needed to send
+    /// the reply.
     pub(super) fn reply(&self, kind: SegmentKind) -> Segment {
         Segment {
             source: self.destination,
@@ -101,30 +103,31 @@ impl Segment {
     }
 }
 
-/// Distinguishes connections between the same two ports, as initial sequence numbers do. Each end
-/// chooses one half at random, so that old duplicates cannot replay a connection.
+/// Distinguishes successive connections between the same two ports, as initial sequence numbers do
+/// in real TCP. Each end chooses one half of the id at random, so that duplicates of old segments
+/// cannot affect a new connection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct ConnectionId {
     pub(super) client: u32,
-    /// Zero in a SYN.
+    /// The server's half of the connection id, which is 0 in a SYN.
     pub(super) server: u32,
 }
 
-/// The purpose of a TCP segment.
+/// The kind of a TCP segment, which corresponds to the flags in a real TCP header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum SegmentKind {
-    /// Requests a connection.
+    /// A SYN, which requests a connection.
     Syn,
-    /// Accepts a connection.
+    /// A SYN-ACK, which accepts a connection.
     SynAck,
-    /// Carries bytes of the stream.
+    /// A segment that carries data.
     Data,
-    /// Ends the stream in one direction.
+    /// A FIN, which ends the stream in one direction.
     Fin,
-    /// Refuses or aborts a connection.
+    /// An RST, which refuses or aborts a connection.
     Reset,
-    /// Only acknowledges, updates the window or probes the peer.
+    /// A segment without data: a pure ACK, a window update or a probe.
     Ack,
 }
 
@@ -146,7 +149,7 @@ pub struct TcpSettings {
     pub retransmit: u64,
     /// How long data may stay unacknowledged before the connection fails, in nanoseconds.
     pub timeout: u64,
-    /// The most unacknowledged segments of one connection.
+    /// The maximum number of unacknowledged segments on one connection.
     pub max_in_flight: u32,
 }
 

@@ -25,7 +25,7 @@ fn format_address(address: SocketAddrV4, v6: bool) -> String {
 }
 
 impl Stack {
-    /// Returns the contents of `tcp`, `tcp6`, `udp` or `udp6`.
+    /// Returns the contents of `/proc/net/tcp`, `tcp6`, `udp` or `udp6`.
     pub(crate) fn proc_table(
         &self,
         tcp: bool,

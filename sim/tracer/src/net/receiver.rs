@@ -5,13 +5,14 @@ use std::collections::{BTreeMap, VecDeque};
 
 #[derive(Debug, Default)]
 pub(super) struct Receiver {
-    /// The bytes that the program has not read. They end at `next`.
+    /// The received bytes that the program has not read. They end at the sequence number `next`.
     buffer: VecDeque<u8>,
     next: u64,
     out_of_order: BTreeMap<u64, Vec<u8>>,
     fin: Option<u64>,
     advertised_ack: u64,
-    /// Never decreases, so reordered segments cannot shrink the window.
+    /// The right edge of the advertised receive window. It never decreases, so reordered segments
+    /// cannot shrink the window.
     window_end: u64,
     /// Whether the FIN and everything before it have arrived.
     pub(super) finished: bool,
@@ -27,7 +28,7 @@ impl Receiver {
         self.next
     }
 
-    /// Stores data or a FIN. Returns whether it calls for an immediate ACK.
+    /// Stores a segment's data or FIN. Returns true if the segment requires an immediate ACK.
     pub(super) fn insert(&mut self, sequence: u64, payload: Vec<u8>, fin: bool, now: u64) -> bool {
         let unexpected = sequence != self.next || self.finished || !self.out_of_order.is_empty();
         self.last_arrival = now;
@@ -69,14 +70,16 @@ impl Receiver {
         self.window_end.max(self.next - self.buffer.len() as u64 + capacity as u64)
     }
 
-    /// Returns the ACK and the end of the window for an outgoing segment.
+    /// Returns the acknowledgement number and the right edge of the receive window for an outgoing
+    /// segment.
     pub(super) fn advertise(&mut self, capacity: usize) -> (u64, u64) {
         self.advertised_ack = self.next + u64::from(self.finished);
         self.window_end = self.possible_window_end(capacity);
         (self.advertised_ack, self.window_end)
     }
 
-    /// Whether reading has at least doubled a window that was half used, as Linux requires.
+    /// Returns true if a window update is due. As in Linux, the advertised window must be at most
+    /// half of the buffer, and reading must have at least doubled it.
     pub(super) fn needs_window_update(&self, capacity: usize) -> bool {
         let known = self.window_end.saturating_sub(self.next) as usize;
         let gain = (self.possible_window_end(capacity) - self.window_end) as usize;

@@ -17,27 +17,29 @@ struct InFlight {
 
 #[derive(Debug, Default)]
 pub(super) struct Sender {
-    /// The bytes that the peer has not acknowledged. They end at `written`.
+    /// The bytes that the peer has not acknowledged, whether sent or not. They end at the sequence
+    /// number `written`.
     buffer: VecDeque<u8>,
     written: u64,
     acknowledged: u64,
     next: u64,
-    /// The value of `next` before the last timeout. ACKs up to here are ambiguous (Karn).
+    /// The highest sequence number sent before the last retransmission timeout. ACKs up to this
+    /// number are ambiguous, and give no RTT sample (Karn's algorithm).
     recover: u64,
     window_end: u64,
-    /// How far slow start has opened the congestion window. The simulated network has no
-    /// congestion, so there is no threshold.
+    /// The number of bytes by which slow start has grown the congestion window. The simulated
+    /// network has no congestion, so there is no slow start threshold.
     window_growth: u64,
     flight: VecDeque<InFlight>,
     smoothed_rtt: Option<u64>,
     rtt_variance: u64,
-    /// Whether a FIN follows the buffer.
+    /// Whether the sending side is shut down, so that a FIN follows the buffered data.
     pub(super) closed: bool,
-    /// The number of consecutive timeouts.
+    /// The number of consecutive retransmission timeouts.
     pub(super) backoff: u32,
-    /// When to retransmit, or to probe a closed window.
+    /// The time of the next retransmission or zero-window probe.
     pub(super) retransmit_at: Option<u64>,
-    /// Since when the sender has waited for the peer without progress.
+    /// The time since which the sender has been waiting for the peer to acknowledge anything new.
     pub(super) stalled_since: Option<u64>,
 }
 
@@ -81,7 +83,8 @@ impl Sender {
         INITIAL_WINDOW + self.window_growth
     }
 
-    /// Returns the number of bytes that the windows allow to be sent now.
+    /// Returns the number of unsent bytes that the peer's receive window and the congestion window
+    /// allow to be sent now.
     pub(super) fn sendable(&self, loopback: bool) -> usize {
         let mut end = self.written.min(self.window_end);
         if !loopback {
@@ -96,17 +99,17 @@ impl Sender {
         copy_range(&self.buffer, start, length)
     }
 
-    /// Records a segment that occupies `length` sequence numbers.
+    /// Records the transmission of a segment that occupies `length` sequence numbers.
     pub(super) fn advance(&mut self, length: u64, now: u64) {
         if self.flight.is_empty() && self.next >= self.recover {
-            // Any running timer was for window probes.
+            // Nothing was in flight, so a running timer can only be the zero-window probe timer.
             self.stop_timer();
         }
         self.next += length;
         self.flight.push_back(InFlight { end: self.next, sent: now });
     }
 
-    /// Applies the ACK and the window of a segment.
+    /// Processes the acknowledgement number and the advertised window of a received segment.
     pub(super) fn acknowledge(&mut self, segment: &Segment, now: u64) {
         self.window_end = self.window_end.max(segment.window_end);
         if segment.ack <= self.acknowledged {
@@ -138,7 +141,7 @@ impl Sender {
         self.stalled_since = None;
     }
 
-    /// RFC 6298, section 2.
+    /// Updates the smoothed RTT and its variance with a new sample, as in section 2 of RFC 6298.
     pub(super) fn sample_rtt(&mut self, sample: u64) {
         if let Some(smoothed) = self.smoothed_rtt {
             self.rtt_variance = (3 * self.rtt_variance + smoothed.abs_diff(sample)) / 4;
@@ -154,7 +157,8 @@ impl Sender {
         (self.smoothed_rtt.unwrap_or(0), self.rtt_variance)
     }
 
-    /// Returns the retransmission timeout. As in Linux, `minimum` bounds the variance term.
+    /// Returns the retransmission timeout, including backoff. As in Linux, `minimum` is a lower
+    /// bound on the variance term rather than on the sum.
     pub(super) fn rto(&self, minimum: u64) -> u64 {
         let base = match self.smoothed_rtt {
             Some(smoothed) => smoothed.saturating_add(minimum.max(4 * self.rtt_variance)),
@@ -163,7 +167,8 @@ impl Sender {
         base.saturating_mul(1 << self.backoff.min(40)).min(MAX_RTO.max(minimum))
     }
 
-    /// Treats everything in flight as lost, and restarts slow start.
+    /// Treats all segments in flight as lost, so that they are retransmitted, and restarts slow
+    /// start.
     pub(super) fn rewind(&mut self) {
         self.recover = self.recover.max(self.next);
         self.next = self.acknowledged;

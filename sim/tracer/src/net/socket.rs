@@ -17,10 +17,11 @@ pub(super) const STATE_CHANGE: u32 = IN | OUT | ERR | HUP | RDHUP;
 
 pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED, 0);
 
-/// `net.core.rmem_max` and `wmem_max`, which are also the default buffer sizes of UDP.
+/// The maximum socket buffer size (`net.core.rmem_max` and `wmem_max`), which is also the default
+/// for UDP.
 const BUFFER_MAX: usize = 212_992;
 
-/// Identifies a socket of one stack. Ids are not reused.
+/// Identifies a socket within one network stack. Ids are not reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct SocketId(pub(super) u64);
 
@@ -43,12 +44,13 @@ pub(crate) struct Options {
     pub(crate) keepalive_count: u32,
     pub(crate) syn_retries: u32,
     pub(crate) user_timeout: Option<u64>,
-    /// `SO_LINGER` with a time of zero.
+    /// Whether `SO_LINGER` is enabled with a time of zero, so that `close` sends an RST.
     pub(crate) reset_on_close: bool,
     pub(crate) send_buffer: usize,
     pub(crate) receive_buffer: usize,
     pub(crate) receive_low_water: usize,
-    /// Values that the stack itself does not use, by level and name.
+    /// The values of the socket options that the network stack itself ignores, by level and option
+    /// name.
     pub(crate) stored: BTreeMap<(i32, i32), Vec<u8>>,
 }
 
@@ -73,12 +75,12 @@ impl Options {
         }
     }
 
-    /// Applies `SO_SNDBUF`, which Linux limits and then doubles.
+    /// Sets `SO_SNDBUF`. As in Linux, the requested size is capped and then doubled.
     pub(crate) fn request_send_buffer(&mut self, size: usize) {
         self.send_buffer = (size.min(BUFFER_MAX) * 2).max(4608);
     }
 
-    /// Applies `SO_RCVBUF`, which Linux limits and then doubles.
+    /// Sets `SO_RCVBUF`. As in Linux, the requested size is capped and then doubled.
     pub(crate) fn request_receive_buffer(&mut self, size: usize) {
         self.receive_buffer = (size.min(BUFFER_MAX) * 2).max(2304);
     }
@@ -87,9 +89,9 @@ impl Options {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Owner {
     Program,
-    /// The connection has not been accepted from this listener yet.
+    /// The socket is a connection of this listener, and has not been accepted yet.
     Listener(SocketId),
-    /// The program has closed the socket, which is still finishing its connection.
+    /// The program has closed the socket, but its connection has not finished closing.
     Orphan {
         since: u64,
     },
@@ -98,18 +100,20 @@ pub(super) enum Owner {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum State {
-    /// Also the state of every UDP socket.
+    /// The TCP state CLOSED. A UDP socket is always in this state.
     Closed,
     Listen,
     SynSent,
     SynReceived,
-    /// ESTABLISHED and the closing states, which the sender and the receiver distinguish.
+    /// The TCP state ESTABLISHED or one of the closing states. The socket's [`Sender`] and
+    /// [`Receiver`] determine which.
     Open,
 }
 
-/// What `connect` has told the program so far.
+/// The state of a connection as `connect` has reported it to the program. It can lag behind the TCP
+/// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub(super) enum ConnectPhase {
     Unconnected,
     Connecting,
     Connected,
@@ -122,27 +126,32 @@ pub(super) struct Socket {
     pub(super) options: Options,
     pub(super) owner: Owner,
     pub(super) local: SocketAddrV4,
-    /// The argument of `bind`. Disconnecting keeps only the parts that it specifies.
+    /// The address that was passed to `bind`. After a disconnect, the socket keeps its local
+    /// address and port only if they were specified here.
     pub(super) requested: SocketAddrV4,
     pub(super) peer: Option<SocketAddrV4>,
     pub(super) error: Option<NetError>,
     pub(super) read_shut: bool,
     pub(super) write_shut: bool,
-    /// The socket's entry in the stack's timer queue.
+    /// The time under which the socket is filed in the stack's timer queue, if it has a running
+    /// timer.
     pub(super) deadline: Option<u64>,
 
     pub(super) state: State,
-    pub(super) phase: Phase,
+    pub(super) phase: ConnectPhase,
     pub(super) connection: ConnectionId,
     pub(super) outgoing: bool,
-    /// Whether the peer is in the same stack, so that segments arrive at once and are never lost.
+    /// Whether the peer is in the same network stack, so that segments arrive immediately and are
+    /// never lost.
     pub(super) loopback: bool,
     pub(super) sender: Sender,
     pub(super) receiver: Receiver,
-    /// Whether this end shut down before the peer did, and so passes through TIME_WAIT.
+    /// Whether this socket sent its FIN before it received the peer's, and so passes through
+    /// TIME_WAIT.
     pub(super) closed_first: bool,
-    /// Whether the program is owed an `OUT` edge.
-    pub(super) lacked_room: bool,
+    /// Whether the send buffer has been too full to be writable, so that `EPOLLOUT` must be
+    /// signalled when it drains.
+    pub(super) was_unwritable: bool,
     pub(super) last_heard: u64,
     pub(super) keepalive_probes: u32,
     pub(super) last_keepalive: u64,
@@ -151,7 +160,7 @@ pub(super) struct Socket {
     pub(super) accept_queue: VecDeque<SocketId>,
 
     pub(super) datagrams: VecDeque<Datagram>,
-    /// The part of the receive buffer that `datagrams` occupy.
+    /// The number of bytes of the receive buffer that the queued datagrams occupy.
     pub(super) datagram_bytes: usize,
 }
 
@@ -170,14 +179,14 @@ impl Socket {
             write_shut: false,
             deadline: None,
             state: State::Closed,
-            phase: Phase::Unconnected,
+            phase: ConnectPhase::Unconnected,
             connection: ConnectionId::default(),
             outgoing: false,
             loopback: false,
             sender: Sender::default(),
             receiver: Receiver::default(),
             closed_first: false,
-            lacked_room: false,
+            was_unwritable: false,
             last_heard: 0,
             keepalive_probes: 0,
             last_keepalive: 0,
@@ -204,12 +213,13 @@ impl Socket {
         self.options.send_buffer.saturating_sub(self.sender.queued())
     }
 
-    /// Linux reports a socket as writable once a third of its send buffer is free.
+    /// Returns true if at least a third of the send buffer is free, which is when Linux reports a
+    /// TCP socket as writable.
     pub(super) fn is_writable(&self) -> bool {
         self.room() >= self.sender.queued() / 2
     }
 
-    /// Follows `tcp_poll` and `udp_poll` of Linux.
+    /// Returns the socket's current epoll events, following `tcp_poll` and `udp_poll` in Linux.
     pub(super) fn readiness(&self) -> u32 {
         let bits = |condition: bool, bits: u32| if condition { bits } else { 0 };
         if self.state == State::Listen {
@@ -230,12 +240,13 @@ impl Socket {
             | bits(self.write_shut || self.is_writable(), OUT)
     }
 
-    /// `SO_RCVLOWAT`, limited to what the window is sure to admit.
+    /// Returns `SO_RCVLOWAT`, capped at half of the receive buffer so that the receive window
+    /// always admits that many bytes.
     pub(super) fn low_water(&self) -> usize {
         self.options.receive_low_water.clamp(1, self.options.receive_buffer / 2)
     }
 
-    /// Returns the state as `/proc/net/tcp` and `TCP_INFO` number it.
+    /// Returns the number that `/proc/net/tcp` and `TCP_INFO` use for the socket's state.
     pub(super) fn linux_state(&self) -> u8 {
         match self.state {
             State::Closed if self.protocol == Protocol::Udp && self.peer.is_some() => 1,

@@ -1,4 +1,5 @@
-//! The tables of a stack, its interface to the simulator, and the calls common to TCP and UDP.
+//! The network stack's socket tables, its interface to the simulator, and the operations common to
+//! TCP and UDP.
 
 use super::client::Clients;
 use super::outbox::Outbox;
@@ -16,7 +17,7 @@ use std::ops::{Index, IndexMut};
 /// The local and the remote address of a connection.
 pub(super) type Tuple = (SocketAddrV4, SocketAddrV4);
 
-/// Indexing panics for a socket that has been freed.
+/// All sockets of a network stack, by id. Indexing with the id of a freed socket panics.
 #[derive(Debug, Default)]
 pub(super) struct Sockets {
     pub(super) all: BTreeMap<SocketId, Box<Socket>>,
@@ -49,12 +50,13 @@ impl IndexMut<SocketId> for Sockets {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Status {
     pub(crate) local: SocketAddrV4,
-    /// Present only while the socket is connected.
+    /// The peer's address, or `None` if the socket is not connected.
     pub(crate) peer: Option<SocketAddrV4>,
     pub(crate) listening: bool,
-    /// `TCP_ESTABLISHED` and so on.
+    /// Linux's number for the socket's state, such as `TCP_ESTABLISHED`.
     pub(crate) state: u8,
-    /// The unread bytes of a stream, or the length of the next datagram.
+    /// The result of `FIONREAD`: the number of unread bytes for TCP, or the length of the next
+    /// datagram for UDP.
     pub(crate) readable: usize,
     pub(crate) unacknowledged: usize,
     pub(crate) unsent: usize,
@@ -75,17 +77,19 @@ pub(crate) struct Stack {
     seed: u64,
     pub(super) now: u64,
     pub(super) sockets: Sockets,
-    /// The sockets that reserve a port. Accepted sockets and orphans do not.
+    /// The sockets that reserve a local port. Accepted sockets and closed (orphaned) sockets
+    /// reserve none.
     pub(super) ports: BTreeSet<(Protocol, u16, SocketId)>,
     pub(super) port_counter: u64,
     pub(super) tuples: BTreeMap<Tuple, SocketId>,
     pub(super) time_waits: TimeWaits,
     pub(super) timers: BTreeSet<(u64, SocketId)>,
-    /// The sockets that may have something to send at the end of the request.
+    /// The sockets that may have data to transmit at the end of the simulator's current request.
     pub(super) pending_output: BTreeSet<SocketId>,
     pub(super) delayed_acks: DelayedAcks,
     pub(super) outbox: Outbox,
-    /// Packets for this stack. Every call that adds some delivers them before it returns.
+    /// Packets that await delivery within this stack. Every operation that queues a packet here
+    /// delivers it before returning.
     loopback: VecDeque<Packet>,
     pub(super) clients: Clients,
     events: Vec<(SocketId, u32)>,
@@ -99,7 +103,8 @@ impl Stack {
         let mut random = Random::new(seed);
         Stack {
             address,
-            // With zero, a timer would never advance or nothing would ever be sent.
+            // Both settings must be at least 1. A zero timeout would make the timer fire forever,
+            // and a zero limit would prevent all sending.
             settings: TcpSettings {
                 retransmit: settings.retransmit.max(1),
                 max_in_flight: settings.max_in_flight.max(1),
@@ -148,8 +153,8 @@ impl Stack {
         }
     }
 
-    /// Returns when the stack next needs to run. [`Stack::take_packets`] starts timers, so call
-    /// that first.
+    /// Returns the time of the stack's next timer. Call [`Stack::take_packets`] first, because it
+    /// starts timers.
     pub(crate) fn next_deadline(&self) -> Option<u64> {
         let timer = self.timers.first().map(|&(deadline, _)| deadline);
         timer.into_iter().chain(self.delayed_acks.next_deadline()).min()
@@ -182,7 +187,8 @@ impl Stack {
         }
     }
 
-    /// Returns the messages for other nodes. Call it once, at the end of a request.
+    /// Transmits pending data and ACKs, and returns the messages for other nodes. Call this method
+    /// once, at the end of each request.
     pub(crate) fn take_packets(&mut self) -> Vec<Vec<Packet>> {
         for id in take(&mut self.pending_output) {
             self.transmit(id);
@@ -202,8 +208,8 @@ impl Stack {
         }
     }
 
-    /// Returns the wake-ups since the last call, as epoll bits. They may include bits that
-    /// [`Stack::readiness`] does not report.
+    /// Returns the sockets' readiness events since the previous call, as epoll bits. An event may
+    /// be spurious, so check [`Stack::readiness`] afterwards.
     pub(crate) fn take_events(&mut self) -> Vec<(SocketId, u32)> {
         take(&mut self.events)
     }
@@ -212,7 +218,7 @@ impl Stack {
         self.sockets[id].readiness()
     }
 
-    /// Returns the TCP ports that have begun to accept IPv4 connections.
+    /// Returns the TCP ports that have begun to accept IPv4 connections since the previous call.
     pub(crate) fn take_listening(&mut self) -> Vec<u16> {
         take(&mut self.listening)
     }
@@ -227,7 +233,8 @@ impl Stack {
         Some(connections)
     }
 
-    /// Must follow every change of a connection's state.
+    /// Updates the list of established connections. Call this method after every change to a
+    /// connection's state.
     pub(super) fn track_connection(&mut self, id: SocketId) {
         let socket = &self.sockets[id];
         let connection = Connection { peer: socket.remote(), outgoing: socket.outgoing };
@@ -243,15 +250,16 @@ impl Stack {
         self.sockets.insert(Socket::new(protocol, ipv6, Owner::Program))
     }
 
-    /// Closes the last descriptor of a socket. A connection lives on until it has sent its data.
+    /// Handles the `close` of a socket's last descriptor. A TCP connection remains until it has
+    /// sent its data.
     pub(crate) fn close(&mut self, id: SocketId) {
         self.events.retain(|&(other, _)| other != id);
         self.orphan(id);
         self.deliver_loopback();
     }
 
-    /// The first call on a TCP socket returns `InProgress`. Later calls return `Already`, and then
-    /// the outcome.
+    /// Connects a socket. For TCP, the first call starts the handshake and returns `InProgress`.
+    /// Later calls return `Already` until the handshake ends, and then its result.
     pub(crate) fn connect(&mut self, id: SocketId, peer: SocketAddrV4) -> Result<(), NetError> {
         match self.sockets[id].protocol {
             Protocol::Tcp => self.connect_stream(id, peer),
@@ -259,7 +267,7 @@ impl Stack {
         }
     }
 
-    /// Connects to `AF_UNSPEC`.
+    /// Dissolves a socket's association with its peer, as `connect` with `AF_UNSPEC` does.
     pub(crate) fn disconnect(&mut self, id: SocketId) {
         if self.sockets[id].protocol == Protocol::Tcp {
             self.disconnect_stream(id);

@@ -1,12 +1,12 @@
-//! The calls that a program makes on a TCP socket.
+//! The operations that a program performs on a TCP socket.
 
 use super::packet::{ConnectionId, SegmentKind};
 use super::sender::Sender;
-use super::socket::{Owner, Phase, STATE_CHANGE, Socket, State};
+use super::socket::{ConnectPhase, Owner, STATE_CHANGE, Socket, State};
 use super::{NetError, Protocol, SocketId, Stack};
 use std::net::SocketAddrV4;
 
-/// `net.core.somaxconn`.
+/// The maximum backlog of a listening socket (`net.core.somaxconn`).
 const MAX_BACKLOG: usize = 4096;
 
 impl Stack {
@@ -15,7 +15,7 @@ impl Stack {
         if socket.protocol != Protocol::Tcp {
             return Err(NetError::NotSupported);
         }
-        if socket.phase != Phase::Unconnected {
+        if socket.phase != ConnectPhase::Unconnected {
             return Err(NetError::Invalid);
         }
         if socket.state != State::Listen {
@@ -46,7 +46,8 @@ impl Stack {
         Ok(self.sockets[*first].remote())
     }
 
-    /// Returns the oldest connection of a listener. The peer may have reset it already.
+    /// Removes the oldest connection from a listener's accept queue. The peer may already have
+    /// reset that connection.
     pub(crate) fn accept(&mut self, id: SocketId) -> Result<SocketId, NetError> {
         let accepted = self.sockets[id].accept_queue.pop_front().ok_or(NetError::WouldBlock)?;
         self.sockets[accepted].owner = Owner::Program;
@@ -60,18 +61,18 @@ impl Stack {
     ) -> Result<(), NetError> {
         let socket = &mut self.sockets[id];
         match (socket.phase, socket.state) {
-            (Phase::Connected, _) | (_, State::Listen) => Err(NetError::IsConnected),
-            (Phase::Connecting, State::Open) => {
-                socket.phase = Phase::Connected;
+            (ConnectPhase::Connected, _) | (_, State::Listen) => Err(NetError::IsConnected),
+            (ConnectPhase::Connecting, State::Open) => {
+                socket.phase = ConnectPhase::Connected;
                 Ok(())
             }
-            (Phase::Connecting, State::Closed) => {
+            (ConnectPhase::Connecting, State::Closed) => {
                 let error = socket.error.take().unwrap_or(NetError::Aborted);
                 self.disconnect_stream(id);
                 Err(error)
             }
-            (Phase::Connecting, _) => Err(NetError::Already),
-            (Phase::Unconnected, _) => {
+            (ConnectPhase::Connecting, _) => Err(NetError::Already),
+            (ConnectPhase::Unconnected, _) => {
                 let peer = self.choose_tuple(id, peer)?;
                 self.start_handshake(id, peer);
                 self.deliver_loopback();
@@ -80,7 +81,8 @@ impl Stack {
         }
     }
 
-    /// Completes the socket's local address, and returns the peer's.
+    /// Chooses the local address and port for an outgoing connection, and returns the peer's
+    /// address after routing.
     fn choose_tuple(&mut self, id: SocketId, to: SocketAddrV4) -> Result<SocketAddrV4, NetError> {
         let (from, host) = self.route(*self.sockets[id].requested.ip(), *to.ip())?;
         let peer = SocketAddrV4::new(host, to.port());
@@ -106,13 +108,14 @@ impl Stack {
         socket.error = None;
         (socket.read_shut, socket.write_shut) = (false, false);
         socket.state = State::SynSent;
-        socket.phase = Phase::Connecting;
+        socket.phase = ConnectPhase::Connecting;
         socket.connection = ConnectionId { client: self.random.next() as u32, server: 0 };
         self.tuples.insert((socket.local, peer), id);
         self.send_handshake(id);
     }
 
-    /// Aborts whatever the socket does, and makes it ready for `connect` or `listen`.
+    /// Aborts a TCP socket's connection or stops it from listening, so that it can be used for
+    /// `connect` or `listen` again.
     pub(super) fn disconnect_stream(&mut self, id: SocketId) {
         match self.sockets[id].state {
             State::Closed => {}
@@ -132,7 +135,7 @@ impl Stack {
         self.deliver_loopback();
     }
 
-    /// Resets the connections that have not been accepted.
+    /// Closes a listener, and resets its connections that have not been accepted.
     fn stop_listening(&mut self, id: SocketId) {
         self.sockets[id].state = State::Closed;
         self.sockets[id].accept_queue.clear();
@@ -143,7 +146,8 @@ impl Stack {
         }
     }
 
-    /// Returns how many bytes [`Stack::write`] accepts, which is at least one.
+    /// Returns the free space in the send buffer, which is at least one byte, or the error that a
+    /// write would get.
     pub(crate) fn write_room(&mut self, id: SocketId) -> Result<usize, NetError> {
         let socket = &mut self.sockets[id];
         if let Some(error) = socket.error.take() {
@@ -156,22 +160,24 @@ impl Stack {
             return Err(NetError::BrokenPipe);
         }
         if socket.room() == 0 {
-            socket.lacked_room = true;
+            socket.was_unwritable = true;
             return Err(NetError::WouldBlock);
         }
         Ok(socket.room())
     }
 
-    /// Queues bytes, for which [`Stack::write_room`] has reported room.
+    /// Appends bytes to the send buffer. For a program's socket, [`Stack::write_room`] must have
+    /// reported enough space.
     pub(crate) fn write(&mut self, id: SocketId, bytes: &[u8]) {
         let socket = &mut self.sockets[id];
         socket.sender.write(bytes);
-        socket.lacked_room |= !socket.is_writable();
+        socket.was_unwritable |= !socket.is_writable();
         self.request_output(id);
         self.deliver_loopback();
     }
 
-    /// Copies up to `limit` received bytes. Returns none at the end of the stream.
+    /// Returns up to `limit` received bytes without consuming them. The result is empty at the end
+    /// of the stream.
     pub(crate) fn peek(&mut self, id: SocketId, limit: usize) -> Result<Vec<u8>, NetError> {
         let socket = &mut self.sockets[id];
         if socket.receiver.available() > 0 || socket.receiver.finished {
@@ -200,7 +206,8 @@ impl Stack {
         }
     }
 
-    /// As in Linux, a socket that is not connected is shut down although the call fails.
+    /// Handles `shutdown`. As in Linux, an unconnected socket is shut down even though the call
+    /// fails with `ENOTCONN`.
     pub(crate) fn shutdown(
         &mut self,
         id: SocketId,
@@ -214,7 +221,7 @@ impl Stack {
                 self.disconnect_stream(id);
                 return Ok(());
             }
-            State::Open => socket.phase = Phase::Connected,
+            State::Open => socket.phase = ConnectPhase::Connected,
             State::Closed | State::SynReceived => {}
         }
         let open = socket.state == State::Open;
@@ -239,7 +246,8 @@ impl Stack {
         }
     }
 
-    /// Takes a socket of either protocol from its owner. It is freed once it has no connection.
+    /// Detaches a TCP or UDP socket from its owner and closes it. The socket is freed as soon as it
+    /// has no connection.
     pub(super) fn orphan(&mut self, id: SocketId) {
         self.release_port(id);
         let socket = &mut self.sockets[id];
@@ -262,7 +270,8 @@ impl Stack {
 
     /// Ends a connection with an RST.
     pub(super) fn abort(&mut self, id: SocketId, error: NetError) {
-        // Linux would have sent these bytes when they were written.
+        // Transmit pending data before the RST. Linux would already have sent that data when the
+        // program wrote it.
         self.transmit(id);
         if self.sockets[id].state != State::SynSent {
             self.send_control(id, SegmentKind::Reset);
@@ -270,8 +279,8 @@ impl Stack {
         self.end_connection(id, Some(error));
     }
 
-    /// Moves a connection to CLOSED, and frees the socket if nobody can refer to it. Received
-    /// bytes stay readable.
+    /// Moves a connection to CLOSED. The socket is freed if it is orphaned or half-open; otherwise
+    /// its received bytes stay readable.
     pub(super) fn end_connection(&mut self, id: SocketId, error: Option<NetError>) {
         let socket = &mut self.sockets[id];
         let was_half_open = socket.state == State::SynReceived;
@@ -290,7 +299,7 @@ impl Stack {
         if was_half_open || matches!(owner, Owner::Orphan { .. }) {
             self.sockets.all.remove(&id);
         } else {
-            self.serve_client(id);
+            self.drain_client_socket(id);
         }
     }
 }

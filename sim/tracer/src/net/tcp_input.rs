@@ -1,7 +1,7 @@
 //! The processing of incoming TCP segments.
 
 use super::packet::{ConnectionId, Segment, SegmentKind};
-use super::socket::{IN, OUT, Owner, Phase, STATE_CHANGE, Socket, State};
+use super::socket::{ConnectPhase, IN, OUT, Owner, STATE_CHANGE, Socket, State};
 use super::{NetError, Packet, Protocol, SocketId, Stack};
 
 impl Stack {
@@ -16,7 +16,8 @@ impl Stack {
             (State::SynReceived, SegmentKind::Syn) if same_client => {
                 self.send_control(id, SegmentKind::SynAck);
             }
-            // A challenge ACK (RFC 5961): a peer that has forgotten the connection will reset it.
+            // Answer the SYN with a challenge ACK (RFC 5961). A peer that has forgotten the
+            // connection responds with an RST.
             (_, SegmentKind::Syn) => self.send_control(id, SegmentKind::Ack),
             _ if socket.connection != segment.connection => self.refuse(&segment),
             (_, SegmentKind::Reset) => {
@@ -65,7 +66,7 @@ impl Stack {
             local: syn.destination,
             peer: Some(syn.source),
             state: State::SynReceived,
-            phase: Phase::Connected,
+            phase: ConnectPhase::Connected,
             connection: ConnectionId { server, ..syn.connection },
             loopback: self.is_in_stack(*syn.source.ip()),
             ..Socket::new(Protocol::Tcp, listener.ipv6, Owner::Listener(listener_id))
@@ -87,7 +88,8 @@ impl Stack {
             }
             SegmentKind::Reset if ours => self.end_connection(id, Some(NetError::Refused)),
             SegmentKind::Ack => {
-                // The peer still has an older connection. After the RST, a SYN will succeed.
+                // This is a challenge ACK for an older connection that the peer still has. Reset
+                // that connection, so that the repeated SYN succeeds.
                 self.refuse(segment);
                 self.send_control(id, SegmentKind::Syn);
             }
@@ -142,7 +144,7 @@ impl Stack {
             self.request_output(id);
         }
         self.schedule(id);
-        self.serve_client(id);
+        self.drain_client_socket(id);
     }
 
     fn receive_ack(&mut self, id: SocketId, segment: &Segment) {
@@ -150,12 +152,13 @@ impl Stack {
         socket.last_heard = self.now;
         socket.keepalive_probes = 0;
         socket.sender.acknowledge(segment, self.now);
-        // A peer that answers window probes may keep its window closed for ever.
+        // A connection does not time out while the peer answers zero-window probes, unless
+        // `TCP_USER_TIMEOUT` is set.
         if socket.sender.in_flight() == 0 && socket.options.user_timeout.is_none() {
             socket.sender.stalled_since = None;
         }
-        if socket.lacked_room && socket.is_writable() {
-            socket.lacked_room = false;
+        if socket.was_unwritable && socket.is_writable() {
+            socket.was_unwritable = false;
             self.notify(id, OUT);
         }
     }

@@ -8,7 +8,8 @@ use std::net::Ipv4Addr;
 
 const MAX_SEGMENT: usize = MAX_MESSAGE / MSS * MSS;
 
-/// One in this many flights of several MSS is split, so that programs meet short reads.
+/// One in this many transmissions that exceed the MSS is split into two messages, so that the
+/// receiving program sees short reads.
 const SPLIT_ODDS: u64 = 4;
 
 #[derive(Debug)]
@@ -17,7 +18,7 @@ struct OwedAcks {
     sockets: BTreeSet<SocketId>,
 }
 
-/// The sockets that owe an ACK, by the host of their peer.
+/// The sockets that have a delayed ACK pending, grouped by their peer's IP address.
 #[derive(Debug, Default)]
 pub(super) struct DelayedAcks(BTreeMap<Ipv4Addr, OwedAcks>);
 
@@ -57,7 +58,7 @@ impl Stack {
         self.emit(Packet::Tcp(segment));
     }
 
-    /// Sends or repeats the SYN or SYN-ACK.
+    /// Sends or retransmits the SYN or SYN-ACK.
     pub(super) fn send_handshake(&mut self, id: SocketId) {
         let socket = &mut self.sockets[id];
         socket.sender.stalled_since.get_or_insert(self.now);
@@ -67,7 +68,8 @@ impl Stack {
         self.schedule(id);
     }
 
-    /// Arranges an ACK. An urgent one leaves at the end of this request.
+    /// Schedules an ACK. An urgent ACK is sent at the end of the current request, and any other
+    /// after the delayed-ACK timeout.
     pub(super) fn request_ack(&mut self, id: SocketId, urgent: bool) {
         let socket = &self.sockets[id];
         if socket.loopback {
@@ -77,7 +79,8 @@ impl Stack {
         self.delayed_acks.add(*socket.remote().ip(), id, self.now + delay);
     }
 
-    /// Sends the ACKs that are due, and those that can join a message.
+    /// Sends the delayed ACKs that are due, and those for hosts to which a message is being sent
+    /// anyway.
     pub(super) fn send_delayed_acks(&mut self) {
         if self.delayed_acks.0.is_empty() {
             return;
@@ -92,7 +95,8 @@ impl Stack {
         }
     }
 
-    /// Arranges a call of `transmit`. Waiting for the end of the request coalesces writes.
+    /// Schedules transmission of a socket's buffered data. Except on loopback, transmission waits
+    /// until the end of the request, which coalesces writes.
     pub(super) fn request_output(&mut self, id: SocketId) {
         if self.sockets[id].loopback {
             self.transmit(id);
@@ -101,7 +105,8 @@ impl Stack {
         }
     }
 
-    /// Sends as much as the windows allow.
+    /// Sends as much of a socket's buffered data as the receive and congestion windows allow, and
+    /// then the FIN if it is due.
     pub(super) fn transmit(&mut self, id: SocketId) {
         let socket = &self.sockets[id];
         if socket.state != State::Open {
@@ -114,7 +119,7 @@ impl Stack {
             self.send_data(id, first);
             length -= first;
             if self.may_send_segment(id) {
-                self.outbox.seal(host);
+                self.outbox.close_message(host);
             }
         }
         self.send_data(id, length);

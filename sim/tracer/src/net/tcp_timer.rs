@@ -6,13 +6,14 @@ use super::stack::Tuple;
 use super::{NetError, SECOND, SocketId, Stack};
 use std::collections::{BTreeMap, VecDeque};
 
-/// The duration of TIME_WAIT, and of FIN_WAIT2 for an orphan.
+/// The duration of TIME_WAIT, and the FIN_WAIT2 timeout of a socket that the program has closed.
 const LINGER: u64 = 60 * SECOND;
 
-/// The time that the eight retransmissions of an orphan take in Linux.
+/// How long a socket that the program has closed keeps retransmitting, in nanoseconds. This equals
+/// Linux's eight orphan retries.
 const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
 
-/// `net.ipv4.tcp_synack_retries`.
+/// The maximum number of SYN-ACK retransmissions (`net.ipv4.tcp_synack_retries`).
 const SYN_ACK_RETRIES: u32 = 5;
 
 #[derive(Debug)]
@@ -22,7 +23,8 @@ struct TimeWait {
     expiry: u64,
 }
 
-/// The connections in TIME_WAIT. They only repeat their last ACK, and expire without a wake-up.
+/// The connections in TIME_WAIT. Such a connection only repeats its last ACK. Entries expire
+/// lazily, so they need no timer.
 #[derive(Debug, Default)]
 pub(super) struct TimeWaits {
     entries: BTreeMap<Tuple, TimeWait>,
@@ -89,7 +91,8 @@ fn keepalive_time(socket: &Socket) -> Option<u64> {
 impl Stack {
     fn next_timer(&self, id: SocketId) -> Option<(u64, Timer)> {
         let socket = &self.sockets[id];
-        // Only a SYN can be lost on the loopback interface, when the backlog is full.
+        // An established loopback connection needs no timers. Only a SYN can be lost on loopback,
+        // when the listener's backlog is full.
         if socket.loopback && !socket.is_connecting() {
             return None;
         }

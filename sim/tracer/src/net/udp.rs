@@ -6,7 +6,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 
 const MAX_PAYLOAD: usize = 65_507;
 
-/// What Linux charges to the receive buffer for a datagram, in addition to its payload.
+/// The bytes that Linux charges to the receive buffer for each datagram, in addition to its
+/// payload.
 const OVERHEAD: usize = 768;
 
 impl Stack {
@@ -23,7 +24,8 @@ impl Stack {
         Ok(())
     }
 
-    /// Sends a datagram, which never blocks. `from` overrides the source address (`IP_PKTINFO`).
+    /// Sends a datagram; this never blocks. `from` overrides the source address, as `IP_PKTINFO`
+    /// does.
     pub(crate) fn send_datagram(
         &mut self,
         id: SocketId,

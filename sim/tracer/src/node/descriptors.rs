@@ -1,15 +1,16 @@
-//! What the descriptors of a node refer to.
+//! Maps the file descriptors of a node's processes to kernel files and emulated files.
 //!
-//! For each emulated open file description, programs hold a *handle*: a Unix socket whose other end
-//! the tracer has. The kernel takes care of `dup`, `fork`, `exec` and `SCM_RIGHTS`, the inode
-//! identifies the description, and the tracer's end hangs up after the last `close`.
+//! For each emulated open file description, programs hold a *handle*: a Unix socket whose peer
+//! belongs to the tracer. The kernel thus implements `dup`, `fork`, `execve` and `SCM_RIGHTS` for
+//! it. The socket's inode identifies the description, and the tracer's end hangs up after the last
+//! `close`.
 
 use super::Node;
 use super::epoll::Epoll;
 use super::process::Tid;
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
-use super::watch::Token;
+use super::watch::WatchToken;
 use crate::error::{During, Error};
 use crate::ipc::{JobId, Stream, Warning};
 use crate::net::SocketId;
@@ -29,13 +30,14 @@ pub(crate) const WRITABLE: u32 = libc::EPOLLOUT as u32;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DescriptionId(pub(super) u64);
 
-/// What a descriptor refers to.
+/// The kind of file that a descriptor refers to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum File {
     Emulated(DescriptionId),
     /// A regular file or a directory, on any file system.
     Regular(RegularFile),
-    /// A file of the kernel that can block: a pipe, a Unix socket, an eventfd, a terminal.
+    /// A kernel file on which I/O can block, such as a pipe, a Unix socket, an eventfd or a
+    /// terminal.
     Stream {
         nonblocking: bool,
         is_socket: bool,
@@ -50,7 +52,7 @@ pub(crate) enum File {
 
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RegularFile {
-    /// The host's device and inode numbers.
+    /// The file's device and inode numbers on the host.
     pub(crate) device: u64,
     pub(crate) inode: u64,
     pub(crate) flags: OFlags,
@@ -61,9 +63,10 @@ pub(crate) struct RegularFile {
 pub(crate) struct Description {
     pub(crate) object: Object,
     pub(crate) nonblocking: bool,
-    /// The epoll instances that watch it, each with the descriptor that it was added under.
+    /// The epoll instances that watch this description, each with the descriptor that was passed to
+    /// `epoll_ctl`.
     pub(crate) watchers: Vec<(DescriptionId, Fd)>,
-    /// The host's device and inode numbers of its handle.
+    /// The device and inode numbers of the description's handle on the host.
     pub(crate) identity: (u64, u64),
     _peer: OwnedFd,
 }
@@ -72,13 +75,13 @@ pub(crate) struct Description {
 pub(crate) enum Object {
     Socket(Socket),
     Epoll(Epoll),
-    /// A timerfd, whose state is in the node's timers.
+    /// A timerfd. Its state is in `Node::timers`.
     Timer,
-    /// A signalfd with its mask.
+    /// A signalfd, with the set of signals that it accepts.
     Signal(SignalSet),
 }
 
-/// A handle that has no description yet.
+/// A new handle, before an emulated open file description is attached to it.
 #[derive(Debug)]
 pub(crate) struct Handle {
     pub(crate) fd: Fd,
@@ -87,7 +90,8 @@ pub(crate) struct Handle {
     peer: OwnedFd,
 }
 
-/// Gives handles their other end.
+/// The listening Unix socket to which new handles are connected, so that the tracer gets their peer
+/// ends.
 #[derive(Debug)]
 pub(crate) struct HandleListener(UnixListener, SocketAddrUnix);
 
@@ -98,7 +102,7 @@ impl HandleListener {
         Ok(HandleListener(listener, SocketAddrUnix::new(path).during(operation)?))
     }
 
-    /// Turns a new Unix socket of a program into a handle.
+    /// Makes a program's new Unix socket a handle, by connecting it to the tracer.
     pub(crate) fn connect(
         &self,
         fd: Fd,
@@ -116,11 +120,12 @@ impl HandleListener {
 #[derive(Debug, Default)]
 pub(crate) struct Descriptions {
     pub(crate) all: BTreeMap<DescriptionId, Description>,
-    /// The handles and output pipes, by device and inode.
+    /// The emulated files and the commands' output pipes, by device and inode number on the host.
     pub(super) known: BTreeMap<(u64, u64), File>,
     sockets: BTreeMap<SocketId, DescriptionId>,
     pub(super) signalfds: Vec<DescriptionId>,
-    /// Descriptions that are closed but still in use by a blocked syscall.
+    /// Open file descriptions whose descriptors are all closed, but that a blocked syscall still
+    /// uses.
     lingering: Vec<DescriptionId>,
     next_id: u64,
 }
@@ -183,7 +188,7 @@ impl Node {
         })
     }
 
-    /// Forgets what descriptors refer to, because they are about to be closed or replaced.
+    /// Removes descriptors from the file cache, because they are about to be closed or replaced.
     pub(crate) fn forget_descriptors(&mut self, pid: Tid, fds: std::ops::RangeInclusive<Fd>) {
         let forget = |files: &mut BTreeMap<Fd, File>| {
             let known: Vec<Fd> = files.range(fds.clone()).map(|(fd, _)| *fd).collect();
@@ -194,15 +199,16 @@ impl Node {
         } else {
             forget(&mut self.process_mut(pid).files);
         }
-        self.note_closed_descriptors();
+        self.handle_closed_descriptors();
     }
 
-    pub(super) fn note_closed_descriptors(&mut self) {
+    pub(super) fn handle_closed_descriptors(&mut self) {
         self.must_poll_kernel = true;
         self.scheduler.wake(WaitKey::Locks);
     }
 
-    /// Attaches an object to a new handle of a process.
+    /// Creates an emulated open file description for `object`, and attaches it to a process's new
+    /// handle.
     pub(crate) fn add_description(
         &mut self,
         pid: Tid,
@@ -213,7 +219,7 @@ impl Node {
         let descriptions = &mut self.descriptions;
         descriptions.next_id += 1;
         let id = DescriptionId(descriptions.next_id);
-        self.watch.add(&peer, Token::Handle(id), 0)?;
+        self.watch.add(&peer, WatchToken::Handle(id), 0)?;
         match &object {
             Object::Socket(socket) => descriptions.sockets.extend(socket.id().map(|it| (it, id))),
             Object::Signal(_) => descriptions.signalfds.push(id),
@@ -227,7 +233,8 @@ impl Node {
         Ok(id)
     }
 
-    /// Handles the last `close` of a description. A blocked syscall keeps it open, as on Linux.
+    /// Handles the last `close` of an open file description. As on Linux, a blocked syscall keeps
+    /// the description open.
     pub(super) fn release_description(&mut self, id: DescriptionId) {
         let waiters = self.scheduler.waiting_for(WaitKey::Description(id));
         if waiters.iter().any(|tid| self.threads[tid].progress.description == Some(id)) {
@@ -265,7 +272,8 @@ impl Node {
         }
     }
 
-    /// Returns the epoll events that are true of a description, as seen by `thread`.
+    /// Returns the epoll events for which an emulated file is ready. The readiness of a signalfd
+    /// depends on the calling `thread`.
     pub(crate) fn readiness(&self, id: DescriptionId, thread: &Tracee) -> u32 {
         let Some(description) = self.descriptions.all.get(&id) else { return 0 };
         let is_readable = match &description.object {
@@ -277,7 +285,7 @@ impl Node {
         if is_readable { READABLE } else { 0 }
     }
 
-    /// Reports that `events` have happened on a description.
+    /// Wakes the threads and the epoll instances that wait for `events` on an emulated file.
     pub(crate) fn notify(&mut self, id: DescriptionId, events: u32) {
         self.scheduler.wake(WaitKey::Description(id));
         let Some(description) = self.descriptions.all.get(&id) else { return };
@@ -288,7 +296,8 @@ impl Node {
         }
     }
 
-    /// Passes the events of the network stack on to descriptions.
+    /// Forwards the network stack's readiness events to the threads and epoll instances that wait
+    /// for sockets.
     pub(super) fn notify_sockets(&mut self) {
         for (socket, events) in self.network.take_events() {
             if let Some(id) = self.descriptions.sockets.get(&socket) {
@@ -298,7 +307,8 @@ impl Node {
     }
 }
 
-/// Message queues, pidfds and anonymous inodes can look like regular files.
+/// Returns true for message queues, pidfds and anonymous inodes, which can block although `fstat`
+/// may report them as regular files.
 fn is_pollable(copy: &OwnedFd, links: u64) -> bool {
     const MQUEUE: i64 = 0x1980_0202;
     const ANONYMOUS_INODE: i64 = 0x0904_1934;

@@ -1,4 +1,4 @@
-//! Calls the handler of a trapped syscall, and carries out what it decides.
+//! Calls the handler of a trapped syscall, and performs the [`Action`] that the handler returns.
 
 use super::Node;
 use super::preemption::Delay;
@@ -6,28 +6,29 @@ use super::process::{Suspension, Tid};
 use super::run::Turn;
 use super::scheduler::{Deadline, Interruption, Polling, ShortWaits, Wait, WaitKey};
 use super::signals::{Dispositions, blocked_signals};
-use super::watch::Token;
+use super::watch::WatchToken;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
 use crate::syscall::{Action, Context, Progress, log, occupies_go_processor, table};
 use std::fmt;
 
-/// After this many syscalls at one instant, the running thread sleeps for `OVERWORK_SLEEP`
-/// nanoseconds, and again after every `OVERWORK` syscalls until it blocks. So time passes, at about
-/// the speed of a real machine, even if threads never wait or never stop waking each other.
+/// After this many syscalls of a node at one instant, the running thread sleeps for
+/// `OVERWORK_SLEEP` nanoseconds, and again after every `OVERWORK` syscalls until it blocks. Time
+/// thus passes at about the speed of a real machine, even if threads never wait.
 const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
-/// With shuffled threads, one in this many syscalls is preempted.
+/// With `shuffle_threads`, a thread is preempted before one in this many syscalls.
 const PREEMPTION_ODDS: u64 = 4;
 
-/// The kernel's codes for a syscall that is restarted after a handler with `SA_RESTART`, and for
-/// one that is restarted only if no handler runs.
+/// The kernel's internal restart codes. `ERESTARTSYS` restarts a syscall after a signal handler
+/// with `SA_RESTART`; `ERESTARTNOHAND` restarts it only if no handler runs.
 const ERESTARTSYS: i64 = 512;
 const ERESTARTNOHAND: i64 = 514;
 const EINTR: i64 = libc::EINTR as i64;
 
-/// Some syscalls fail even if their process was only stopped and continued. See signal(7).
+/// Returns the error code of a syscall that a signal interrupts. Some syscalls fail with `EINTR`
+/// even if the process was only stopped and continued; see signal(7).
 fn interruption_code(call: Call, interruption: Interruption) -> i64 {
     use libc::{SYS_epoll_pwait, SYS_epoll_pwait2, SYS_epoll_wait};
     use libc::{SYS_rt_sigtimedwait, SYS_semop, SYS_semtimedop};
@@ -53,8 +54,9 @@ impl Node {
         let thread = self.thread_mut(tid);
         let call = thread.tracee.enter_syscall()?;
         if is_logged {
-            thread.unlogged = Some(log::format_call(&thread.tracee, call));
-            // These are trapped only for the log, which must not change the run.
+            thread.pending_log_entry = Some(log::format_call(&thread.tracee, call));
+            // Pass-through syscalls are trapped only for the syscall log, which must not change the
+            // run.
             if table::passes_through(call) {
                 return Ok(Flow::Continue);
             }
@@ -69,7 +71,8 @@ impl Node {
         self.handle_syscall(tid, turn)
     }
 
-    /// Decides whether other threads run before a thread's syscall is handled.
+    /// Applies overwork and thread shuffling before a syscall. Returns true if the thread's turn
+    /// has ended.
     fn preempt(&mut self, tid: Tid) -> bool {
         self.work += 1;
         if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
@@ -87,7 +90,8 @@ impl Node {
         preempts
     }
 
-    /// Preempts or stalls the running thread, if the node's settings and the seed say so.
+    /// Preempts or stalls the running thread at random, with the probabilities in the node's
+    /// settings.
     pub(super) fn inject_delay(&mut self, tid: Tid) -> Flow {
         match self.preemptor.draw() {
             None => return Flow::Continue,
@@ -154,8 +158,8 @@ impl Node {
                 self.finish(tid, result)?;
                 self.scheduler.run_next(tid);
                 match process {
-                    Some(pid) => self.notice_signals(pid, thread)?,
-                    None => self.notice_all_signals()?,
+                    Some(pid) => self.check_signals(pid, thread)?,
+                    None => self.check_all_signals()?,
                 }
                 turn.was_active = true;
                 Ok(Flow::EndTurn)
@@ -220,20 +224,21 @@ impl Node {
             thread.short_waits = ShortWaits::default();
         }
         thread.progress = Progress { has_blocked: true, ..progress };
-        if let Some(text) = self.threads[&tid].unlogged.as_ref().filter(|_| is_first) {
+        if let Some(text) = self.threads[&tid].pending_log_entry.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
         }
         if occupies_go_processor(call) {
             self.scheduler.wake(WaitKey::Blocking(self.threads[&tid].pid));
         }
         for (copy, events) in &wait.descriptors {
-            self.watch.add(copy, Token::Thread(tid), *events)?;
+            self.watch.add(copy, WatchToken::Thread(tid), *events)?;
         }
         self.scheduler.block(tid, wait);
         Ok(Flow::EndTurn)
     }
 
-    /// Lets a thread that polls in vain continue, yield, or sleep until something happens.
+    /// Counts unsuccessful polls of a thread. The thread sleeps if it has polled too often;
+    /// otherwise it yields if `yields` is set, or else continues.
     pub(super) fn count_polls(
         &mut self,
         tid: Tid,
@@ -247,7 +252,8 @@ impl Node {
         if let Some(nanos) = polling.count(polls, now) {
             self.sleep(tid, nanos, Wait::new(Interruption::Fails).on(WaitKey::Activity));
             self.charge_cpu_time(self.threads[&tid].pid, nanos);
-            // Two threads that only poll must not keep waking each other.
+            // A polling turn does not count as activity, or two polling threads would keep waking
+            // each other.
             turn.was_active = false;
             if !was_sleeping {
                 self.scheduler.wake_others(WaitKey::Activity, tid);
@@ -261,24 +267,26 @@ impl Node {
         Ok(Flow::EndTurn)
     }
 
-    /// Returns true if a thread has made so many syscalls that it may be polling.
+    /// Returns true if a thread may be polling: it has already slept for polling, or its node has
+    /// made many syscalls at this instant.
     pub(crate) fn may_be_polling(&self, tid: Tid) -> bool {
         self.work > OVERWORK || self.threads[&tid].polling.has_slept()
     }
 
-    pub(crate) fn note_progress(&mut self, tid: Tid) {
+    pub(crate) fn reset_polling(&mut self, tid: Tid) {
         let thread = self.thread_mut(tid);
         (thread.polling, thread.short_waits) = (Polling::default(), ShortWaits::default());
     }
 
-    /// Returns the deadline of a new futex wait: a later one if the thread polls with such waits.
+    /// Returns the deadline for a new futex wait. It is later than `asked` if the thread is polling
+    /// with short waits.
     pub(crate) fn futex_deadline(&mut self, tid: Tid, asked: Option<Deadline>) -> Option<Deadline> {
         let timeout = asked.map(|deadline| deadline.remaining(self.clock));
         let delay = self.thread_mut(tid).short_waits.count(timeout);
         asked.map(|deadline| deadline.later_by(delay))
     }
 
-    pub(super) fn log_native_result(&mut self, tid: Tid) -> Result<(), Failure> {
+    pub(super) fn log_kernel_result(&mut self, tid: Tid) -> Result<(), Failure> {
         let result = self.threads[&tid].tracee.result()?;
         self.log_outcome(tid, log::Outcome(result));
         Ok(())
@@ -286,7 +294,7 @@ impl Node {
 
     pub(super) fn log_outcome(&mut self, tid: Tid, outcome: impl fmt::Display) {
         if self.shared.log.is_some()
-            && let Some(call) = self.thread_mut(tid).unlogged.take()
+            && let Some(call) = self.thread_mut(tid).pending_log_entry.take()
         {
             self.log(tid, format_args!("{call} = {outcome}"));
         }

@@ -1,5 +1,5 @@
-//! An emulated epoll instance. It keeps emulated files itself, and the kernel's files in a real
-//! instance that the tracer owns.
+//! An emulated epoll instance. It has its own interest list for emulated files, and delegates
+//! kernel files to a real epoll instance that the tracer owns.
 
 use super::Node;
 use super::descriptors::{DescriptionId, Object, READABLE};
@@ -18,14 +18,16 @@ plain_struct! {
     pub(crate) struct EpollEvent { events: u32, data: [u8; 8] }
 }
 
-/// As in the kernel, an entry is identified by the descriptor and the description together.
+/// The key of an interest list entry. As in Linux, it is the descriptor together with the open file
+/// description.
 type Key = (Fd, DescriptionId);
 
 #[derive(Debug)]
 pub(crate) struct Interest {
     event: EpollEvent,
     is_queued: bool,
-    /// False after the event of an `EPOLLONESHOT` entry has been reported.
+    /// Whether the entry is enabled. An `EPOLLONESHOT` entry is disabled once it has reported an
+    /// event.
     is_armed: bool,
 }
 
@@ -38,7 +40,7 @@ impl Interest {
         (self.event, self.is_armed) = (event, true);
     }
 
-    /// Returns those of `events` that the entry reports.
+    /// Returns the subset of `events` that this interest list entry reports.
     fn select(&self, events: u32) -> u32 {
         let has = |flag: i32| events & flag as u32 != 0;
         let read = if has(libc::EPOLLIN) { NORMAL_READ } else { 0 };
@@ -50,15 +52,18 @@ impl Interest {
 #[derive(Debug, Default)]
 pub(crate) struct Epoll {
     pub(crate) interests: BTreeMap<Key, Interest>,
-    /// The entries that may have events. Some may have been removed.
+    /// The ready list: the entries that may have events. It can contain entries that have since
+    /// been deleted.
     ready: VecDeque<Key>,
     pub(crate) kernel: Option<OwnedFd>,
-    /// Alternates, so that neither kind of file can starve the other.
+    /// Whether kernel files are reported before emulated files. The order flips when a result is
+    /// full, so that neither kind starves the other.
     kernel_goes_first: bool,
 }
 
 impl Epoll {
-    /// Queues an entry if it reports one of `events`, and returns whether it does.
+    /// Adds an entry to the ready list if it is interested in one of `events`. Returns true if it
+    /// is interested.
     pub(crate) fn trigger(&mut self, key: Key, events: u32) -> bool {
         let Some(interest) = self.interests.get_mut(&key) else { return false };
         if interest.select(events) == 0 {
@@ -70,7 +75,8 @@ impl Epoll {
         true
     }
 
-    /// Takes events from the entries that are queued, given the readiness of each description.
+    /// Moves events from the ready list to `into`. `readiness` has the current events of each entry
+    /// in the ready list, in order.
     fn take_emulated(&mut self, limit: usize, readiness: &[u32], into: &mut Vec<EpollEvent>) {
         for ready in readiness {
             let Some(key) = self.ready.pop_front_if(|_| into.len() < limit) else { return };
@@ -94,7 +100,8 @@ impl Epoll {
     fn take_from_kernel(&self, limit: usize, into: &mut Vec<EpollEvent>) {
         let Some(kernel) = self.kernel.as_ref().filter(|_| into.len() < limit) else { return };
         let mut events = take_events(kernel, limit - into.len());
-        // Processes that are killed together close their files in any order.
+        // The events are sorted because processes that are killed together close their files in an
+        // order that depends on the host.
         events.sort_by_key(|event| event.data.u64());
         into.extend(events.iter().map(|event| EpollEvent {
             events: { event.flags }.bits(),
@@ -154,7 +161,8 @@ impl Node {
 mod tests {
     use super::*;
 
-    /// Counts the events of three waits on a file that stays readable after one edge.
+    /// Counts the events that three `epoll_wait` calls report for a file that becomes readable once
+    /// and stays readable.
     fn count_events(flags: i32) -> usize {
         let (mut epoll, key) = (Epoll::default(), (Fd(3), DescriptionId(1)));
         let event = EpollEvent { events: READABLE | flags as u32, data: [0; 8] };

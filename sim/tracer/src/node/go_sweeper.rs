@@ -1,32 +1,36 @@
 //! Keeps the background sweeper of Go's runtime from spinning forever.
 //!
-//! With several processors, the sweeper waits for other threads in a loop that neither makes a
-//! syscall nor reads a clock. Each round calls `runtime.freeSomeWbufs`, so a trap replaces that
-//! function's first instruction, and the tracer treats it like `sched_yield`.
+//! With several Go processors, the sweeper waits for other threads in a loop that neither makes a
+//! syscall nor reads a clock. Each iteration calls `runtime.freeSomeWbufs`, so a trap replaces that
+//! function's first instruction, and the tracer treats the trap like `sched_yield`.
 
 use crate::ptrace::{Address, Failure, Ptr, Tracee};
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
 
-/// `cmp rsp, [r14 + 16]`, the check of the goroutine's stack limit. A `jbe` follows it.
+/// The first instruction of a Go function: `cmp rsp, [r14 + 16]`, which checks the goroutine's
+/// stack limit. A `jbe` follows it.
 const PROLOGUE: [u8; 4] = [0x49, 0x3b, 0x66, 0x10];
 const STACK_LIMIT_OFFSET: u64 = 16;
-/// `hlt`, which raises SIGSEGV.
+/// The `hlt` instruction, which raises SIGSEGV in user mode.
 const TRAP: u8 = 0xf4;
-/// The code of `runtime.osyield`. It locates Go's code, which an external linker puts after C code.
+/// The machine code of `runtime.osyield`. Searching for it locates the start of the Go code, which
+/// an external linker puts after C code.
 const OSYIELD: [u8; 8] = [0xb8, 0x18, 0, 0, 0, 0x0f, 0x05, 0xc3];
-/// How the function table (`pclntab`) of a 64-bit program begins, and the offset of a function's
-/// flags: since Go 1.20, and in Go 1.18 and 1.19.
+/// The formats of Go's function table (`pclntab`) on 64-bit systems: its magic bytes, and the
+/// offset of the flags in a function's entry. The first is for Go 1.20 and later, the second for Go
+/// 1.18 and 1.19.
 const TABLE_FORMATS: [([u8; 8], usize); 2] =
     [([0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8], 41), ([0xf0, 0xff, 0xff, 0xff, 0, 0, 1, 8], 37)];
-/// The sections that can contain the table, depending on the linker and the build mode.
+/// The ELF sections that can contain Go's function table, depending on the linker and the build
+/// mode.
 const TABLE_SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
 
-/// Sets the trap if a new program has the function, and returns its address. `entry` is the address
-/// of the program's entry point.
+/// Sets a trap in `runtime.freeSomeWbufs` if a newly executed program has that function, and
+/// returns the trap's address. `entry` is the address of the program's entry point.
 pub(super) fn set_trap(tracee: &Tracee, entry: u64) -> Result<Option<u64>, Failure> {
     let executable = std::fs::read(format!("/proc/{}/exe", tracee.host_tid)).unwrap_or_default();
-    let Some(distance) = distance_from_entry(&executable) else {
+    let Some(distance) = trap_offset_from_entry(&executable) else {
         return Ok(None);
     };
     let address = entry.wrapping_add(distance);
@@ -37,15 +41,15 @@ pub(super) fn set_trap(tracee: &Tracee, entry: u64) -> Result<Option<u64>, Failu
     Ok(Some(address))
 }
 
-/// Executes the comparison that the trap has replaced.
+/// Emulates the `cmp` instruction that the trap has replaced, and advances past it.
 pub(super) fn step_over_trap(tracee: &Tracee) -> Result<(), Failure> {
     let registers = tracee.registers()?;
     let limit = tracee.read(Ptr::new(registers.goroutine().wrapping_add(STACK_LIMIT_OFFSET)))?;
-    let compared = registers.comparing_unsigned(registers.stack_pointer(), limit);
+    let compared = registers.with_unsigned_comparison(registers.stack_pointer(), limit);
     tracee.set_registers(&compared.advanced(PROLOGUE.len() as i64))
 }
 
-fn distance_from_entry(executable: &[u8]) -> Option<u64> {
+fn trap_offset_from_entry(executable: &[u8]) -> Option<u64> {
     let elf = ElfBytes::<LittleEndian>::minimal_parse(executable).ok()?;
     let section = |name: &str| elf.section_header_by_name(name).ok().flatten();
     section(".go.buildinfo")?;
@@ -64,8 +68,9 @@ fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
     haystack.windows(needle.len()).position(|window| window == needle)
 }
 
-/// Returns the offset of a function from the start of Go's code. An assembly function can have a
-/// wrapper with the same name. The layouts are `pcHeader`, `functab` and `_func` of Go's runtime.
+/// Looks up a function in Go's function table, and returns its offset from the start of the Go
+/// code. `is_assembly` distinguishes an assembly function from its wrapper of the same name. The
+/// layout follows `pcHeader`, `functab` and `_func` in Go's runtime.
 fn function_offset(table: &[u8], flags: usize, name: &[u8], is_assembly: bool) -> Option<usize> {
     const COUNT: usize = 8;
     const NAMES: usize = 32;

@@ -1,9 +1,10 @@
-//! The commands of a node: their standard streams, and how they start and end.
+//! Starts and ends jobs, and handles their standard streams. A job is a command together with all
+//! processes that descend from it.
 
 use super::Node;
 use super::descriptors::{File, READABLE};
 use super::process::{Tid, read_status};
-use super::watch::Token;
+use super::watch::WatchToken;
 use crate::error::{During, Error};
 use crate::ipc::{Command, ExitStatus, JobId, Output, Stream};
 use crate::syscall::log::signal_name;
@@ -13,15 +14,16 @@ use std::os::fd::OwnedFd;
 #[derive(Debug)]
 pub(super) struct Job {
     first: Tid,
-    /// The wait status of the first process.
+    /// The wait status of the job's first process, once that has exited.
     status: Option<i32>,
     has_ended: bool,
-    /// Once the job is being terminated: the processes that have got SIGTERM.
+    /// The processes that have been sent SIGTERM, or `None` if the job is not being terminated.
     terminated: Option<BTreeSet<Tid>>,
     stdin: Option<OwnedFd>,
-    /// Input that does not fit into the pipe yet.
+    /// Bytes for standard input that do not fit into the pipe yet.
     unwritten: VecDeque<u8>,
-    /// Writes are emulated, so the pipes only carry what is spliced into them.
+    /// The pipes of standard output and error. `write` on them is emulated, so they carry only data
+    /// from `splice` and similar syscalls.
     outputs: [(Stream, OwnedFd); 2],
 }
 
@@ -34,7 +36,7 @@ impl Node {
         for (stream, pipe) in &outputs {
             let stat = rustix::fs::fstat(pipe).during("inspect a pipe")?;
             self.descriptions.known.insert((stat.st_dev, stat.st_ino), File::Output(id, *stream));
-            self.watch.add(pipe, Token::Output, READABLE)?;
+            self.watch.add(pipe, WatchToken::Output, READABLE)?;
         }
         let job = Job {
             first: self.add_first_process(spawned.pid, id)?,
@@ -87,7 +89,8 @@ impl Node {
         chunks.into_iter().for_each(|(job, stream, bytes)| self.add_output(job, stream, bytes));
     }
 
-    /// Sends SIGTERM once to each process of a job whose parent is the node's init.
+    /// Sends SIGTERM to the job's processes that are children of init: the first process and any
+    /// orphans. No process gets it twice.
     pub(super) fn terminate(&mut self, id: JobId) -> Result<(), Error> {
         let (Some(job), Some(sandbox)) = (self.jobs.get_mut(&id), &self.sandbox) else {
             return Ok(());
@@ -99,10 +102,11 @@ impl Node {
                 self.threads[pid].tracee.raise(libc::SIGTERM);
             }
         }
-        self.notice_all_signals()
+        self.check_all_signals()
     }
 
-    /// Records that a process of a job has ended with a wait status.
+    /// Records the wait status of a process that has exited, and reports the end of its job if that
+    /// is now due.
     pub(super) fn update_job(&mut self, id: JobId, pid: Tid, status: i32) -> Result<(), Error> {
         let Some(job) = self.jobs.get_mut(&id).filter(|job| !job.has_ended) else { return Ok(()) };
         if pid == job.first {
@@ -113,7 +117,7 @@ impl Node {
             if job.terminated.is_some() {
                 return self.terminate(id);
             } else if status == 0 {
-                // It has gone into the background.
+                // The first process has daemonized, so the job continues.
                 return Ok(());
             }
         }
@@ -137,7 +141,7 @@ impl Node {
         }
     }
 
-    /// Kills all processes, and closes what they had open.
+    /// Kills all processes of the node, and closes their open files.
     pub(crate) fn kill(&mut self) {
         let Some(sandbox) = self.sandbox.take() else { return };
         sandbox.kill();

@@ -1,4 +1,4 @@
-//! Follows threads and processes through `clone`, `exec` and `exit`.
+//! Tracks threads and processes through `clone`, `execve` and `exit`.
 
 use super::Node;
 use super::dispatch::Flow;
@@ -32,7 +32,7 @@ impl Node {
         self.scheduler.enqueue(tid);
     }
 
-    /// Adds the first process of a command, which is stopped at its `exec`.
+    /// Adds the first process of a command. The process is stopped at `PTRACE_EVENT_EXEC`.
     pub(super) fn add_first_process(&mut self, host_pid: i32, job: JobId) -> Result<Tid, Error> {
         let (pid, space) = (self.read_tid(host_pid)?, self.new_address_space());
         self.processes.insert(pid, Process::new(host_pid, job, space, self.clock.monotonic)?);
@@ -44,8 +44,8 @@ impl Node {
         }
     }
 
-    /// Adds the thread or process that `tid` has just created. Its creator runs first, unless
-    /// that is preempted or stalled.
+    /// Adds the thread or process that `tid` has just created. The parent keeps running, unless it
+    /// called `vfork` or a delay is injected.
     pub(super) fn add_child(&mut self, tid: Tid, is_vfork: bool) -> Result<Flow, Failure> {
         let Thread { ref tracee, pid, clone_flags, affinity, .. } = self.threads[&tid];
         let tracee = Tracee::new(tracee.event_message()? as i32);
@@ -82,8 +82,8 @@ impl Node {
         }
     }
 
-    /// Handles a successful `exec`, after which the thread is the only one of its process and has
-    /// the id that is returned.
+    /// Handles a successful `execve`, which ends all other threads of the process. Returns the
+    /// calling thread's new id, which is the process id.
     pub(super) fn handle_exec(&mut self, tid: Tid) -> Result<Tid, Failure> {
         self.log_outcome(tid, 0);
         let (pid, space) = (self.threads[&tid].pid, self.new_address_space());
@@ -97,19 +97,20 @@ impl Node {
         process.address_space = space;
         let tracee = Tracee::new(process.host_pid);
         self.threads.insert(pid, Thread::new(tracee, pid, affinity));
-        self.publish_cpu(pid);
+        self.write_cpu_to_clock_page(pid);
         self.timers.0.retain(|key, _| !matches!(key, TimerKey::Posix(owner, _) if *owner == pid));
-        self.note_closed_descriptors();
+        self.handle_closed_descriptors();
         self.release_vfork_parent(pid);
         self.prepare_program(pid)?;
         Ok(pid)
     }
 
-    /// Replaces a new program's sources of time and randomness.
+    /// Redirects a newly executed program's sources of time and randomness to the tracer: the vDSO,
+    /// `AT_RANDOM` and `cpuid`.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
-        let (overlaps, mut sweeper_trap) = (self.overlaps_threads(), None);
-        self.thread_mut(pid).tracee.before_first_instruction(|tracee, registers| {
+        let (interleaves, mut sweeper_trap) = (self.interleaves_threads(), None);
+        self.thread_mut(pid).tracee.run_before_first_instruction(|tracee, registers| {
             if !registers.is_64_bit() {
                 let reason = "only 64-bit programs are supported";
                 return Err(reason).during("execute a program").map_err(Failure::Fatal);
@@ -118,14 +119,16 @@ impl Node {
                 tracee.write_array(Ptr::new(address), &random)?;
             }
             tracee.execute_raw(TRAP_CPUID)?;
-            if overlaps && let Some(entry) = auxiliary_value(tracee, registers, libc::AT_ENTRY)? {
+            if interleaves && let Some(entry) = auxiliary_value(tracee, registers, libc::AT_ENTRY)?
+            {
                 sweeper_trap = go_sweeper::set_trap(tracee, entry)?;
             }
             let Some(vdso) = auxiliary_value(tracee, registers, libc::AT_SYSINFO_EHDR)? else {
                 return Ok(());
             };
             let clock = match map_clock_file(tracee) {
-                // After a `chroot`, the program makes real syscalls instead.
+                // After a `chroot`, the clock file is out of reach. Without a vDSO, the program
+                // reads the time with syscalls.
                 Err(Failure::Errno(_)) => return hide_vdso(tracee, registers),
                 other => other?,
             };
@@ -168,14 +171,16 @@ impl Node {
         self.threads.remove(&tid);
     }
 
-    /// Waits until a dying process is gone, and removes it. Returns its job and its wait status.
+    /// Reaps an exiting process and removes it from the node. Returns its job and its wait status.
     pub(super) fn remove_process(&mut self, pid: Tid) -> (JobId, Option<i32>) {
         self.release_vfork_parent(pid);
         let process = self.processes.remove(&pid).expect("a process is removed once");
         for file in process.files.values() {
             if let super::File::Regular(file) = file {
-                self.storage
-                    .closed(crate::storage::FileKey { device: file.device, inode: file.inode });
+                self.storage.record_close(crate::storage::FileKey {
+                    device: file.device,
+                    inode: file.inode,
+                });
             }
         }
         for tid in process.threads {
@@ -191,10 +196,11 @@ impl Node {
         (process.job, reap(process.host_pid))
     }
 
-    /// Handles the end of a process. `status` is that of a thread that has been reaped already.
+    /// Handles the exit of a process. `status` is the wait status of one of its threads, if the
+    /// caller has already reaped that thread.
     pub(super) fn reap_process(&mut self, pid: Tid, status: Option<i32>) -> Result<(), Error> {
         let (job, reported) = self.remove_process(pid);
-        self.note_closed_descriptors();
+        self.handle_closed_descriptors();
         self.poll_kernel();
         for key in [WaitKey::Child, WaitKey::Ipc, WaitKey::Activity] {
             self.scheduler.wake(key);
@@ -202,7 +208,7 @@ impl Node {
         crate::syscall::wake_after_exit(self);
         self.update_job(job, pid, reported.or(status).unwrap_or(libc::SIGKILL))?;
         self.release_job(job);
-        self.notice_all_signals()
+        self.check_all_signals()
     }
 }
 

@@ -1,4 +1,5 @@
-//! A node: its machine, which survives kills and restarts, and the processes that run on it.
+//! A simulated node: its disk, network stack and clocks, which survive kills and restarts, and the
+//! processes that run on it.
 
 mod descriptors;
 mod dispatch;
@@ -23,7 +24,7 @@ pub(crate) use epoll::{Epoll, EpollEvent, Interest};
 pub(crate) use process::{AddressSpace, Suspension, Tid};
 pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
 pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
-pub(crate) use watch::{Token, poll_now};
+pub(crate) use watch::{WatchToken, poll_now};
 
 use crate::arch::{ClockPage, Vdso};
 use crate::cpus::CpuSet;
@@ -39,23 +40,23 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-/// What all nodes of a run use.
+/// The state that all nodes of a run share.
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) host: Host,
     pub(crate) filter: seccompiler::BpfProgram,
     pub(crate) vdso: Vdso,
     pub(crate) handles: HandleListener,
-    /// How many pid namespaces enclose that of a node.
+    /// The number of pid namespaces that enclose a node's pid namespace.
     pub(crate) pid_namespace_depth: usize,
     pub(crate) log: Option<RefCell<SyscallLog>>,
-    /// The results of `cpuid`, by leaf and subleaf.
+    /// Cached results of the `cpuid` instruction, by leaf and subleaf.
     pub(crate) cpuid: RefCell<BTreeMap<(u32, u32), [u32; 4]>>,
 }
 
 pub(crate) struct Node {
     pub(crate) shared: Rc<Shared>,
-    /// The settings of the latest boot.
+    /// The settings of the node's latest boot.
     pub(crate) boot: Boot,
     pub(crate) clock: Clock,
     run_time: u64,
@@ -64,13 +65,13 @@ pub(crate) struct Node {
     pub(crate) volumes: Volumes,
     pub(crate) storage: Storage,
     pub(crate) disk_full: bool,
-    /// The namespaces, from a boot until a kill or a power loss.
+    /// The node's namespaces. They exist from a boot until a kill or a power loss.
     pub(crate) sandbox: Option<Sandbox>,
     pub(crate) clock_page: Option<ClockPage>,
-    /// Changes with every power loss.
+    /// The value of `/proc/sys/kernel/random/boot_id`, which changes after every power loss.
     pub(crate) boot_id: [u64; 2],
     has_power: bool,
-    /// Whether the next boot finds a new disk.
+    /// Whether the disk has been wiped, so that the next boot must create a new one.
     is_wiped: bool,
 
     jobs: BTreeMap<JobId, jobs::Job>,
@@ -82,16 +83,18 @@ pub(crate) struct Node {
     pub(crate) descriptions: descriptors::Descriptions,
     pub(crate) timers: timers::Timers,
     pub(crate) watch: watch::Watch,
-    /// How often each FIFO has been opened for writing, by the host's inode number.
+    /// The number of times that each FIFO has been opened for writing, by host inode number.
     pub(crate) fifo_writers: BTreeMap<u64, u64>,
     address_spaces: u64,
-    /// Whether two processes have one descriptor table.
+    /// Whether any two processes share a descriptor table (`CLONE_FILES`).
     pub(crate) shares_descriptor_tables: bool,
-    /// Whether a descriptor has `O_ASYNC`, so that I/O can send signals.
+    /// Whether a program has used `O_ASYNC` or `F_NOTIFY`, so that I/O can send signals.
     pub(crate) has_signal_driven_io: bool,
-    /// Whether a handle may have been closed, which must be noticed before the next syscall.
+    /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so, that must
+    /// run before the next syscall, to release emulated files.
     must_poll_kernel: bool,
-    /// The work done since the node last let time pass, counted in syscalls.
+    /// The number of trapped syscalls since the clock last advanced or a thread slept for overwork.
+    /// Large transfers count as several syscalls.
     pub(crate) work: u64,
 
     response: Response,
@@ -105,7 +108,7 @@ impl std::fmt::Debug for Node {
 }
 
 impl Node {
-    /// Creates a machine without power.
+    /// Creates a node that is powered off until its first boot.
     pub(crate) fn new(shared: Rc<Shared>, boot: &Boot, clock: Clock) -> Result<Node, Error> {
         let volumes = Volumes::create(&shared.host, boot)?;
         Ok(Node {
@@ -207,7 +210,8 @@ impl Node {
         let timeouts =
             [self.scheduler.next_timeout(self.clock), self.timers.next_timeout(self.clock)];
         let deadlines = timeouts.into_iter().flatten().filter(|_| !paused);
-        // Far deadlines stand for "never", and would overflow the simulator's clock.
+        // Programs use very distant deadlines to mean "never". They would overflow the simulator's
+        // clock.
         let deadlines = deadlines.filter(|nanos| *nanos < 1 << 60);
         let deadlines = deadlines.map(|nanos| self.clock.monotonic + nanos);
         response.wake = deadlines.chain(self.network.next_deadline()).min();
@@ -266,24 +270,24 @@ impl Node {
         CpuSet::all(&self.boot.limits)
     }
 
-    /// Returns true if the node has several CPUs, preemption or stalls. A thread is then likely to
-    /// spin while the one that it waits for is not running.
-    fn overlaps_threads(&self) -> bool {
+    /// Returns true if the node has several CPUs, preemption or stalls. On such a node, a thread is
+    /// likely to spin while it waits for a thread that is not running.
+    fn interleaves_threads(&self) -> bool {
         let Preemption { preempt_ppm, stall_ppm, .. } = self.boot.preemption;
         self.boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0
     }
 
-    /// Returns the CPUs that a thread may run on. Init and zombies may run on all.
+    /// Returns a thread's CPU affinity. Init and zombies may run on all CPUs.
     pub(crate) fn affinity(&self, tid: Tid) -> CpuSet {
         self.threads.get(&tid).map_or_else(|| self.cpus(), |thread| thread.affinity)
     }
 
     pub(crate) fn cpu_of(&self, tid: Tid) -> u32 {
-        self.affinity(tid).place(tid.0)
+        self.affinity(tid).cpu_for_thread(tid.0)
     }
 
-    /// Makes the vDSO's `getcpu` answer for this thread.
-    pub(crate) fn publish_cpu(&self, running: Tid) {
+    /// Writes the running thread's CPU to the clock page, where the vDSO's `getcpu` reads it.
+    pub(crate) fn write_cpu_to_clock_page(&self, running: Tid) {
         if let Some(page) = &self.clock_page {
             page.set_cpu(self.cpu_of(running));
         }

@@ -1,20 +1,22 @@
-//! Decides where a thread is preempted or stalled, so that other threads can overtake it.
+//! Decides at which syscalls a thread is preempted or stalled, so that other threads can overtake
+//! it.
 
 use crate::ipc::{Boot, Preemption};
 use crate::random::Random;
 
 const MILLION: u64 = 1_000_000;
-/// Separates this stream from the random numbers that programs read.
+/// Mixed into the seed, so that preemption does not change the random numbers that programs read.
 const STREAM: u64 = u64::from_be_bytes(*b"preempts");
-/// The longest stall is halved fewer than this many times, so that each scale is equally likely.
+/// A stall's upper bound is `max_stall` halved 0 to `STALL_SCALES - 1` times, so that each
+/// power-of-two range of durations is equally likely.
 const STALL_SCALES: u64 = 6;
 
-/// What happens to a thread immediately before or after a syscall.
+/// A delay that is injected immediately before or after a thread's syscall.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Delay {
     /// The other runnable threads run first. No time passes.
     Preempt,
-    /// It does not run for this many nanoseconds.
+    /// The thread sleeps for this many nanoseconds.
     Stall(u64),
 }
 
@@ -30,14 +32,14 @@ impl Preemptor {
     }
 
     pub(super) fn draw(&mut self) -> Option<Delay> {
-        if self.happens(self.settings.stall_ppm) {
+        if self.draw_with_probability(self.settings.stall_ppm) {
             let longest = self.settings.max_stall >> self.random.below(STALL_SCALES);
             return Some(Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1)));
         }
-        self.happens(self.settings.preempt_ppm).then_some(Delay::Preempt)
+        self.draw_with_probability(self.settings.preempt_ppm).then_some(Delay::Preempt)
     }
 
-    fn happens(&mut self, ppm: u32) -> bool {
+    fn draw_with_probability(&mut self, ppm: u32) -> bool {
         ppm > 0 && self.random.below(MILLION) < u64::from(ppm)
     }
 }

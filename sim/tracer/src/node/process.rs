@@ -15,22 +15,23 @@ use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open}
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
 
-/// A thread's id in its node's pid namespace. A process has the id of its first thread.
+/// A thread's id in its node's pid namespace. A process has the id of its thread group leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Tid(pub(crate) i32);
 
-/// Identifies the memory that threads, or a `vfork` child and its parent, share.
+/// Identifies an address space, which is shared by the threads of a process and by a `vfork` child
+/// and its parent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct AddressSpace(pub(super) u64);
 
-/// Why a thread is neither runnable nor waiting in the scheduler.
+/// The reason why a thread is suspended: neither runnable nor blocked in the scheduler.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Suspension {
-    /// A signal has stopped its process.
+    /// A stop signal has stopped the thread's process.
     Stopped,
-    /// It waits for its `vfork` child to execute a program or to end.
+    /// The thread waits for its `vfork` child to call `execve` or to exit.
     Vfork,
-    /// It is the first thread and has exited before the others.
+    /// The thread is the thread group leader, and has called `exit` while other threads are alive.
     Exited,
 }
 
@@ -38,24 +39,26 @@ pub(crate) enum Suspension {
 pub(crate) struct Thread {
     pub(crate) tracee: Tracee,
     pub(crate) pid: Tid,
-    /// The syscall that it is stopped in, if that still needs its handler.
+    /// The syscall in which the thread is stopped, if its handler has yet to complete it.
     pub(crate) call: Option<Call>,
     pub(crate) progress: Progress,
-    /// A syscall that a stop signal interrupted, with the deadline that it keeps when restarted.
+    /// A syscall that a stop signal has interrupted, and its deadline, which still applies when the
+    /// kernel restarts the syscall.
     pub(super) restart: Option<(Call, Option<Option<Deadline>>)>,
-    /// Whether a signal may be pending that interrupts its syscall.
+    /// Whether a signal may be pending that interrupts the thread's syscall.
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
     pub(crate) affinity: CpuSet,
     pub(super) polling: Polling,
     pub(super) short_waits: ShortWaits,
-    /// Whether it has been put to sleep for making too many syscalls, and has not blocked since.
+    /// Whether the thread has been put to sleep for making too many syscalls, and has not blocked
+    /// since.
     pub(super) is_overworked: bool,
-    /// The flags of the `clone` that it is executing.
+    /// The flags of the thread's latest `clone` syscall.
     pub(crate) clone_flags: u64,
-    /// The syscall whose result the log is waiting for, as text.
-    pub(super) unlogged: Option<String>,
-    /// The number of its last trapped syscall, or -1.
+    /// The formatted syscall that is written to the syscall log once its result is known.
+    pub(super) pending_log_entry: Option<String>,
+    /// The number of the thread's last trapped syscall, or -1 if there was none.
     pub(super) last_syscall: i64,
 }
 
@@ -74,7 +77,7 @@ impl Thread {
             short_waits: ShortWaits::default(),
             is_overworked: false,
             clone_flags: 0,
-            unlogged: None,
+            pending_log_entry: None,
             last_syscall: -1,
         }
     }
@@ -88,18 +91,20 @@ pub(crate) struct Process {
     pub(super) job: JobId,
     pub(crate) threads: BTreeSet<Tid>,
     pub(crate) address_space: AddressSpace,
-    /// What its descriptors refer to, as far as that has been looked up.
+    /// A cache of the files that the process's descriptors refer to.
     pub(crate) files: BTreeMap<Fd, File>,
-    /// The monotonic time at which it was created.
+    /// The monotonic time at which the process was created.
     pub(crate) started: u64,
-    /// The CPU time that it has used by polling, beyond its fixed share.
-    pub(crate) spun: u64,
-    /// Whether a signal has stopped it.
+    /// The CPU time in nanoseconds that polling and overwork have added to the process's fixed
+    /// share of elapsed time.
+    pub(crate) extra_cpu_time: u64,
+    /// Whether a stop signal has stopped the process.
     pub(crate) stopped: bool,
-    /// The thread that waits for this process to execute a program or to end.
+    /// The thread that created this process with `vfork`, until the process calls `execve` or
+    /// exits.
     pub(super) vfork_parent: Option<Tid>,
     pub(crate) next_timer_id: i32,
-    /// The address of the trap that [`super::go_sweeper`] has set in its code.
+    /// The address of the trap that [`super::go_sweeper`] has set in the process's code.
     pub(super) sweeper_trap: Option<u64>,
 }
 
@@ -119,7 +124,7 @@ impl Process {
             address_space,
             files: BTreeMap::new(),
             started,
-            spun: 0,
+            extra_cpu_time: 0,
             stopped: false,
             vfork_parent: None,
             next_timer_id: 0,
@@ -127,10 +132,10 @@ impl Process {
         })
     }
 
-    /// Duplicates one of its descriptors. The copy keeps the file open, so it must be dropped
-    /// before the syscall returns.
+    /// Duplicates one of the process's descriptors into the tracer. The duplicate keeps the file
+    /// open, so it must be dropped before the syscall returns.
     pub(crate) fn copy(&self, fd: Fd) -> Result<OwnedFd, Errno> {
-        // rustix asserts that descriptors are not negative.
+        // A program may pass a negative descriptor, on which rustix would panic.
         if fd.0 < 0 {
             return Err(Errno::BADF);
         }

@@ -10,14 +10,15 @@ use crate::arch::Instruction;
 use crate::error::{During, Error};
 use crate::ptrace::{Address, Failure, Stop, interrupts, wait_any};
 
-/// What has happened in a thread's turn so far.
+/// The state of a turn, which lasts from when a thread is scheduled until it stops running.
 #[derive(Debug, Default)]
 pub(super) struct Turn {
     /// The signal to deliver when the thread is resumed.
     signal: i32,
     /// Whether the thread did anything that a polling thread might be waiting for.
     pub(super) was_active: bool,
-    /// Whether signals may be pending that no thread has been woken for.
+    /// Whether signals may have become pending during the turn, so that their target threads must
+    /// be woken.
     has_seen_signals: bool,
 }
 
@@ -34,7 +35,7 @@ impl Node {
             self.flush_stdin();
             self.poll_kernel();
             if self.has_signal_driven_io {
-                self.notice_all_signals()?;
+                self.check_all_signals()?;
             }
             if !self.scheduler.has_runnable() {
                 self.debug_assert_idle();
@@ -71,7 +72,8 @@ impl Node {
     }
 
     fn run_turn(&mut self, tid: Tid) -> Result<(), Error> {
-        // While the thread is still in its wait queues, it keeps its description open.
+        // Closed descriptors are handled before the thread leaves its wait queues, because only a
+        // queued thread keeps the open file description of its syscall alive.
         if self.must_poll_kernel {
             self.poll_kernel();
         }
@@ -80,11 +82,11 @@ impl Node {
         debug_assert_eq!(self.threads[&tid].suspension, None, "{tid:?} runs while suspended");
         let (pid, mut turn) = (self.threads[&tid].pid, Turn::default());
         interrupts::set_last_syscall(self.threads[&tid].last_syscall);
-        self.publish_cpu(tid);
+        self.write_cpu_to_clock_page(tid);
         let polling = self.threads[&tid].polling;
         if let Some(page) = &self.clock_page
-            && (polling.is_endless(self.clock.monotonic)
-                || polling.has_slept() && self.overlaps_threads())
+            && (polling.has_reached_longest_sleep(self.clock.monotonic)
+                || polling.has_slept() && self.interleaves_threads())
         {
             page.reduce_budget();
         }
@@ -96,7 +98,7 @@ impl Node {
         }
         self.debug_assert_not_running(tid);
         if turn.has_seen_signals {
-            self.notice_all_signals()?;
+            self.check_all_signals()?;
         }
         if turn.was_active {
             self.scheduler.wake_others(WaitKey::Activity, tid);
@@ -119,7 +121,7 @@ impl Node {
             let flow = match stop {
                 Stop::Seccomp => self.enter_syscall(tid, turn)?,
                 Stop::Syscall => {
-                    self.log_native_result(tid)?;
+                    self.log_kernel_result(tid)?;
                     Flow::Continue
                 }
                 Stop::Clone { is_vfork } => self.add_child(tid, is_vfork)?,
@@ -151,7 +153,8 @@ impl Node {
         let has_siblings = process.threads.len() > 1;
         let is_exec = matches!(thread.last_syscall, libc::SYS_execve | libc::SYS_execveat);
         if has_siblings && is_exec && thread.tracee.is_at_entry() {
-            // The kernel waits until the other threads are reaped, and may change this one's id.
+            // `execve` waits until the tracer has reaped the other threads, and may change the
+            // calling thread's id.
             thread.tracee.resume(signal, true)?;
             loop {
                 match wait_any()? {
@@ -163,12 +166,13 @@ impl Node {
                 }
             }
         }
-        // The end of the first thread is not reported until the others have been reaped.
+        // `waitpid` does not report a thread group leader's exit until the other threads are
+        // reaped, so waiting for the leader after a fatal signal would block.
         let is_fatal = signal != 0
             && has_siblings
             && tid == thread.pid
             && Dispositions::read(&thread.tracee)?.is_fatal(signal);
-        thread.tracee.resume(signal, thread.unlogged.is_some())?;
+        thread.tracee.resume(signal, thread.pending_log_entry.is_some())?;
         if is_fatal { Err(Failure::Gone(None)) } else { thread.tracee.wait() }
     }
 
@@ -198,14 +202,14 @@ impl Node {
                 return Ok(Flow::Continue);
             }
         }
-        let info = self.correct_signal(self.threads[&tid].pid, tracee.signal_info()?);
+        let info = self.correct_signal_info(self.threads[&tid].pid, tracee.signal_info()?);
         tracee.set_signal_info(&info)?;
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
         (turn.signal, turn.has_seen_signals) = (signal, true);
         Ok(Flow::Continue)
     }
 
-    /// Stops the run if it was cancelled, or if the node uses too much of the host's memory.
+    /// Returns an error if the run was cancelled, or if the node exceeds its memory limit.
     fn check_host_limits(&self, running: Tid) -> Result<(), Error> {
         interrupts::poll(self.threads[&running].tracee.host_tid)?;
         let pids = self.processes.values().map(|process| process.host_pid);

@@ -77,13 +77,15 @@ impl Deadline {
     }
 }
 
-/// Something that threads wait for. Waking is only a hint: the handler checks its condition again.
+/// An event that threads wait for. Wake-ups may be spurious, so a woken thread's syscall handler
+/// checks its condition again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum WaitKey {
-    /// The readiness of an emulated file has changed.
+    /// The readiness of an emulated file may have changed.
     Description(DescriptionId),
     Futex(AddressSpace, u64),
-    /// Lists the waiters on futexes that other processes may share.
+    /// Queues all waiters on futexes without `FUTEX_PRIVATE_FLAG`, so that other processes can find
+    /// them.
     SharedFutex,
     /// A file lock may have been released.
     Locks,
@@ -91,39 +93,41 @@ pub(crate) enum WaitKey {
     Ipc,
     /// A FIFO was opened.
     Fifo,
-    /// A process has ended, stopped or continued.
+    /// A child process may have exited, stopped or continued.
     Child,
-    /// A signal was sent to this process.
+    /// A signal was sent to the process with this id.
     Signal(Tid),
-    /// A thread of this process has blocked, other than to wait for work.
+    /// A thread of this process has blocked in a syscall that occupies a Go processor. Go's monitor
+    /// thread waits for this event.
     Blocking(Tid),
     Sync(SyncId),
     /// An asynchronous I/O request was submitted or has completed.
     Aio,
-    /// Another thread has run, or an input has arrived.
+    /// Another thread has run, or an input has arrived from the simulator.
     Activity,
 }
 
-/// What a signal handler does to a blocked syscall. See signal(7).
+/// How a signal handler affects a blocked syscall. See signal(7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Interruption {
-    /// It is restarted if the handler has `SA_RESTART`.
+    /// The syscall is restarted if the signal handler has `SA_RESTART`.
     Restartable,
-    /// It fails with `EINTR`.
+    /// The syscall fails with `EINTR`.
     Fails,
     /// The signal stays pending until the syscall has returned.
     Never,
 }
 
-/// The conditions under which a blocked syscall is handled again.
+/// The conditions that wake a blocked thread, whose syscall handler is then called again.
 #[derive(Debug)]
 pub(crate) struct Wait {
     pub(crate) keys: Vec<WaitKey>,
     pub(crate) deadline: Option<Deadline>,
-    /// Copies of the program's descriptors for files of the kernel, with their epoll events.
+    /// Kernel files to watch: duplicates of the program's descriptors, each with an epoll event
+    /// mask.
     pub(crate) descriptors: Vec<(OwnedFd, u32)>,
     pub(crate) interruption: Interruption,
-    /// The signal mask during the wait, or null.
+    /// The address of the signal mask that applies during the wait, as in `ppoll`, or null.
     pub(crate) mask: Address,
 }
 
@@ -152,8 +156,9 @@ impl Wait {
     }
 }
 
-/// Makes time pass for a thread that polls in vain. The sleeps grow with the time that it has
-/// polled, so a short spin costs little virtual time and an endless one little CPU time.
+/// Counts a thread's unsuccessful polls, and decides how long the thread sleeps. The sleeps grow
+/// with the duration of the polling, so a short spin costs little virtual time and an endless one
+/// little host CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Polling {
     polls: u32,
@@ -169,12 +174,13 @@ impl Polling {
         self.since.is_some()
     }
 
-    /// Returns true if the thread has polled for so long that it is clearly not just busy.
-    pub(super) fn is_endless(self, now: u64) -> bool {
+    /// Returns true if the thread has been polling for so long that its sleeps have reached
+    /// `SLEEP_MAX`.
+    pub(super) fn has_reached_longest_sleep(self, now: u64) -> bool {
         self.since.is_some_and(|since| now - since > 32 * Polling::SLEEP_MAX)
     }
 
-    /// Counts `polls`, and returns how long the thread should sleep, if at all.
+    /// Adds `polls` to the count. Returns the nanoseconds that the thread should sleep, if any.
     pub(super) fn count(&mut self, polls: u32, now: u64) -> Option<u64> {
         self.polls = self.polls.saturating_add(polls);
         if self.polls <= Polling::FREE_POLLS {
@@ -186,19 +192,19 @@ impl Polling {
     }
 }
 
-/// Counts a thread's consecutive short futex waits that nothing ended early. Some thread pools,
-/// such as Cassandra's, poll their queues this way, which would take most of a run's CPU time.
+/// Counts a thread's consecutive short futex waits that timed out. Some thread pools, such as
+/// Cassandra's, poll their queues with such waits, which would take most of a run's CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct ShortWaits(u32);
 
 impl ShortWaits {
-    /// The longest timeout that counts, including the timer slack.
+    /// The longest timeout of a short wait, in nanoseconds, including the timer slack.
     const TIMEOUT_MAX: u64 = 150_000;
     const PUNCTUAL_WAITS: u32 = 4;
     const DELAY_MIN: u64 = 250_000;
     const DELAY_MAX: u64 = 1_000_000;
 
-    /// Counts a wait, and returns how late its timeout should expire.
+    /// Counts a futex wait, and returns the nanoseconds by which to delay its timeout.
     pub(super) fn count(&mut self, timeout: Option<u64>) -> u64 {
         let is_short = timeout.is_some_and(|nanos| (1..=ShortWaits::TIMEOUT_MAX).contains(&nanos));
         self.0 = if is_short { self.0.saturating_add(1) } else { 0 };
@@ -210,7 +216,7 @@ impl ShortWaits {
 #[derive(Debug)]
 struct Waiter {
     wait: Wait,
-    /// Orders waiters by the time at which they blocked.
+    /// A serial number, which orders the waiters by when they blocked.
     sequence: u64,
     is_woken: bool,
 }
@@ -231,7 +237,7 @@ impl Scheduler {
         self.runnable.push_back(tid);
     }
 
-    /// Makes a blocked or runnable thread the next one to run.
+    /// Moves a thread to the front of the run queue, and wakes it if it is blocked.
     pub(super) fn run_next(&mut self, tid: Tid) {
         if let Some(waiter) = self.waiters.get_mut(&tid) {
             waiter.is_woken = true;
@@ -240,7 +246,7 @@ impl Scheduler {
         self.runnable.push_front(tid);
     }
 
-    /// Takes the thread that has been runnable for longest, or a random one.
+    /// Removes the first thread from the run queue, or a random one if `shuffle` is given.
     pub(super) fn pick(&mut self, shuffle: Option<&mut Random>) -> Option<Tid> {
         let count = self.runnable.len() as u64;
         let index = shuffle.filter(|_| count > 1).map_or(0, |random| random.below(count));
@@ -307,13 +313,13 @@ impl Scheduler {
         Some(wait)
     }
 
-    /// Removes a thread that has ended.
+    /// Removes a thread that has exited from all queues, and returns what it waited for.
     pub(super) fn remove(&mut self, tid: Tid) -> Option<Wait> {
         self.runnable.retain(|other| *other != tid);
         self.unblock(tid)
     }
 
-    /// Returns what a thread waits for, even if it has been woken.
+    /// Returns the wait of a thread that is blocked, or that is woken but has not run yet.
     pub(crate) fn wait_of(&self, tid: Tid) -> Option<&Wait> {
         self.waiters.get(&tid).map(|waiter| &waiter.wait)
     }
@@ -352,7 +358,7 @@ impl Scheduler {
         tids.into_iter().for_each(|tid| self.wake_thread(tid));
     }
 
-    /// Moves a waiter to the end of the queue of another key.
+    /// Moves a waiter from the wait queue of `from` to the end of the wait queue of `to`.
     pub(crate) fn requeue(&mut self, tid: Tid, from: WaitKey, to: WaitKey) {
         let was_woken = self.is_woken(tid);
         let Some(mut wait) = self.unblock(tid) else { return };
@@ -360,7 +366,7 @@ impl Scheduler {
         self.add_waiter(tid, wait, was_woken);
     }
 
-    /// Iterates over the deadlines of each clock, earliest first.
+    /// Returns the monotonic deadlines and the wall-clock deadlines, each earliest first.
     fn deadlines_by_clock(&self) -> [impl Iterator<Item = &(Deadline, u64, Tid)>; 2] {
         use std::ops::Bound::{Excluded, Included, Unbounded};
         let first_wall = (Deadline::Wall(0), 0, Tid(0));

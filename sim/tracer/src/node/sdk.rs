@@ -1,7 +1,7 @@
 //! The files to which the Antithesis SDKs write their records.
 //!
-//! The SDKs need a regular file, which they truncate and overwrite. So a write is reported as
-//! [`Stream::Sdk`] when it happens, and the contents of the file do not matter.
+//! The SDKs need a regular file, which they truncate and overwrite. So each write is reported
+//! immediately as [`Stream::Sdk`], and the contents of the file do not matter.
 
 use super::{Node, Tid};
 use crate::ipc::{Command, Stream};
@@ -14,11 +14,12 @@ const FILE_NAME: &str = "sdk.jsonl";
 
 #[derive(Debug, Default)]
 pub(crate) struct SdkFiles {
-    /// The file that the tracer provides. It stays empty, so that it cannot run out of space.
+    /// The default SDK output file. Writes to it are reported but not stored, so they cannot fail
+    /// with `ENOSPC`.
     provided: Option<FileKey>,
-    /// The paths that the environments of commands name.
+    /// The paths of SDK output files that the commands' environment variables name.
     paths: BTreeSet<PathBuf>,
-    /// The files that have been opened at those paths.
+    /// The files that programs have opened at one of `paths`.
     opened: BTreeSet<FileKey>,
 }
 
@@ -32,7 +33,7 @@ impl SdkFiles {
         }
     }
 
-    /// Also watches the files that a command names instead of the provided one.
+    /// Adds the SDK output files that a command's environment names instead of the default one.
     pub(super) fn add_command(&mut self, command: &Command) {
         for (name, value) in &command.environment {
             match name.as_str() {

@@ -1,8 +1,8 @@
-//! Wakes the threads that pending signals are for.
+//! Wakes the threads that must handle pending signals.
 //!
-//! The kernel queues and delivers signals, but wakes no thread that is in a ptrace stop, and gives
-//! a signal for a process to whichever thread resumes first. So after anything that can send a
-//! signal, the tracer finds the thread that Linux would choose and runs it next.
+//! The kernel queues and delivers signals, but it wakes no thread that is in a ptrace-stop, and it
+//! delivers a process-directed signal to whichever thread resumes first. So after anything that can
+//! send a signal, the tracer finds the thread that Linux would choose and runs it next.
 
 use super::Node;
 use super::descriptors::READABLE;
@@ -16,11 +16,12 @@ const IGNORED_BY_DEFAULT: SignalSet =
 const STOPPING: SignalSet =
     SignalSet::of(&[libc::SIGSTOP, libc::SIGTSTP, libc::SIGTTIN, libc::SIGTTOU]);
 
-/// What a process does with each signal.
+/// The signal dispositions of a process. See signal(7).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Dispositions {
     pub(super) caught: SignalSet,
-    /// Traced processes get these signals too, but they must interrupt nothing.
+    /// The ignored signals. The kernel queues them for a traced process, but they must not
+    /// interrupt a syscall.
     pub(super) ignored: SignalSet,
 }
 
@@ -37,7 +38,8 @@ impl Dispositions {
     }
 }
 
-/// Returns the signals that a thread blocks, while it waits with `mask` unless that is null.
+/// Returns a thread's effective signal mask: the set at `mask` (as in `ppoll`), or the thread's own
+/// mask if `mask` is null.
 pub(super) fn blocked_signals(tracee: &Tracee, mask: Address) -> Result<SignalSet, Failure> {
     if mask.is_null() {
         return tracee.signal_mask();
@@ -46,13 +48,14 @@ pub(super) fn blocked_signals(tracee: &Tracee, mask: Address) -> Result<SignalSe
 }
 
 impl Node {
-    pub(super) fn notice_all_signals(&mut self) -> Result<(), Error> {
+    pub(super) fn check_all_signals(&mut self) -> Result<(), Error> {
         let pids: Vec<Tid> = self.processes.keys().copied().collect();
-        pids.into_iter().rev().try_for_each(|pid| self.notice_signals(pid, None))
+        pids.into_iter().rev().try_for_each(|pid| self.check_signals(pid, None))
     }
 
-    /// Acts on the signals that are pending for a process, and for one of its threads.
-    pub(super) fn notice_signals(&mut self, pid: Tid, thread: Option<Tid>) -> Result<(), Error> {
+    /// Wakes threads for the signals that are pending for a process, and for those that are
+    /// directed at `thread`.
+    pub(super) fn check_signals(&mut self, pid: Tid, thread: Option<Tid>) -> Result<(), Error> {
         match self.wake_for_signals(pid, thread) {
             Ok(()) | Err(Failure::Errno(_)) => Ok(()),
             Err(Failure::Gone(status)) => self.reap_process(pid, status),
@@ -82,7 +85,7 @@ impl Node {
         }
         let mut dispositions = None;
         if let Some(tid) = thread
-            && !self.take_signals(tid, own, &mut dispositions)?.is_empty()
+            && !self.mark_interrupting_signals(tid, own, &mut dispositions)?.is_empty()
         {
             self.scheduler.wake_thread(tid);
         }
@@ -92,7 +95,7 @@ impl Node {
             if left.is_empty() {
                 break;
             }
-            let taken = self.take_signals(tid, left, &mut dispositions)?;
+            let taken = self.mark_interrupting_signals(tid, left, &mut dispositions)?;
             takers.extend((!taken.is_empty()).then_some(tid));
             left = left.without(taken).without(dispositions.map_or(taken, |it| it.ignored));
         }
@@ -100,8 +103,9 @@ impl Node {
         Ok(())
     }
 
-    /// Returns those of `pending` that interrupt a thread, and marks the thread if there are any.
-    fn take_signals(
+    /// Returns the signals in `pending` that a thread neither blocks nor ignores. If there are any,
+    /// sets the thread's `signalled` flag.
+    fn mark_interrupting_signals(
         &mut self,
         tid: Tid,
         pending: SignalSet,
@@ -125,7 +129,8 @@ impl Node {
         Ok(taken)
     }
 
-    /// Handles the group stop of a thread. The others join it when they are resumed.
+    /// Handles a thread's group-stop. The other threads of the process enter the group-stop when
+    /// they are next resumed.
     pub(super) fn stop_thread(&mut self, tid: Tid) -> Result<(), Error> {
         self.thread_mut(tid).suspension = Some(Suspension::Stopped);
         let process = self.process_mut(self.threads[&tid].pid);
@@ -138,7 +143,7 @@ impl Node {
             }
         }
         self.scheduler.wake(WaitKey::Child);
-        self.notice_all_signals()
+        self.check_all_signals()
     }
 
     fn continue_process(&mut self, pid: Tid) {

@@ -13,9 +13,9 @@ use std::collections::BTreeMap;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum TimerKey {
     Descriptor(DescriptionId),
-    /// `setitimer`, by process and kind.
+    /// An interval timer from `setitimer`, identified by its process and its `ITIMER_*` kind.
     Interval(Tid, i32),
-    /// `timer_create`, by process and id.
+    /// A POSIX timer from `timer_create`, identified by its process and its timer id.
     Posix(Tid, i32),
 }
 
@@ -23,12 +23,13 @@ pub(crate) enum TimerKey {
 pub(crate) enum TimerClock {
     Wall,
     Monotonic,
-    /// CPU time. Computing takes no virtual time, so programs are shown a fixed share of it.
+    /// A CPU-time clock. Computation takes no virtual time, so this clock advances by a fixed share
+    /// of the monotonic time.
     Cpu,
 }
 
 impl TimerClock {
-    /// Monotonic nanoseconds per nanosecond of CPU time.
+    /// The ratio of elapsed monotonic time to the CPU time that a process is shown.
     pub(crate) const CPU_SCALE: u64 = 100;
 
     pub(crate) fn scale(self) -> u64 {
@@ -49,10 +50,11 @@ pub(crate) struct Timer {
     pub(crate) clock: TimerClock,
     pub(crate) deadline: Option<Deadline>,
     pub(crate) interval: u64,
-    /// For a timerfd, the expirations that have not been read; otherwise the overrun count.
+    /// For a timerfd, the number of unread expirations. For a POSIX timer, the overrun count.
     pub(crate) count: u64,
     pub(crate) notification: Option<Notification>,
-    /// With `TFD_TIMER_CANCEL_ON_SET`: the offset of the wall clock when the timer was set.
+    /// For a timerfd with `TFD_TIMER_CANCEL_ON_SET`, the wall clock's offset from the monotonic
+    /// clock when the timer was set. A change of the offset cancels the timer.
     pub(crate) cancel_unless_offset: Option<u64>,
     pub(crate) is_cancelled: bool,
 }
@@ -70,7 +72,8 @@ impl Timer {
         }
     }
 
-    /// Advances the deadline past `clock`, and returns how often the timer has expired.
+    /// Returns the number of times that the timer has expired by `clock`, and moves a periodic
+    /// timer's deadline to its next period.
     fn expire(&mut self, clock: Clock) -> u64 {
         let Some(deadline) = self.deadline.take_if(|at| at.remaining(clock) == 0) else { return 0 };
         let Some(missed) = deadline.overdue(clock).checked_div(self.interval) else { return 1 };
@@ -124,17 +127,18 @@ impl Node {
                 TimerKey::Interval(pid, _) | TimerKey::Posix(pid, _) => {
                     let Some(notification) = timer.notification else { continue };
                     self.send_timer_signal(key, pid, notification, count);
-                    self.notice_signals(pid, notification.thread)?;
+                    self.check_signals(pid, notification.thread)?;
                 }
             }
         }
         Ok(())
     }
 
-    /// Counts the time that a thread sleeps instead of spinning as CPU time of its process.
+    /// Adds `nanos` to a process's CPU time, for a sleep that replaces spinning, and brings its
+    /// CPU-time timers forward to match.
     pub(super) fn charge_cpu_time(&mut self, pid: Tid, nanos: u64) {
         let skipped = nanos * (TimerClock::CPU_SCALE - 1);
-        self.process_mut(pid).spun += skipped / TimerClock::CPU_SCALE;
+        self.process_mut(pid).extra_cpu_time += skipped / TimerClock::CPU_SCALE;
         for (key, timer) in self.timers.0.iter_mut().filter(|(_, it)| it.clock == TimerClock::Cpu) {
             if let (
                 TimerKey::Interval(owner, _) | TimerKey::Posix(owner, _),
@@ -147,8 +151,9 @@ impl Node {
         }
     }
 
-    /// Completes a signal that a process is about to receive with what the kernel does not know.
-    pub(crate) fn correct_signal(&self, pid: Tid, info: SignalInfo) -> SignalInfo {
+    /// Corrects the `siginfo_t` that a process is about to receive: sets a timer's overrun count,
+    /// and clears the host's CPU times.
+    pub(crate) fn correct_signal_info(&self, pid: Tid, info: SignalInfo) -> SignalInfo {
         let timer = self.timers.0.get(&TimerKey::Posix(pid, info.pid));
         match timer.filter(|_| info.code == libc::SI_TIMER) {
             Some(timer) => SignalInfo { uid: timer.count.min(i32::MAX as u64) as u32, ..info },

@@ -1,4 +1,4 @@
-//! Notices changes of the kernel's files that a node waits for, with one epoll instance per node.
+//! Watches the kernel files that a node waits for, with one real epoll instance per node.
 
 use super::Node;
 use super::descriptors::{DescriptionId, READABLE};
@@ -13,35 +13,36 @@ use std::os::fd::{AsFd, OwnedFd};
 
 const NO_WAIT: Option<&Timespec> = Some(&Timespec { tv_sec: 0, tv_nsec: 0 });
 
-/// Why a file is watched.
+/// Identifies a watched file, and the reason why it is watched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Token {
-    /// It is an output pipe of a command.
+pub(crate) enum WatchToken {
+    /// The file is the standard output or error pipe of a command.
     Output,
-    /// It is the tracer's end of a handle.
+    /// The file is the tracer's end of a handle, which hangs up when programs have closed the
+    /// emulated file.
     Handle(DescriptionId),
-    /// It holds the kernel's files of an emulated epoll instance.
+    /// The file is the real epoll instance that belongs to an emulated one.
     Epoll(DescriptionId),
-    /// A thread is blocked on it.
+    /// This thread is blocked on the file.
     Thread(Tid),
 }
 
-impl Token {
+impl WatchToken {
     fn encode(self) -> u64 {
         match self {
-            Token::Output => 0,
-            Token::Handle(id) => id.0 << 2 | 1,
-            Token::Epoll(id) => id.0 << 2 | 2,
-            Token::Thread(tid) => (tid.0 as u64) << 2 | 3,
+            WatchToken::Output => 0,
+            WatchToken::Handle(id) => id.0 << 2 | 1,
+            WatchToken::Epoll(id) => id.0 << 2 | 2,
+            WatchToken::Thread(tid) => (tid.0 as u64) << 2 | 3,
         }
     }
 
-    fn decode(data: u64) -> Token {
+    fn decode(data: u64) -> WatchToken {
         match data & 3 {
-            0 => Token::Output,
-            1 => Token::Handle(DescriptionId(data >> 2)),
-            2 => Token::Epoll(DescriptionId(data >> 2)),
-            _ => Token::Thread(Tid((data >> 2) as i32)),
+            0 => WatchToken::Output,
+            1 => WatchToken::Handle(DescriptionId(data >> 2)),
+            2 => WatchToken::Epoll(DescriptionId(data >> 2)),
+            _ => WatchToken::Thread(Tid((data >> 2) as i32)),
         }
     }
 }
@@ -54,13 +55,14 @@ impl Watch {
         epoll::create(CreateFlags::CLOEXEC).map(Watch).during("create an epoll instance")
     }
 
-    /// Watches a file, edge-triggered.
-    pub(crate) fn add(&self, file: impl AsFd, token: Token, events: u32) -> Result<(), Error> {
+    /// Starts to watch a file for `events`, in edge-triggered mode.
+    pub(crate) fn add(&self, file: impl AsFd, token: WatchToken, events: u32) -> Result<(), Error> {
         let flags = EventFlags::from_bits_retain(events) | EventFlags::ET;
         epoll::add(&self.0, file, EventData::new_u64(token.encode()), flags).during("watch a file")
     }
 
-    /// Stops watching the files of a wait. Closing the copies would not, as the files stay open.
+    /// Stops watching the files of a wait. Closing the duplicated descriptors is not enough,
+    /// because the program keeps the files open; see epoll(7).
     pub(super) fn remove(&self, wait: Option<Wait>) {
         for (copy, _) in wait.iter().flat_map(|wait| &wait.descriptors) {
             let _ = epoll::delete(&self.0, copy);
@@ -68,14 +70,14 @@ impl Watch {
     }
 }
 
-/// Takes at most `limit` events from an epoll instance of the kernel, without waiting.
+/// Takes at most `limit` events from a real epoll instance, without blocking.
 pub(super) fn take_events(instance: &OwnedFd, limit: usize) -> Vec<Event> {
     let mut events = Vec::with_capacity(limit);
     while let Err(Errno::INTR) = epoll::wait(instance, spare_capacity(&mut events), NO_WAIT) {}
     events
 }
 
-/// Returns those of `events` that are true of a file now, as well as errors and hang-ups.
+/// Polls a file for `events` without blocking, and returns `revents`.
 pub(crate) fn poll_now(file: impl AsFd, events: u32) -> u32 {
     let mut entry = [PollFd::new(&file, PollFlags::from_bits_retain(events as u16))];
     while let Err(Errno::INTR) = poll(&mut entry, NO_WAIT) {}
@@ -83,14 +85,14 @@ pub(crate) fn poll_now(file: impl AsFd, events: u32) -> u32 {
 }
 
 impl Node {
-    /// Acts on all changes, in an order that does not depend on the host.
+    /// Handles the events of all watched files, in an order that does not depend on the host.
     pub(super) fn poll_kernel(&mut self) {
         const BATCH: usize = 64;
         self.must_poll_kernel = false;
         let mut tokens = Vec::new();
         loop {
             let events = take_events(&self.watch.0, BATCH);
-            tokens.extend(events.iter().map(|event| Token::decode(event.data.u64())));
+            tokens.extend(events.iter().map(|event| WatchToken::decode(event.data.u64())));
             if events.len() < BATCH {
                 break;
             }
@@ -100,10 +102,10 @@ impl Node {
         let mut threads = Vec::new();
         for token in tokens {
             match token {
-                Token::Output => self.read_output_pipes(),
-                Token::Handle(id) => self.release_description(id),
-                Token::Epoll(id) => self.notify(id, READABLE),
-                Token::Thread(tid) => threads.push(tid),
+                WatchToken::Output => self.read_output_pipes(),
+                WatchToken::Handle(id) => self.release_description(id),
+                WatchToken::Epoll(id) => self.notify(id, READABLE),
+                WatchToken::Thread(tid) => threads.push(tid),
             }
         }
         self.scheduler.wake_in_order(threads);

@@ -1,15 +1,15 @@
-//! Rewrites `maps`, `smaps` and `smaps_rollup`. The addresses are the same in every run, but
-//! device numbers, inode numbers and the use of pages are not.
+//! Rewrites `maps`, `smaps` and `smaps_rollup` in `/proc/PID`. Addresses are the same in every run,
+//! but device numbers, inode numbers and page statistics depend on the host.
 
 use super::process::RESIDENT_KIB;
 use super::virtual_inode;
 use crate::node::Node;
 
-/// The width of a mapping's line before its path.
+/// The width to which the fields before the path are padded in a line of `/proc/PID/maps`.
 const HEADER_WIDTH: usize = 72;
 
 pub(super) fn rewrite(node: &mut Node, real: &str) -> Option<String> {
-    // Every mapping has at least one page.
+    // Each mapping is reported with 4 KiB resident, since no mapping is smaller than one page.
     rewrite_with(real, 4, &mut |device, inode| virtual_inode(node, device, inode))
 }
 

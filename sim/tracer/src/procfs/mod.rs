@@ -1,7 +1,7 @@
 //! Generates the files of `/proc` that depend on the host or on time.
 //!
 //! A node has a real procfs, which provides directories, symlinks and static files. Opening any
-//! other file returns a sealed memfd with the contents at that moment.
+//! other file returns a sealed memfd with a snapshot of the generated contents.
 
 mod maps;
 mod mounts;
@@ -24,19 +24,20 @@ use std::os::unix::fs::FileExt;
 /// Nanoseconds per clock tick (`USER_HZ` is 100).
 const TICK: u64 = 10_000_000;
 
-/// What a program gets when it opens a file.
+/// The source of the contents that a program gets when it opens a file in `/proc`.
 enum Contents {
-    /// The kernel's file.
+    /// The kernel's own file, unchanged.
     Real,
     Generated(String),
-    /// A function of the kernel's file, so that the kernel checks existence and permissions.
+    /// The kernel's file, rewritten by this function. Opening the real file first lets the kernel
+    /// check its existence and permissions.
     Rewritten(fn(&mut Node, &str) -> Option<String>),
-    /// `ENOENT`.
+    /// The file is hidden: opening it fails with `ENOENT`.
     Hidden,
 }
 
-/// Opens `path` in the calling thread if it is a generated file. Returns `None` if the kernel
-/// should open it.
+/// If `path` is a generated file of `/proc`, opens it in the calling thread. Returns `None` if the
+/// kernel should handle the `open`.
 pub(crate) fn open(
     cx: &mut Context<'_>,
     dirfd: Fd,
@@ -47,7 +48,9 @@ pub(crate) fn open(
     {
         return Ok(None);
     }
-    let Some(path) = path::below_proc(cx.tracee.host_tid, dirfd.0, path) else { return Ok(None) };
+    let Some(path) = path::relative_to_proc(cx.tracee.host_tid, dirfd.0, path) else {
+        return Ok(None);
+    };
     let contents = match Target::of(&path) {
         Target::Net(name) => net::contents(cx.node, name),
         Target::Process(name) => process::contents(name),
@@ -58,7 +61,8 @@ pub(crate) fn open(
         Contents::Hidden if is_directory(cx, &path) => return Ok(None),
         Contents::Hidden => return fail(Errno::NOENT),
         Contents::Generated(text) => {
-            // The process in the path may not exist.
+            // Open the real file first, so that the syscall fails if the process in the path does
+            // not exist.
             if path.starts_with(|first: char| first.is_ascii_digit()) {
                 let fd = cx.execute_original()?;
                 cx.tracee.execute(libc::SYS_close, &[fd as u64])?;
@@ -66,16 +70,17 @@ pub(crate) fn open(
             text
         }
         Contents::Rewritten(rewrite) => {
-            let real = read_real(cx)?;
+            let real = read_kernel_file(cx)?;
             rewrite(cx.node, &real).ok_or(Errno::IO)?
         }
     };
-    serve(cx, &text, flags).map(Some)
+    open_memfd(cx, &text, flags).map(Some)
 }
 
 fn is_directory(cx: &Context<'_>, path: &str) -> bool {
     let Some(sandbox) = &cx.node.sandbox else { return false };
-    // The tracer is not in the node's pid namespace, so these links do not resolve for it.
+    // `self` and `net` do not resolve for the tracer, which is outside the node's pid namespace, so
+    // look in init's directory instead.
     let path = match Target::of(path) {
         Target::Net(name) => format!("proc/1/net/{name}"),
         Target::Process(name) => format!("proc/1/{name}"),
@@ -85,8 +90,9 @@ fn is_directory(cx: &Context<'_>, path: &str) -> bool {
         .is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode) == FileType::Directory)
 }
 
-/// Lets the thread open the file, because its contents depend on the namespaces of the opener.
-fn read_real(cx: &mut Context<'_>) -> Result<String, Failure> {
+/// Reads the kernel's version of a `/proc` file. The traced thread opens it, because the contents
+/// depend on the opener's namespaces.
+fn read_kernel_file(cx: &mut Context<'_>) -> Result<String, Failure> {
     let fd = Fd(cx.execute_original()? as i32);
     let copy = cx.copy(fd);
     cx.tracee.execute(libc::SYS_close, &[fd.0 as u64])?;
@@ -97,7 +103,7 @@ fn read_real(cx: &mut Context<'_>) -> Result<String, Failure> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn serve(cx: &mut Context<'_>, text: &str, flags: i32) -> Result<Fd, Failure> {
+fn open_memfd(cx: &mut Context<'_>, text: &str, flags: i32) -> Result<Fd, Failure> {
     let name = cx.tracee.scratch();
     cx.tracee.write_array(name, b"proc\0")?;
     let close_on_exec = if flags & libc::O_CLOEXEC != 0 { libc::MFD_CLOEXEC } else { 0 };
@@ -109,7 +115,8 @@ fn serve(cx: &mut Context<'_>, text: &str, flags: i32) -> Result<Fd, Failure> {
     Ok(fd)
 }
 
-/// The inode number that `stat` shows for a file with these numbers on the host.
+/// Returns the virtual inode number of the file that has these device and inode numbers on the
+/// host.
 fn virtual_inode(node: &mut Node, device: u64, inode: u64) -> u64 {
     node.storage.virtual_inode(device, inode)
 }

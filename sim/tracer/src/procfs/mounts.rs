@@ -1,5 +1,5 @@
-//! Rewrites the mount table. Mount points, types and flags are true; ids and devices are
-//! renumbered, and the options of each file system are dropped.
+//! Rewrites `/proc/PID/mountinfo` and `/proc/PID/mounts`. Mount points, types and flags are kept,
+//! mount ids and devices are renumbered, and file-system-specific options are dropped.
 
 const FLAGS: [&str; 8] =
     ["ro", "rw", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "relatime"];
@@ -14,8 +14,9 @@ fn source<'a>(real: &str, kind: &'a str) -> &'a str {
     if real.starts_with('/') { "/dev/sda1" } else { kind }
 }
 
-/// Splits the table, whose mount points and flags are in the given columns. Leaves out the host
-/// files that are bound read-only below a private directory, since they vary with the host.
+/// Splits a mount table into rows of fields. `point` and `options` are the column indices of the
+/// mount point and the flags. Rows for imported host files are omitted, since they vary with the
+/// host.
 fn split_lines(real: &str, point: usize, options: usize) -> Vec<Vec<&str>> {
     let is_import = |row: &Vec<&str>| {
         let is_private = |it: &&str| PRIVATE.iter().any(|directory| it.starts_with(directory));
@@ -27,7 +28,8 @@ fn split_lines(real: &str, point: usize, options: usize) -> Vec<Vec<&str>> {
 
 pub(super) fn rewrite_mountinfo(real: &str) -> Option<String> {
     let rows = split_lines(real, 4, 5);
-    // Each id and device becomes the number of the first row that has it.
+    // A mount id or device number is replaced with the 1-based index of the first row that contains
+    // it.
     let number = |column: usize, value: &str| {
         rows.iter().position(|row| row.get(column) == Some(&value)).map_or(0, |index| index + 1)
     };

@@ -1,4 +1,5 @@
-//! The files of `/proc/net`. The node's real network namespace has only Unix sockets.
+//! Generates the files of `/proc/net`. The node's real network namespace contains only Unix
+//! sockets.
 
 use super::{Contents, virtual_inode};
 use crate::node::Node;
@@ -11,16 +12,16 @@ Inter-|   Receive                                                |  Transmit
 bytes    packets errs drop fifo colls carrier compressed
 ";
 
-/// One route: 10.0.0.0/8 is on the link.
+/// The contents of `/proc/net/route`: a single route to 10.0.0.0/8 through `eth0`.
 const ROUTE: &str = "\
 Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT
 eth0\t0000000A\t00000000\t0001\t0\t0\t0\t000000FF\t0\t0\t0
 ";
 
-/// `__SO_ACCEPTCON` in the flags of a Unix socket.
+/// The flags column of a listening socket in `/proc/net/unix` (`__SO_ACCEPTCON`).
 const LISTENING: &str = "00010000";
 
-/// `name` is relative to `/proc/net`.
+/// Returns the contents of the file `name` in `/proc/net`.
 pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
     Contents::Generated(match name {
         "tcp" | "tcp6" | "udp" | "udp6" => {
@@ -33,9 +34,10 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
         "route" => ROUTE.into(),
         "if_inet6" | "ipv6_route" => String::new(),
         "unix" => return Contents::Rewritten(unix_table),
-        // These tables have no rows, because such sockets cannot be created.
+        // The kernel's ARP, packet and raw socket tables are empty, because a node has no real
+        // interface and cannot create such sockets.
         "" | "arp" | "packet" | "raw" | "raw6" => return Contents::Real,
-        // All counters are 0, because the kernel sees no packet.
+        // The kernel's protocol counters are all 0, because no packet passes through the kernel.
         "snmp" | "netstat" => return Contents::Real,
         _ => return Contents::Hidden,
     })
@@ -50,8 +52,9 @@ fn socket_table(node: &mut Node, tcp: bool, v6: bool) -> String {
     })
 }
 
-/// Lists the named sockets. The kernel's order depends on inode numbers, so the rows are sorted,
-/// and only listeners, which their paths identify, get an inode number.
+/// Rewrites `/proc/net/unix` to list only sockets that have an address. The rows are sorted,
+/// because the kernel's order depends on host inode numbers. Only listeners get an inode number,
+/// because only their rows have a unique path.
 fn unix_table(node: &mut Node, real: &str) -> Option<String> {
     let device = rustix::fs::fstat(UnixDatagram::unbound().ok()?).ok()?.st_dev;
     let handles = node.shared.host.scratch().to_str()?;

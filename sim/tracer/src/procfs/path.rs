@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::ffi::OsStringExt;
 
-/// Links of a process that lead out of `/proc`.
+/// The entries of `/proc/PID` that are, or contain, magic links to files outside `/proc`.
 const MAGIC_LINKS: [&str; 4] = ["cwd", "fd", "map_files", "root"];
 
-/// Returns the normalised rest of a path that a thread opens, if the path is below `/proc`.
-pub(super) fn below_proc(host_tid: i32, dirfd: i32, path: &[u8]) -> Option<String> {
+/// If a path that a thread opens is below `/proc`, returns it normalised and relative to `/proc`.
+pub(super) fn relative_to_proc(host_tid: i32, dirfd: i32, path: &[u8]) -> Option<String> {
     if path == b"/etc/mtab" {
         return Some("mounts".into());
     }
@@ -49,11 +49,11 @@ fn is_process(name: &str) -> bool {
     matches!(name, "self" | "thread-self") || name.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// The kind of a file, with its path relative to the directory of that kind.
+/// The category of a file in `/proc`, with the file's path relative to that category's directory.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Target<'a> {
     Net(&'a str),
-    /// A file of a process or a thread.
+    /// A file in `/proc/PID` or `/proc/PID/task/TID`.
     Process(&'a str),
     System(&'a str),
 }

@@ -6,15 +6,18 @@ use crate::node::{Node, Suspension, Tid};
 use procfs_core::FromRead;
 use procfs_core::process::{Stat, StatM};
 
-/// Resident memory depends on the host's page cache, so every process shows at most this much.
+/// The resident set size that `/proc` reports for a process, unless its address space is smaller.
+/// The real size depends on the host's page cache.
 pub(super) const RESIDENT_KIB: u64 = 16 << 10;
 
-/// The size of init's address space. The real one is a copy of the tracer's.
+/// The address space size that `/proc` reports for init. Init's real address space is a copy of the
+/// tracer's, and so depends on the host.
 const INIT_KIB: u64 = 1024;
 
 const PAGE_KIB: u64 = 4;
 
-/// Entries that depend only on what the node has done.
+/// The entries of `/proc/PID` that are passed through unchanged, because they depend only on what
+/// the node has done.
 const REAL: [&str; 18] = [
     "",
     "auxv",
@@ -39,7 +42,8 @@ const REAL: [&str; 18] = [
 const IO: &str = "rchar: 0\nwchar: 0\nsyscr: 0\nsyscw: 0\nread_bytes: 0\nwrite_bytes: 0\n\
                   cancelled_write_bytes: 0\n";
 
-/// `name` is relative to the directory of the process or thread.
+/// Returns the contents of a file in the `/proc` directory of a process or thread. `name` is
+/// relative to that directory.
 pub(super) fn contents(name: &str) -> Contents {
     match name {
         "cgroup" => Contents::Generated("0::/\n".into()),
@@ -61,12 +65,14 @@ pub(super) fn contents(name: &str) -> Contents {
     }
 }
 
-/// The virtual CPU time of something that has existed for `nanoseconds`.
+/// Returns the virtual CPU time, in clock ticks, of a process or CPU that has existed for
+/// `nanoseconds`.
 pub(super) fn cpu_ticks(nanoseconds: u64) -> u64 {
     nanoseconds / 100 / TICK
 }
 
-/// The state of a live thread. The kernel shows every thread as stopped by its tracer.
+/// Returns the state letter that `/proc` reports for a live thread. The kernel's own letter is
+/// always `t` (tracing stop).
 pub(super) fn state(node: &Node, tid: Tid) -> Option<char> {
     Some(match node.threads.get(&tid)?.suspension {
         Some(Suspension::Stopped) => 'T',
@@ -77,8 +83,9 @@ pub(super) fn state(node: &Node, tid: Tid) -> Option<char> {
     })
 }
 
-/// Like [`state`], but also for init and for zombies.
-fn state_of_any(node: &Node, tid: i32) -> char {
+/// Returns the state letter of any thread, including init and zombies, which the node does not
+/// track.
+fn state_of_any_thread(node: &Node, tid: i32) -> char {
     state(node, Tid(tid)).unwrap_or(if tid == 1 { 'S' } else { 'Z' })
 }
 
@@ -97,7 +104,7 @@ fn stat(node: &mut Node, real: &str) -> Option<String> {
     let data = [stat.start_data?, stat.end_data?, stat.start_brk?];
     let strings = [stat.arg_start?, stat.arg_end?, stat.env_start?, stat.env_end?];
     let (data, strings) = (addresses(&data), addresses(&strings));
-    let (state, start_time) = (state_of_any(node, stat.pid), started / TICK);
+    let (state, start_time) = (state_of_any_thread(node, stat.pid), started / TICK);
     let exit_code = if state == 'Z' { stat.exit_code? } else { 0 };
     let Stat { pid, comm, ppid, pgrp, session, tty_nr, tpgid, num_threads, .. } = &stat;
     let Stat { signal, blocked, sigignore, sigcatch, .. } = stat;
@@ -118,23 +125,24 @@ fn statm(real: &str) -> Option<String> {
 }
 
 fn status(node: &mut Node, real: &str) -> Option<String> {
-    let tid = number(real, "Pid")? as i32;
+    let tid = status_number(real, "Pid")? as i32;
     Some(rewrite_status(
         real,
-        state_of_any(node, tid),
+        state_of_any_thread(node, tid),
         tid == 1,
         node.affinity(Tid(tid)),
         node.cpus(),
     ))
 }
 
-/// The number in the line of a status file that has this key.
-fn number(status: &str, key: &str) -> Option<u64> {
+/// Returns the numeric value of the field `key` in the text of `/proc/PID/status`.
+fn status_number(status: &str, key: &str) -> Option<u64> {
     let value = status.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(':'))?;
     value.split_whitespace().next()?.parse().ok()
 }
 
-/// Lines with unknown keys are dropped, since a newer kernel may add counters.
+/// Rewrites the text of `/proc/PID/status`. Unknown fields are dropped, since a newer kernel may
+/// add counters that depend on the host.
 fn rewrite_status(
     real: &str,
     state: char,
@@ -142,7 +150,7 @@ fn rewrite_status(
     affinity: CpuSet,
     cpus: CpuSet,
 ) -> String {
-    let size = if is_init { INIT_KIB } else { number(real, "VmSize").unwrap_or(0) };
+    let size = if is_init { INIT_KIB } else { status_number(real, "VmSize").unwrap_or(0) };
     let kib = |value: u64| format!("{value:8} kB");
     let mut text = String::new();
     for (key, value) in real.lines().filter_map(|line| line.split_once(":\t")) {
@@ -181,7 +189,8 @@ fn state_name(state: char) -> &'static str {
     }
 }
 
-/// Drops the mount id, the inode number and the details of special files.
+/// Rewrites a file in `/proc/PID/fdinfo` without the mount id, the inode number and the details of
+/// special files.
 fn fdinfo(real: &str) -> String {
     let is_kept = |line: &&str| ["pos:", "flags:", "Pid:"].iter().any(|key| line.starts_with(key));
     real.split_inclusive('\n').filter(is_kept).collect()

@@ -5,7 +5,8 @@ use super::{Contents, TICK};
 use crate::cpus::CpuSet;
 use crate::node::Node;
 
-/// Files that are the same on every host, or that belong to the node's namespaces.
+/// The files of `/proc` that are passed through unchanged, because they describe only the kernel's
+/// build or the node's own namespaces.
 const REAL: [&str; 15] = [
     "filesystems",
     "sys/kernel/cap_last_cap",
@@ -24,7 +25,7 @@ const REAL: [&str; 15] = [
     "version",
 ];
 
-/// Files with one constant line.
+/// The files of `/proc` whose contents are one constant line.
 const CONSTANTS: [(&str, &str); 39] = [
     ("cgroups", "#subsys_name\thierarchy\tnum_cgroups\tenabled"),
     ("cmdline", "root=/dev/sda1 ro"),
@@ -67,7 +68,8 @@ const CONSTANTS: [(&str, &str); 39] = [
     ("sys/vm/zone_reclaim_mode", "0"),
 ];
 
-/// The flags are those of x86-64-v2. Programs that want more use `cpuid`.
+/// Returns one CPU's entry in `/proc/cpuinfo`. It lists the feature flags of x86-64-v2; programs
+/// detect further features with `cpuid`.
 fn describe_cpu(cpu: u32, count: u32) -> String {
     format!(
         "\
@@ -100,7 +102,7 @@ fn cpuinfo(cpus: CpuSet) -> String {
     cpus.iter().map(|cpu| describe_cpu(cpu, cpus.count())).collect()
 }
 
-/// `name` is relative to `/proc`.
+/// Returns the contents of the system-wide file `name` in `/proc`.
 pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
     if let Some((_, line)) = CONSTANTS.iter().find(|(constant, _)| *constant == name) {
         return Contents::Generated(format!("{line}\n"));
@@ -119,7 +121,8 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
     })
 }
 
-/// Memory use is not simulated: a constant part of the memory is free.
+/// Returns the free memory to report. Memory use is not simulated, so three quarters of the total
+/// are always free.
 fn free_memory(total: u64) -> u64 {
     total / 4 * 3
 }
@@ -170,12 +173,13 @@ fn last_pid(node: &Node) -> i32 {
 }
 
 fn loadavg(node: &Node) -> String {
-    // Init is not among the threads.
+    // The total includes init, which `node.threads` does not contain.
     let (running, all) = (running_threads(node), node.threads.len() + 1);
     format!("0.00 0.00 0.00 {running}/{all} {}\n", last_pid(node))
 }
 
-/// The busy and the idle ticks of each CPU.
+/// Returns the busy and idle time of one CPU since boot, in clock ticks. All CPUs report the same
+/// times.
 fn cpu_times(node: &Node) -> (u64, u64) {
     let busy = cpu_ticks(node.clock.monotonic);
     (busy, node.clock.monotonic / TICK - busy)

@@ -1,5 +1,5 @@
-//! The signals that the tracer itself handles. They interrupt a wait for a thread that computes for
-//! a long time, and never change what that thread does.
+//! The signals that the tracer itself handles. They interrupt the tracer's `waitpid` while a traced
+//! thread computes for a long time, and never affect that thread.
 //!
 //! | signal | meaning |
 //! |---|---|
@@ -20,7 +20,7 @@ static DIAGNOSE: AtomicBool = AtomicBool::new(false);
 static TERMINATED: AtomicBool = AtomicBool::new(false);
 /// The memory limit of the running node, in bytes.
 static MEMORY_LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
-/// The last trapped syscall of the running thread, or -1.
+/// The number of the running thread's last trapped syscall, or -1 if there was none.
 static LAST_SYSCALL: AtomicI64 = AtomicI64::new(-1);
 
 extern "C" fn record(signal: i32) {
@@ -61,18 +61,19 @@ pub(crate) fn is_terminated() -> bool {
     TERMINATED.load(Relaxed)
 }
 
-/// Returns true once after each tick.
+/// Returns true if SIGALRM has arrived since the previous call.
 pub(crate) fn take_tick() -> bool {
     TICKED.load(Relaxed) && TICKED.swap(false, Relaxed)
 }
 
-/// Returns the bytes of private memory that a process has in use.
+/// Returns the resident private memory of a process, in bytes.
 pub(crate) fn resident_memory(host_pid: i32) -> u64 {
     let pages = StatM::from_file(format!("/proc/{host_pid}/statm"));
     pages.map_or(0, |pages| pages.resident.saturating_sub(pages.shared) * 4096)
 }
 
-/// Responds to the signals that have arrived while this thread was running.
+/// Handles the tracer's own signals while the thread `host_tid` runs: prints a diagnosis if one was
+/// requested, and fails if the memory limit is exceeded or the tracer is terminated.
 pub(crate) fn poll(host_tid: i32) -> Result<(), Error> {
     if DIAGNOSE.swap(false, Relaxed) {
         eprint!("{}\0", diagnose(host_tid));

@@ -1,4 +1,4 @@
-//! Reads and writes the memory of a tracee. A bad address is `EFAULT`, as in the kernel.
+//! Reads and writes the memory of a tracee. As in a syscall, a bad address results in `EFAULT`.
 
 use super::{Failure, Tracee, from_libc};
 use bytemuck::Pod;
@@ -6,10 +6,10 @@ use rustix::io::Errno;
 use std::marker::PhantomData;
 
 const PAGE: u64 = 4096;
-/// The most bytes that one syscall transfers (`MAX_RW_COUNT`).
+/// The maximum number of bytes that one syscall transfers (`MAX_RW_COUNT`).
 const TRANSFER_MAX: usize = 0x7fff_f000;
 
-/// A pointer to a `T` in a tracee.
+/// A pointer to a `T` in a tracee's address space.
 #[derive(Debug)]
 pub(crate) struct Ptr<T>(u64, PhantomData<T>);
 
@@ -48,7 +48,7 @@ impl<T> Ptr<T> {
     }
 }
 
-/// Defines a structure of the syscall ABI, whose fields must leave no padding.
+/// Defines a struct of the syscall ABI. The fields must leave no implicit padding.
 macro_rules! plain_struct {
     ($(#[$meta:meta])* $vis:vis struct $name:ident { $($field:ident: $type:ty),* $(,)? }) => {
         $(#[$meta])*
@@ -70,7 +70,7 @@ macro_rules! plain_struct {
 }
 pub(crate) use plain_struct;
 
-/// The buffers of a transfer, each as its address and length.
+/// A tracee's buffers for one read or write. Each is an address and a length, as in `struct iovec`.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Buffers(Vec<[u64; 2]>);
 
@@ -96,7 +96,8 @@ impl Buffers {
 }
 
 impl Tracee {
-    /// Transfers bytes between `local` and `remote`, and returns how many.
+    /// Calls `process_vm_readv` or `process_vm_writev`, and returns the number of bytes
+    /// transferred.
     #[expect(unsafe_code, reason = "callers pass a local buffer that is valid for the direction")]
     fn transfer(&self, call: i64, local: [u64; 2], remote: &[[u64; 2]]) -> Result<usize, Failure> {
         if local[1] == 0 {
@@ -130,12 +131,13 @@ impl Tracee {
         Ok(value)
     }
 
-    /// Returns `None` for a null pointer.
+    /// Reads a value from the tracee, or returns `None` if the pointer is null.
     pub(crate) fn read_optional<T: Pod>(&self, from: Ptr<T>) -> Result<Option<T>, Failure> {
         if from.is_null() { Ok(None) } else { self.read(from).map(Some) }
     }
 
-    /// Reads `count` elements. The caller must have bounded `count`.
+    /// Reads an array from the tracee. The caller must limit `count`, which determines the size of
+    /// an allocation.
     pub(crate) fn read_array<T: Pod>(&self, from: Ptr<T>, count: usize) -> Result<Vec<T>, Failure> {
         let mut values = vec![T::zeroed(); count];
         let bytes: &mut [u8] = bytemuck::cast_slice_mut(&mut values);
@@ -147,7 +149,7 @@ impl Tracee {
         self.write_array(to, std::slice::from_ref(value))
     }
 
-    /// Does nothing for a null pointer.
+    /// Writes a value to the tracee, unless the pointer is null.
     pub(crate) fn write_optional<T: Pod>(&self, to: Ptr<T>, value: &T) -> Result<(), Failure> {
         if to.is_null() { Ok(()) } else { self.write(to, value) }
     }
@@ -157,7 +159,7 @@ impl Tracee {
         self.write_from(&[[to.0, bytes.len() as u64]], bytes)
     }
 
-    /// Reads a string of less than `PATH_MAX` bytes, without its NUL.
+    /// Reads a NUL-terminated string of less than `PATH_MAX` bytes, and returns it without the NUL.
     pub(crate) fn read_string(&self, from: Address) -> Result<Vec<u8>, Failure> {
         let mut string = Vec::new();
         while string.len() < libc::PATH_MAX as usize {
@@ -180,7 +182,7 @@ impl Tracee {
         Ok(Buffers(self.read_array(from.cast(), count)?))
     }
 
-    /// Reads at most `limit` bytes from the buffers, after the first `skip`.
+    /// Reads at most `limit` bytes from the tracee's buffers, starting at byte offset `skip`.
     pub(crate) fn gather(
         &self,
         from: &Buffers,
@@ -192,7 +194,8 @@ impl Tracee {
         Ok(bytes)
     }
 
-    /// Writes `bytes` to the buffers, after the first `skip`. They must fit.
+    /// Writes `bytes` to the tracee's buffers, starting at byte offset `skip`. Fails with `EFAULT`
+    /// if the bytes do not fit.
     pub(crate) fn scatter(&self, to: &Buffers, skip: usize, bytes: &[u8]) -> Result<(), Failure> {
         self.write_from(&to.after(skip), bytes)
     }

@@ -1,4 +1,4 @@
-//! Controls one traced thread: its registers, its memory, and syscalls made on its behalf.
+//! Controls one traced thread: accesses its registers and memory, and injects syscalls into it.
 
 pub(crate) mod interrupts;
 mod memory;
@@ -18,7 +18,8 @@ use rustix::io::Errno;
 pub(crate) enum Failure {
     /// The syscall fails with this error.
     Errno(Errno),
-    /// The process is dying. If the thread has been reaped, this is its wait status.
+    /// The process is exiting. The value is the thread's wait status, if the thread has already
+    /// been reaped.
     Gone(Option<i32>),
     /// The run cannot continue.
     Fatal(Error),
@@ -36,7 +37,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Converts the raw result of a syscall.
+/// Converts a syscall's raw return value, in which -4095 to -1 are negated error numbers.
 pub(crate) fn checked(result: i64) -> Result<i64, Errno> {
     match result {
         -4095..0 => Err(Errno::from_raw_os_error(-result as i32)),
@@ -44,7 +45,7 @@ pub(crate) fn checked(result: i64) -> Result<i64, Errno> {
     }
 }
 
-/// Converts the result of a libc function.
+/// Converts the return value of a libc function that returns -1 and sets `errno` on failure.
 pub(crate) fn from_libc(result: i64) -> Result<i64, Errno> {
     if result != -1 {
         return Ok(result);
@@ -52,13 +53,13 @@ pub(crate) fn from_libc(result: i64) -> Result<i64, Errno> {
     Err(Errno::from_io_error(&std::io::Error::last_os_error()).unwrap_or(Errno::IO))
 }
 
-/// Where a thread is stopped.
+/// The kind of ptrace-stop that a thread is in.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Position {
-    /// In a seccomp stop, before the kernel executes the syscall.
+    /// A seccomp stop, before the kernel executes the syscall.
     Entry,
-    /// In a syscall-exit stop. The live registers still hold what the program needs, unless
-    /// `clobbered`.
+    /// A syscall-exit-stop. `clobbered` means that an injected syscall has overwritten the
+    /// program's registers, which must then be restored.
     Exit {
         result: i64,
         clobbered: bool,
@@ -66,7 +67,7 @@ enum Position {
     Elsewhere,
 }
 
-/// A stopped thread.
+/// A traced thread that is in a ptrace-stop.
 #[derive(Clone, Debug)]
 pub(crate) struct Tracee {
     /// The thread's id on the host. It must never influence a run.
@@ -91,7 +92,8 @@ impl Tracee {
         })
     }
 
-    /// Makes a request that stores one word.
+    /// Makes a ptrace request that stores one word through its `data` argument, and returns that
+    /// word.
     fn request_word(&self, request: u32, address: u64) -> Result<u64, Failure> {
         let mut word = 0_u64;
         self.request(request, address, (&raw mut word) as u64)?;
@@ -112,7 +114,7 @@ impl Tracee {
         self.request_word(libc::PTRACE_GETEVENTMSG, 0)
     }
 
-    /// Resumes the thread with a signal, or with none if `signal` is 0.
+    /// Resumes the thread and delivers `signal` to it, unless `signal` is 0.
     pub(crate) fn resume(&mut self, signal: i32, stop_at_syscall: bool) -> Result<(), Failure> {
         self.position = Position::Elsewhere;
         let request = if stop_at_syscall { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT };
@@ -125,33 +127,36 @@ impl Tracee {
         Ok(self.registers.call())
     }
 
-    /// Reads the result at a syscall-exit stop.
+    /// Reads the syscall's return value at a syscall-exit-stop.
     pub(crate) fn result(&self) -> Result<i64, Failure> {
         Ok(self.request_word(libc::PTRACE_PEEKUSER, RESULT_OFFSET)? as i64)
     }
 
-    /// Returns true if the kernel would execute the current syscall on resuming.
+    /// Returns true if the thread is in a seccomp stop, so that resuming it would execute its
+    /// syscall.
     pub(crate) fn is_at_entry(&self) -> bool {
         self.position == Position::Entry
     }
 
-    /// Returns memory below the stack's red zone for the arguments of injected syscalls.
+    /// Returns the address of 256 unused bytes below the stack's red zone, for the arguments of
+    /// injected syscalls.
     pub(crate) fn scratch(&self) -> Address {
         Address::new((self.registers.stack_pointer() - 128 - 256) & !15)
     }
 
-    /// Executes a syscall in the thread and returns its raw result. The syscall must not block. The
-    /// thread must be in a syscall, which [`Tracee::finish`] ends later.
+    /// Executes a syscall in the thread and returns its raw result. `call` must not block. The
+    /// thread must be stopped in a syscall of its own, which [`Tracee::finish`] completes later.
     pub(crate) fn execute_raw(&mut self, call: Call) -> Result<i64, Failure> {
         let is_original = self.position == Position::Entry && call == self.registers.call();
         match self.position {
             Position::Entry if is_original => {}
-            Position::Entry => self.set_registers(&self.registers.replacing(call))?,
+            Position::Entry => self.set_registers(&self.registers.replacing_syscall(call))?,
             Position::Exit { .. } => {
-                // No signal handler may run on the way back into the kernel.
+                // All signals are blocked while the thread returns to user space to repeat its
+                // `syscall` instruction, so that no handler runs there.
                 let mask = self.signal_mask()?;
                 self.set_signal_mask(SignalSet::ALL)?;
-                self.set_registers(&self.registers.repeating(call))?;
+                self.set_registers(&self.registers.repeating_syscall(call))?;
                 self.run_to_syscall_stop()?;
                 self.set_signal_mask(mask)?;
             }
@@ -163,7 +168,7 @@ impl Tracee {
         Ok(result)
     }
 
-    /// Like [`Tracee::execute_raw`], with a negative result as an error.
+    /// Like [`Tracee::execute_raw`], but returns a failed syscall's error number as an error.
     pub(crate) fn execute(&mut self, number: i64, arguments: &[u64]) -> Result<i64, Failure> {
         Ok(checked(self.execute_raw(Call::new(number, arguments))?)?)
     }
@@ -175,7 +180,7 @@ impl Tracee {
             match self.wait()? {
                 Stop::Syscall => break,
                 Stop::Signal(libc::SIGSTOP) => was_stopped = true,
-                // A fault, or a seccomp filter of the program itself.
+                // The signal comes from a fault, or from the program's own seccomp filter.
                 Stop::Signal(signal) => {
                     let operation = "inject a syscall".to_string();
                     let reason = format!("the thread got signal {signal}");
@@ -193,29 +198,33 @@ impl Tracee {
     /// Makes the current syscall return `value` when the thread is resumed.
     pub(crate) fn finish(&mut self, value: i64) -> Result<(), Failure> {
         match std::mem::replace(&mut self.position, Position::Elsewhere) {
-            Position::Entry => self.set_registers(&self.registers.skipping().returning(value)),
+            Position::Entry => {
+                self.set_registers(&self.registers.skipping_syscall().with_result(value))
+            }
             Position::Exit { result, clobbered: false } if result == value => Ok(()),
-            Position::Exit { .. } => self.set_registers(&self.registers.returning(value)),
+            Position::Exit { .. } => self.set_registers(&self.registers.with_result(value)),
             Position::Elsewhere => unreachable!("a syscall is finished only once"),
         }
     }
 
-    /// Ends the current syscall with one of the kernel's `ERESTART` codes. A signal must be
-    /// pending. `mask` is the signal mask of the syscall, or null.
+    /// Makes the current syscall fail with `code`, which is `EINTR` or one of the kernel's
+    /// `ERESTART*` codes. A signal must be pending. `mask` points to the syscall's temporary signal
+    /// mask, or is null.
     pub(crate) fn interrupt(&mut self, code: i64, mask: Address) -> Result<(), Failure> {
         if !mask.is_null() {
-            // Returns at once, and makes the kernel restore the old mask after the handler.
+            // `rt_sigsuspend` returns immediately here, and makes the kernel restore the old mask
+            // after the signal handler.
             self.execute_raw(Call::new(libc::SYS_rt_sigsuspend, &[mask.raw(), 8]))?;
         } else if self.is_at_entry() {
-            // The kernel does not restart a syscall that was skipped.
+            // The kernel does not restart a skipped syscall, so a harmless one is executed instead.
             self.execute_raw(Call::new(libc::SYS_getpid, &[]))?;
         }
         self.finish(-code)
     }
 
-    /// Runs `action` on a thread that is stopped at `PTRACE_EVENT_EXEC`, such that it can execute
+    /// Runs `action` on a thread that is stopped at `PTRACE_EVENT_EXEC`. `action` can inject
     /// syscalls before the new program's first instruction.
-    pub(crate) fn before_first_instruction<T>(
+    pub(crate) fn run_before_first_instruction<T>(
         &mut self,
         action: impl FnOnce(&mut Tracee, &Registers) -> Result<T, Failure>,
     ) -> Result<T, Failure> {
@@ -233,7 +242,7 @@ impl Tracee {
         Ok(value)
     }
 
-    /// Overwrites memory even if it is read-only, and returns the old contents.
+    /// Overwrites the tracee's memory even if it is read-only, and returns the old contents.
     pub(crate) fn write_code(&self, address: u64, code: &[u8]) -> Result<Vec<u8>, Failure> {
         let mut old = Vec::new();
         for (at, chunk) in (address..).step_by(8).zip(code.chunks(8)) {

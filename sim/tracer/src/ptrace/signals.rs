@@ -35,8 +35,8 @@ impl SignalSet {
 }
 
 plain_struct! {
-    /// `siginfo_t`. For a timer, `pid` and `uid` are its id and overrun count. For SIGCHLD, the low
-    /// half of `value` is the status.
+    /// `siginfo_t`. For a timer signal, `pid` holds the timer id and `uid` the overrun count. For
+    /// SIGCHLD, the low half of `value` is `si_status`.
     pub(crate) struct SignalInfo {
         signal: i32,
         errno: i32,
@@ -68,7 +68,7 @@ impl Tracee {
         self.request(libc::PTRACE_SETSIGMASK, 8, (&raw const mask.0) as u64).map(drop)
     }
 
-    /// Returns the signal that is about to be delivered.
+    /// Returns the `siginfo_t` of the signal that is about to be delivered.
     pub(crate) fn signal_info(&self) -> Result<SignalInfo, Failure> {
         let mut info = SignalInfo::zeroed();
         self.request(libc::PTRACE_GETSIGINFO, 0, (&raw mut info) as u64)?;
@@ -79,7 +79,8 @@ impl Tracee {
         self.request(libc::PTRACE_SETSIGINFO, 0, std::ptr::from_ref(info) as u64).map(drop)
     }
 
-    /// Returns the signals that are queued for the whole process, or for this thread only.
+    /// Returns the queued process-directed signals if `shared` is set, or else the signals directed
+    /// at this thread.
     pub(crate) fn signal_queue(&self, shared: bool) -> Result<Vec<SignalInfo>, Failure> {
         let (mut queue, mut batch) = (Vec::new(), [SignalInfo::zeroed(); 8]);
         loop {
@@ -103,19 +104,19 @@ impl Tracee {
         Ok(SignalSet(self.queued_signals(false)?.0 | self.queued_signals(true)?.0))
     }
 
-    /// Sends a signal to the thread's process. A process that has ended ignores it.
+    /// Sends a signal to the thread's process. Does nothing if the process has exited.
     #[expect(unsafe_code, reason = "the syscall takes no pointer")]
     pub(crate) fn raise(&self, signal: i32) {
         unsafe { libc::kill(self.host_tid, signal) };
     }
 
-    /// Sends a signal to this thread of a process.
+    /// Sends a thread-directed signal to this thread, with `tgkill`.
     #[expect(unsafe_code, reason = "the syscall takes no pointer")]
     pub(crate) fn raise_in_thread(&self, host_pid: i32, signal: i32) {
         unsafe { libc::syscall(libc::SYS_tgkill, host_pid, self.host_tid, signal) };
     }
 
-    /// Queues a signal for this thread's process, or for this thread only.
+    /// Queues a signal for the thread's process if `shared` is set, or else for this thread only.
     #[expect(unsafe_code, reason = "the kernel only reads `info`")]
     pub(crate) fn queue_signal(&self, host_pid: i32, info: &SignalInfo, shared: bool) {
         let (signal, info) = (info.signal, std::ptr::from_ref(info));

@@ -14,18 +14,19 @@ pub(crate) enum Stop {
     Seccomp,
     /// The entry or exit of a syscall, after `PTRACE_SYSCALL`.
     Syscall,
-    /// The thread has created a thread or a process.
+    /// The thread has created a thread or a process, with `clone`, `fork` or `vfork`.
     Clone {
         is_vfork: bool,
     },
     Exec,
     /// A stop signal has stopped the thread's process.
     Group,
-    /// The first stop of a new thread, or the notification of SIGCONT.
+    /// A `PTRACE_EVENT_STOP` other than a group-stop: the first stop of a new thread, or the
+    /// notification of SIGCONT.
     Trap,
     /// A signal is about to be delivered.
     Signal(i32),
-    /// The thread has ended with this wait status.
+    /// The thread has exited with this wait status.
     Exited(i32),
 }
 
@@ -50,7 +51,7 @@ impl Stop {
 }
 
 impl Tracee {
-    /// Waits for the running thread to stop. Fails if it ends instead.
+    /// Waits for the running thread to stop. Returns [`Failure::Gone`] if the thread exits instead.
     pub(crate) fn wait(&self) -> Result<Stop, Failure> {
         loop {
             match waitpid(Pid::from_raw(self.host_tid), ALL_THREADS) {
@@ -63,7 +64,8 @@ impl Tracee {
                 Ok(None) | Err(Errno::INTR) => interrupts::poll(self.host_tid)?,
                 Err(_) => return Err(Failure::Gone(None)),
             }
-            // A thread group leader is not reported until its other threads have been reaped.
+            // `waitpid` does not report a thread group leader's exit until the other threads are
+            // reaped, so check whether the thread is a zombie.
             let stat = Stat::from_file(format!("/proc/{}/stat", self.host_tid));
             if stat.is_ok_and(|stat| stat.state == 'Z') {
                 return Err(Failure::Gone(None));
@@ -72,7 +74,8 @@ impl Tracee {
     }
 }
 
-/// Waits for any tracee to stop or end, and returns its host id.
+/// Waits for any tracee to stop or exit, and returns its thread id on the host and the kind of
+/// stop.
 pub(crate) fn wait_any() -> Result<(i32, Stop), Failure> {
     loop {
         match rustix::process::wait(ALL_THREADS) {
@@ -85,7 +88,7 @@ pub(crate) fn wait_any() -> Result<(i32, Stop), Failure> {
     }
 }
 
-/// Waits until a dying thread is gone. Returns its wait status, unless it was reaped before.
+/// Reaps an exiting thread. Returns its wait status, or `None` if it was already reaped.
 pub(crate) fn reap(host_tid: i32) -> Option<i32> {
     loop {
         match waitpid(Pid::from_raw(host_tid), ALL_THREADS) {

@@ -1,4 +1,4 @@
-//! Turns a child of init into a command, with process attributes that do not depend on the host.
+//! Executes a command in a child of init, with process attributes that do not depend on the host.
 
 use super::sys;
 use super::user::User;
@@ -16,7 +16,8 @@ use std::os::fd::{BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 
-/// The exit code of a child that has sent an [`Error`] instead of executing its program.
+/// The exit code of a child of init that could not execute its command, and has sent an [`Error`]
+/// to the tracer.
 pub(super) const FAILED: i32 = 127;
 
 const ENVIRONMENT: [(&str, &str); 7] = [
@@ -30,10 +31,12 @@ const ENVIRONMENT: [(&str, &str); 7] = [
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", super::SDK_FILE),
 ];
 
-/// Soft and hard limits. A lower hard limit of the host takes precedence.
+/// The resource limits of a command, both soft and hard. A lower hard limit on the host takes
+/// precedence.
 const LIMITS: [(Resource, u64); 13] = [
     (Resource::As, libc::RLIM_INFINITY),
-    // Unlike 0, a limit of 1 also disables a `core_pattern` that pipes to a program of the host.
+    // A core size limit of 1 disables core dumps. A limit of 0 would not, if the host's
+    // `core_pattern` pipes to a program.
     (Resource::Core, 1),
     (Resource::Cpu, libc::RLIM_INFINITY),
     (Resource::Data, libc::RLIM_INFINITY),
@@ -48,7 +51,8 @@ const LIMITS: [(Resource, u64); 13] = [
     (Resource::Stack, 8 << 20),
 ];
 
-/// Sends a command and its standard streams to the child that is in [`Launcher::run`].
+/// Sends a command and its standard streams to the child of init that is waiting in
+/// [`Launcher::run`].
 pub(super) fn send(
     mut control: &UnixStream,
     command: &Command,
@@ -74,7 +78,7 @@ fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {
     Ok((command, streams.try_into().map_err(|_| io::Error::other("descriptors are missing"))?))
 }
 
-/// What all commands of a boot have in common.
+/// Executes commands with the user and the seccomp filter that all commands of a boot share.
 pub(super) struct Launcher<'a> {
     pub(super) user: User,
     pub(super) filter: &'a BpfProgram,
@@ -97,18 +101,19 @@ impl Launcher<'_> {
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
         reset_attributes().during("prepare a process")?;
-        self.user.assume()?;
+        self.user.switch_to()?;
         let forbidden = |what: &str, error: &dyn std::error::Error| {
             Error::Ptrace(format!("cannot {what}: {error}"))
         };
         sys::disable_aslr().map_err(|error| forbidden("disable ASLR", &error))?;
         process::set_time_stamp_counter_readability(TimeStampCounterReadability::RaiseSIGSEGV)
             .map_err(|error| forbidden("trap rdtsc", &error))?;
-        // This also sets no_new_privs.
+        // `apply_filter` also sets `no_new_privs`.
         seccompiler::apply_filter(self.filter)
             .map_err(|error| forbidden("install the seccomp filter", &error))?;
         let error = process.exec();
-        // Every message is short, so that writing it cannot block while the tracer waits.
+        // The name is truncated so that the error fits into the socket buffer. A blocking write
+        // would deadlock, because the tracer is in `waitpid`.
         let program = program.chars().take(libc::PATH_MAX as usize).collect();
         Err(Error::Exec { program, reason: error.to_string() })
     }

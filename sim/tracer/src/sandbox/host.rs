@@ -3,7 +3,7 @@
 use super::skeleton::Skeleton;
 use super::snapshot::Snapshot;
 use super::tree::sorted_entries;
-use super::user::Identity;
+use super::user::IdMapping;
 use super::{CLOCK_PATH, mounts, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
@@ -19,7 +19,8 @@ use std::path::{Path, PathBuf};
 /// The top-level directories that a node does not share with the host.
 const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
 
-/// The tracer's tmpfs covers the first of these that exists. No scenario needs their contents.
+/// Candidate mount points for the tracer's own tmpfs, which uses the first that exists. No scenario
+/// needs the host files that the mount hides.
 const MOUNT_POINTS: [&str; 2] = ["/dev/pts", "/sys/fs"];
 
 const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
@@ -32,18 +33,19 @@ const DEVICE_LINKS: [(&str, &str); 5] = [
     ("stdout", "/proc/self/fd/1"),
 ];
 
-/// What the nodes of a run share.
+/// The file systems and host information that all nodes of a run share.
 pub(crate) struct Host {
     base: PathBuf,
     scratch: PathBuf,
     directories: Cell<u32>,
-    pub(super) identity: Identity,
+    pub(super) id_mapping: IdMapping,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
     pub(super) snapshot: Snapshot,
 }
 
-/// Moves the tracer into its namespaces. This is its half of the handshake in `Tracer::start`.
+/// Moves the tracer into new user and mount namespaces, and reads its settings. The simulator's
+/// side of this handshake is `Tracer::start`.
 pub(crate) fn enter(
     input: &mut impl Read,
     output: &mut impl Write,
@@ -55,18 +57,19 @@ pub(crate) fn enter(
     ipc::send(output, &reply).and_then(|()| output.flush()).during("ask for id mappings")?;
     let settings: Settings = ipc::receive(input).during("read the settings")?;
 
-    // A tracer that waits for a spinning program does not notice that its input was closed.
+    // While the tracer waits for a spinning program, it does not read its input, so it needs a
+    // signal to learn that the simulator has exited.
     process::set_parent_process_death_signal(Some(Signal::TERM)).during("watch the parent")?;
     let maximum = process::getrlimit(Resource::Nofile).maximum;
     process::setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum })
         .during("raise the limit on open files")?;
     process::umask(0o022.into());
-    let host = Host::create(&settings, Identity::detect(uid, gid))?;
+    let host = Host::create(&settings, IdMapping::detect(uid, gid))?;
     Ok((settings, host))
 }
 
 impl Host {
-    fn create(settings: &Settings, identity: Identity) -> Result<Host, Error> {
+    fn create(settings: &Settings, id_mapping: IdMapping) -> Result<Host, Error> {
         mount_change("/", MountPropagationFlags::PRIVATE | MountPropagationFlags::REC)
             .map_err(|error| mounts::classify("make mounts private", error))?;
         let base = MOUNT_POINTS.iter().map(Path::new).find(|path| path.is_dir());
@@ -76,7 +79,7 @@ impl Host {
             base: base.to_owned(),
             scratch: base.join("scratch"),
             directories: Cell::new(0),
-            identity,
+            id_mapping,
             var: Skeleton::scan(Path::new("/var")),
             run: Skeleton::scan(Path::new("/run")),
             snapshot: Snapshot::default(),
@@ -115,11 +118,13 @@ impl Host {
     }
 
     fn replace_etc_files(&self, hosts: &str) -> Result<(), Error> {
-        // Nothing listens on 127.0.0.1, so lookups of unknown names fail without a timeout.
+        // The name server is 127.0.0.1, where nothing listens, so that lookups of unknown names
+        // fail without a timeout.
         let files = [("hostname", ""), ("hosts", hosts), ("resolv.conf", "nameserver 127.0.0.1\n")];
         let etc = self.root().join("etc");
         if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {
-            // A mount point is missing, and the host's directory must not change.
+            // One of the files is missing on the host, so there is nothing to mount over. The
+            // host's `/etc` must not change, so it is mirrored on a tmpfs.
             mounts::tmpfs(&etc, 16 << 20)?;
             mirror(Path::new("/etc"), &etc, &files.map(|(name, _)| name))?;
             return files.iter().try_for_each(|(name, text)| write(&etc.join(name), text));
@@ -140,7 +145,8 @@ pub(super) fn write(path: &Path, text: &str) -> Result<(), Error> {
     fs::write(path, text).during(format_args!("write {}", path.display()))
 }
 
-/// Binds the directories and regular files of `source` into `target`, and copies its symlinks.
+/// Bind-mounts the directories and regular files of `source` into `target`, and copies its
+/// symlinks.
 fn mirror(source: &Path, target: &Path, except: &[&str]) -> Result<(), Error> {
     for (name, kind) in sorted_entries(source) {
         if except.iter().any(|excluded| name == *excluded) {
@@ -158,7 +164,7 @@ fn mirror(source: &Path, target: &Path, except: &[&str]) -> Result<(), Error> {
         } else {
             continue;
         }
-        // An entry that the user cannot examine, such as a stale network mount, stays empty.
+        // If `stat` fails for an entry, such as a stale network mount, its mount point stays empty.
         if from.metadata().is_ok() {
             mounts::bind(&from, &to)?;
         }

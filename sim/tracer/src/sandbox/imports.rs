@@ -28,7 +28,7 @@ const MAX_WIDTH: usize = 10_000;
 const MAX_SYMLINKS: usize = 40;
 
 /// A directory that a node does not share with the host.
-struct Private {
+struct PrivateDirectory {
     path: &'static str,
     /// The depth below `path` of a tree that is imported as a whole: 1 for `/tmp/build`.
     depth: usize,
@@ -38,14 +38,14 @@ struct Private {
 }
 
 /// The private directories. A path belongs to the first one that contains it.
-const PRIVATE: [Private; 7] = [
-    Private { path: "/tmp", depth: 1, imports_directories: true },
-    Private { path: "/var/tmp", depth: 1, imports_directories: true },
-    Private { path: "/dev/shm", depth: 1, imports_directories: true },
-    Private { path: "/run/user", depth: 2, imports_directories: true },
-    Private { path: "/var", depth: 2, imports_directories: false },
-    Private { path: "/run", depth: 1, imports_directories: false },
-    Private { path: "/srv", depth: 1, imports_directories: false },
+const PRIVATE: [PrivateDirectory; 7] = [
+    PrivateDirectory { path: "/tmp", depth: 1, imports_directories: true },
+    PrivateDirectory { path: "/var/tmp", depth: 1, imports_directories: true },
+    PrivateDirectory { path: "/dev/shm", depth: 1, imports_directories: true },
+    PrivateDirectory { path: "/run/user", depth: 2, imports_directories: true },
+    PrivateDirectory { path: "/var", depth: 2, imports_directories: false },
+    PrivateDirectory { path: "/run", depth: 1, imports_directories: false },
+    PrivateDirectory { path: "/srv", depth: 1, imports_directories: false },
 ];
 
 /// How a host file appears in a node.

@@ -1,4 +1,4 @@
-//! The first process of a node: it sets up the node's mounts, and then forks its commands.
+//! The init process of a node, which sets up the node's mounts and then forks its commands.
 
 use super::command::Launcher;
 use super::host::Host;
@@ -25,7 +25,8 @@ pub(super) struct Init<'a> {
 }
 
 impl Init<'_> {
-    /// Reports the result of the setup on `control`, and forks once for each byte that it reads.
+    /// Sets up the node and sends the result to `control`. Then forks one command for each byte
+    /// that it reads from `control`.
     pub(super) fn run(&self, mut control: &UnixStream) {
         let result = self.set_up(control);
         if ipc::send(&mut control, &result).is_err() || result.is_err() {
@@ -41,11 +42,13 @@ impl Init<'_> {
     fn set_up(&self, control: &UnixStream) -> Result<(), Error> {
         process::set_parent_process_death_signal(Some(Signal::KILL)).during("watch the tracer")?;
         sys::reset_signals();
-        // An orphan is then gone when the tracer has seen it exit, although init does not run.
+        // With SIGCHLD ignored, the kernel reaps orphans by itself. Init cannot reap them, because
+        // it is stopped most of the time.
         sys::ignore_sigchld();
         sys::close_all_except(control.as_raw_fd())
             .map_err(|error| mounts::classify("close_range", error))?;
-        // Commands inherit these descriptors, so those that they receive have higher numbers.
+        // Occupy descriptors 0 to 2, so that the standard streams that a command receives over the
+        // socket get higher numbers.
         for _ in 0..3 {
             let _ = File::open("/dev/null").during("open /dev/null")?.into_raw_fd();
         }
@@ -68,7 +71,8 @@ impl Init<'_> {
             .map_err(|error| mounts::classify("pivot_root", error))
     }
 
-    /// Covers the part of `/sys` that describes a single CPU, if the node has more.
+    /// If the node has several CPUs, mounts a matching `/sys/devices/system` over the shared one,
+    /// which describes a single CPU.
     fn mount_cpus(&self, root: &Path) -> Result<(), Error> {
         if self.cpus.count() == 1 {
             return Ok(());
@@ -91,7 +95,8 @@ impl Init<'_> {
         mounts::restrict(&root.join("etc/hostname"))?;
         for source in volumes.binds() {
             let target = root.join(source.components().skip(1).collect::<PathBuf>());
-            // The host may have removed the file, or the node may have moved the mount point.
+            // The bind mount fails if the file has been removed on the host, or if the node has
+            // moved the mount point.
             if mounts::bind(source, &target).is_ok() {
                 mounts::restrict(&target)?;
             }
@@ -100,8 +105,9 @@ impl Init<'_> {
     }
 }
 
-/// Mounts a procfs in which only the directories of processes are writable. The other entries
-/// check the uid rather than capabilities, so a node that runs as root could change the host.
+/// Mounts a procfs in which only the per-process directories are writable. The other entries check
+/// the uid rather than capabilities, so a node that runs as root could change host settings through
+/// them.
 fn mount_proc(proc: &Path) -> Result<(), Error> {
     mounts::mount("proc", proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
     for (name, kind) in sorted_entries(proc) {

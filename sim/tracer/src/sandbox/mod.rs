@@ -23,6 +23,7 @@ pub(crate) use volumes::Volumes;
 
 /// The path at which a node sees [`Sandbox::clock_file`].
 pub(crate) const CLOCK_PATH: &str = "/dev/.clock";
-/// The values of `ANTITHESIS_OUTPUT_DIR` and `ANTITHESIS_SDK_LOCAL_OUTPUT`.
+/// The default directory and file for Antithesis SDK output: the values of `ANTITHESIS_OUTPUT_DIR`
+/// and `ANTITHESIS_SDK_LOCAL_OUTPUT`.
 pub(crate) const SDK_DIRECTORY: &str = "/run/.sdk";
 pub(crate) const SDK_FILE: &str = "/run/.sdk/sdk.jsonl";

@@ -1,4 +1,4 @@
-//! Mount operations, with their failures as typed errors.
+//! Mount operations that report failures as an [`Error`].
 
 use super::sys;
 use crate::error::Error;
@@ -10,10 +10,11 @@ use std::fmt::Display;
 use std::io;
 use std::path::Path;
 
-/// The flags of every file system that the tracer creates, except devpts.
+/// The mount flags of every file system that the tracer creates, except devpts.
 pub(super) const FLAGS: MountFlags = MountFlags::NOSUID.union(MountFlags::NODEV);
 
-/// Classifies the failure of an operation on namespaces or mounts.
+/// Converts the failure of a namespace or mount operation to an [`Error`] that names its likely
+/// cause.
 pub(super) fn classify(operation: impl Display, error: impl Into<io::Error>) -> Error {
     let error = error.into();
     match error.raw_os_error() {
@@ -31,12 +32,14 @@ pub(super) fn mount(kind: &str, at: &Path, flags: MountFlags, options: &str) -> 
         .map_err(|error| classify(format_args!("mount {kind} on {}", at.display()), error))
 }
 
-/// Mounts a tmpfs of `size` bytes. The defaults of these options depend on the host.
+/// Mounts a tmpfs of `size` bytes. The other mount options are explicit because their defaults
+/// depend on the host.
 pub(super) fn tmpfs(at: &Path, size: u64) -> Result<(), Error> {
     mount("tmpfs", at, FLAGS, &format!("size={size},nr_inodes=1048576,mode=755,huge=never"))
 }
 
-/// Binds `source` and the mounts below it. If `target` is a symlink, the mount covers the link.
+/// Recursively bind-mounts `source` on `target`. If `target` is a symlink, the mount covers the
+/// link itself.
 pub(super) fn bind(source: &Path, target: &Path) -> Result<(), Error> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
@@ -51,7 +54,7 @@ pub(super) fn restrict(at: &Path) -> Result<(), Error> {
     set_attributes(at, MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV)
 }
 
-/// Like [`restrict`], but devices stay usable.
+/// Makes a mount and all mounts below it read-only and nosuid, but leaves devices usable.
 pub(super) fn restrict_devices(at: &Path) -> Result<(), Error> {
     set_attributes(at, MOUNT_ATTR_RDONLY | MOUNT_ATTR_NOSUID)
 }
@@ -61,7 +64,7 @@ fn set_attributes(at: &Path, attributes: u64) -> Result<(), Error> {
         .map_err(|error| classify(format_args!("make {} read-only", at.display()), error))
 }
 
-/// Makes one mount writable. The mounts below it do not change.
+/// Makes one mount writable, without changing the mounts below it.
 pub(super) fn allow_writes(at: &Path) -> Result<(), Error> {
     sys::mount_setattr(at, false, 0, MOUNT_ATTR_RDONLY)
         .map_err(|error| classify(format_args!("make {} writable", at.display()), error))

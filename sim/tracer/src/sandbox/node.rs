@@ -1,4 +1,5 @@
-//! The namespaces of one boot of a node, as the tracer controls them.
+//! The tracer's control of a booted node: starts its init in new namespaces, spawns commands and
+//! kills it.
 
 use super::command::{self, Launcher};
 use super::host::{self, Host};
@@ -25,7 +26,7 @@ const NAMESPACES: i32 = libc::CLONE_NEWNS
     | libc::CLONE_NEWIPC
     | libc::CLONE_NEWUTS;
 
-/// Commands inherit these options from init.
+/// The ptrace options of init, which all commands inherit.
 const PTRACE_OPTIONS: i32 = libc::PTRACE_O_TRACESYSGOOD
     | libc::PTRACE_O_TRACESECCOMP
     | libc::PTRACE_O_TRACECLONE
@@ -36,19 +37,21 @@ const PTRACE_OPTIONS: i32 = libc::PTRACE_O_TRACESYSGOOD
 
 const CLOCK_FILE_SIZE: u64 = 8192;
 
-/// A booted node. Its init is in a ptrace-stop, except while it forks a command.
+/// A booted node. Its init process is in a ptrace-stop, except while it forks a command.
 pub(crate) struct Sandbox {
     init: i32,
-    /// Unlike the pid, this stays valid if a wait for any child has reaped init.
+    /// A pidfd for init. Unlike init's pid, it cannot refer to another process after `wait_any` has
+    /// reaped init.
     pidfd: OwnedFd,
     control: UnixStream,
     root: OwnedFd,
     clock: File,
 }
 
-/// A command that is stopped at `PTRACE_EVENT_EXEC`, and the non-blocking ends of its pipes.
+/// A new command that is stopped at `PTRACE_EVENT_EXEC`, with the tracer's non-blocking ends of its
+/// standard streams.
 pub(crate) struct Spawned {
-    /// The pid in the tracer's namespace.
+    /// The command's pid in the tracer's pid namespace.
     pub(crate) pid: i32,
     pub(crate) stdin: Option<OwnedFd>,
     pub(crate) stdout: OwnedFd,
@@ -62,7 +65,8 @@ impl Sandbox {
         boot: &Boot,
         filter: &BpfProgram,
     ) -> Result<Sandbox, Error> {
-        let launcher = Launcher { user: User::find(host.identity, boot.user.as_deref())?, filter };
+        let launcher =
+            Launcher { user: User::find(host.id_mapping, boot.user.as_deref())?, filter };
         let cpus = CpuSet::all(&boot.limits);
         let init = Init { host, volumes, name: &boot.name, cpus, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
@@ -109,7 +113,8 @@ impl Sandbox {
             let (reader, writer) = pipe().during("create a pipe")?;
             (Some(writer), reader)
         } else {
-            // The host's `/dev/null` is on a writable mount, where its owner could change it.
+            // Use the node's read-only mount of `/dev/null`. Through the host's writable mount, a
+            // node that runs as root could change the device's mode or owner.
             let flags = OFlags::RDONLY | OFlags::CLOEXEC;
             let null = rustix::fs::openat(&self.root, "dev/null", flags, Mode::empty());
             (None, null.during("open /dev/null")?)
@@ -131,7 +136,8 @@ impl Sandbox {
         }
     }
 
-    /// Lets init fork, and returns the running child. Init stays at `PTRACE_EVENT_FORK`.
+    /// Makes init fork, and returns the pid of the running child. Init stays stopped at
+    /// `PTRACE_EVENT_FORK`.
     fn fork(&mut self) -> io::Result<i32> {
         self.control.write_all(&[0])?;
         loop {
@@ -151,9 +157,10 @@ impl Sandbox {
         Ok(child)
     }
 
-    /// Kills init, and with it every process of the node. Does not wait.
+    /// Sends SIGKILL to init, which kills every process of the node. Does not wait for them to
+    /// exit.
     pub(crate) fn kill(&self) {
-        // This fails only if init is gone already.
+        // `pidfd_send_signal` fails only if init has already exited.
         let _ = process::pidfd_send_signal(&self.pidfd, Signal::KILL);
     }
 
@@ -167,7 +174,8 @@ fn reap(pid: i32) {
     while sys::wait(pid).is_ok_and(|status| libc::WIFSTOPPED(status)) {}
 }
 
-/// Returns the wait status if the process ends instead.
+/// Runs a child of init until it stops at `PTRACE_EVENT_EXEC`. Returns its wait status if it exits
+/// before that.
 fn run_until_exec(pid: i32) -> io::Result<Option<i32>> {
     loop {
         let status = sys::wait(pid)?;
@@ -182,7 +190,7 @@ fn run_until_exec(pid: i32) -> io::Result<Option<i32>> {
     }
 }
 
-/// A pipe that any user can open again through `/proc/self/fd`.
+/// Creates a pipe that any user can reopen through `/proc/self/fd`.
 fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
     let (reader, writer) = rustix::pipe::pipe_with(PipeFlags::CLOEXEC)?;
     rustix::fs::fchmod(&reader, 0o666.into())?;
@@ -190,7 +198,7 @@ fn pipe() -> io::Result<(OwnedFd, OwnedFd)> {
 }
 
 fn create_clock_file(path: &Path) -> io::Result<File> {
-    // The file of the previous boot may still be mapped.
+    // The previous boot's clock file may still be mapped, so it is replaced rather than reused.
     if path.exists() {
         fs::remove_file(path)?;
     }

@@ -1,4 +1,5 @@
-//! The directories and symlinks of the host's `/var` and `/run`, with which a node's own begin.
+//! Copies the directories and symlinks of the host's `/var` and `/run`, but not their files, into a
+//! node.
 
 use super::tree::{Tree, sorted_entries};
 use super::user::Owner;
@@ -7,13 +8,15 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// Every node pays for each entry. The scan is breadth-first, so the deepest ones are left out.
+/// The maximum number of entries in a skeleton, since each is created for every node. The scan is
+/// breadth-first, so the deepest entries are omitted.
 const MAX_ENTRIES: usize = 2048;
 
-/// A larger directory below the second level holds data, such as a cache, and is left empty.
+/// A directory at depth 2 or more stays empty if it has more subdirectories and symlinks than this,
+/// because it probably holds data such as a cache.
 const MAX_WIDTH: usize = 64;
 
-/// The contents of these directories change whenever the host runs something.
+/// Directories that stay empty in a node, because their contents change with the host's activity.
 const VOLATILE: [&str; 7] = [
     "/run/containerd",
     "/run/docker",
@@ -25,18 +28,18 @@ const VOLATILE: [&str; 7] = [
 ];
 
 struct Entry {
-    /// Relative to the root directory.
+    /// The entry's path, relative to the root directory.
     path: PathBuf,
     mode: u32,
     owner: Owner,
     link: Option<PathBuf>,
 }
 
-/// A directory tree without its files. Parents precede their children.
+/// A directory tree without its regular files. A directory precedes its entries.
 pub(super) struct Skeleton(Vec<Entry>);
 
 impl Skeleton {
-    /// Scans what is below a top-level directory.
+    /// Scans the host's directories and symlinks below a top-level directory such as `/var`.
     pub(super) fn scan(top: &Path) -> Skeleton {
         let mut entries = Vec::new();
         let mut queue = VecDeque::from([(top.to_owned(), 0)]);
@@ -66,7 +69,7 @@ impl Skeleton {
         Skeleton(entries)
     }
 
-    /// Creates the entries in a tree that has the empty top-level directory.
+    /// Creates the skeleton's entries in `tree`, where the top-level directory must already exist.
     pub(super) fn create_in(&self, tree: &Tree) -> io::Result<()> {
         self.0.iter().try_for_each(|entry| match &entry.link {
             Some(target) => tree.create_symlink(&entry.path, target, entry.owner),

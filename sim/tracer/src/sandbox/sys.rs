@@ -13,17 +13,18 @@ fn check(result: libc::c_long) -> io::Result<libc::c_long> {
 
 pub(super) fn unshare(namespaces: i32) -> io::Result<()> {
     assert_eq!(namespaces & libc::CLONE_FILES, 0);
-    // SAFETY: the descriptor table stays as it is.
+    // SAFETY: without `CLONE_FILES`, `unshare` does not affect any file descriptor.
     check(unsafe { libc::unshare(namespaces) }.into()).map(drop)
 }
 
-/// Forks into new namespaces, and returns the child's pid. The child runs `child` and exits.
+/// Forks a child in new namespaces, and returns its pid. The child calls `child` and then exits.
 pub(super) fn fork(namespaces: i32, child: impl FnOnce()) -> io::Result<i32> {
     let flags = libc::c_long::from(namespaces | libc::SIGCHLD);
     // SAFETY: the tracer has one thread, so no lock is held in the child's copy of its memory.
     let pid = check(unsafe { libc::syscall(libc::SYS_clone, flags, 0_u64, 0_u64, 0_u64, 0_u64) })?;
     if pid == 0 {
-        // Unwinding would run the tracer's destructors in the child.
+        // A panic is caught here, because unwinding further would run the tracer's destructors in
+        // the child.
         let _ = std::panic::catch_unwind(std::panic::AssertUnwindSafe(child));
         exit(1);
     }
@@ -35,7 +36,7 @@ pub(super) fn exit(code: i32) -> ! {
     unsafe { libc::_exit(code) }
 }
 
-/// Closes every other descriptor. Only for a child of [`fork`].
+/// Closes all descriptors except `kept`. Only a child of [`fork`] may call this function.
 pub(super) fn close_all_except(kept: RawFd) -> io::Result<()> {
     let kept = kept as u64;
     for (first, last) in [(0, kept - 1), (kept + 1, u64::from(u32::MAX))] {
@@ -47,24 +48,24 @@ pub(super) fn close_all_except(kept: RawFd) -> io::Result<()> {
 
 /// Unblocks all signals and restores their default dispositions.
 pub(super) fn reset_signals() {
-    // Raw syscalls, because the C library refuses to change the signals that it reserves.
+    // Raw syscalls are used because the C library refuses to change the signals that it reserves.
     let zeros = [0_u64; 4];
     for signal in 1..=64_u64 {
-        // SAFETY: four zero words are a kernel `sigaction` with `SIG_DFL`.
+        // SAFETY: `zeros` is a valid kernel `struct sigaction` whose handler is `SIG_DFL`.
         unsafe { libc::syscall(libc::SYS_rt_sigaction, signal, &zeros, 0_u64, 8_u64) };
     }
-    // SAFETY: the first word is an empty signal set.
+    // SAFETY: the first word of `zeros` is an empty signal set.
     unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &zeros, 0_u64, 8_u64) };
 }
 
 /// Makes the kernel reap the caller's children as soon as they exit.
 pub(super) fn ignore_sigchld() {
-    // SAFETY: no handler is installed.
+    // SAFETY: `SIG_IGN` installs no signal handler.
     unsafe { libc::signal(libc::SIGCHLD, libc::SIG_IGN) };
 }
 
 pub(super) fn disable_aslr() -> io::Result<()> {
-    // SAFETY: the personality takes effect at the next `execve`.
+    // SAFETY: `personality` takes no pointers, and the flag takes effect only at the next `execve`.
     check(unsafe { libc::personality(libc::ADDR_NO_RANDOMIZE as u64) }.into()).map(drop)
 }
 
@@ -80,7 +81,7 @@ pub(super) fn mount_setattr(path: &Path, recursive: bool, set: u64, clear: u64) 
 }
 
 pub(super) fn seize(pid: i32, options: i32) -> io::Result<()> {
-    // SAFETY: these requests take no pointers.
+    // SAFETY: `PTRACE_SEIZE` and `PTRACE_INTERRUPT` take no pointers.
     unsafe {
         check(libc::ptrace(libc::PTRACE_SEIZE, pid, 0_u64, options as u64))?;
         check(libc::ptrace(libc::PTRACE_INTERRUPT, pid, 0_u64, 0_u64)).map(drop)
@@ -88,11 +89,11 @@ pub(super) fn seize(pid: i32, options: i32) -> io::Result<()> {
 }
 
 pub(super) fn resume(pid: i32, signal: i32) -> io::Result<()> {
-    // SAFETY: this request takes no pointers.
+    // SAFETY: `PTRACE_CONT` takes no pointers.
     check(unsafe { libc::ptrace(libc::PTRACE_CONT, pid, 0_u64, signal as u64) }).map(drop)
 }
 
-/// The pid of the child of a tracee that is stopped at `PTRACE_EVENT_FORK`.
+/// Returns the pid of the new child of a tracee that is stopped at `PTRACE_EVENT_FORK`.
 pub(super) fn forked_pid(pid: i32) -> io::Result<i32> {
     let mut message = 0_u64;
     // SAFETY: the kernel writes one word to `message`.
@@ -100,7 +101,7 @@ pub(super) fn forked_pid(pid: i32) -> io::Result<i32> {
     Ok(message as i32)
 }
 
-/// The next wait status of one child or tracee.
+/// Waits for the child or tracee `pid` to change state, and returns its wait status.
 pub(super) fn wait(pid: i32) -> io::Result<i32> {
     let mut status = 0;
     loop {

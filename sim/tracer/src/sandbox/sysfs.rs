@@ -7,7 +7,7 @@ use std::{fs, io};
 /// The directory, relative to `/sys`, whose contents depend on the number of CPUs.
 pub(super) const SYSTEM: &str = "devices/system";
 
-/// Writes all files, for a machine with these CPUs.
+/// Writes the whole `/sys` tree for a machine with the given CPUs.
 pub(super) fn write_all(sys: &Path, cpus: CpuSet) -> io::Result<()> {
     let ethernet = [("ifindex", "2"), ("mtu", "1500"), ("operstate", "up"), ("type", "1")];
     write_directory(&sys.join("class/net/eth0"), &ethernet)?;
@@ -24,7 +24,7 @@ pub(super) fn write_all(sys: &Path, cpus: CpuSet) -> io::Result<()> {
     write_directory(&sys.join("kernel/mm/transparent_hugepage"), &huge_pages)
 }
 
-/// Writes the contents of [`SYSTEM`]: one package and one NUMA node, with one thread per core.
+/// Writes `/sys/devices/system` for one CPU package and one NUMA node, with one thread per core.
 pub(super) fn write_system(system: &Path, cpus: CpuSet) -> io::Result<()> {
     let (list, mask) = (&*cpus.format_list(), &*cpus.format_mask(cpus));
     let states = [("kernel_max", "63"), ("online", list), ("possible", list), ("present", list)];

@@ -11,7 +11,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
-/// The entries of a host directory in name order, or none if it cannot be read.
+/// Returns the entries of a host directory, sorted by name. An unreadable directory has none.
 pub(super) fn sorted_entries(directory: &Path) -> Vec<(OsString, FileType)> {
     let entries = fs::read_dir(directory).into_iter().flatten().map_while(Result::ok);
     let mut entries: Vec<_> =
@@ -20,7 +20,8 @@ pub(super) fn sorted_entries(directory: &Path) -> Vec<(OsString, FileType)> {
     entries
 }
 
-/// A directory in which paths are resolved as if it were the root.
+/// A directory tree in which paths are resolved as if its top were the root directory
+/// (`RESOLVE_IN_ROOT`).
 pub(super) struct Tree {
     path: PathBuf,
     root: OwnedFd,
@@ -50,7 +51,8 @@ impl Tree {
         let flags = OFlags::PATH | OFlags::DIRECTORY | OFlags::CLOEXEC;
         loop {
             match at::openat2(&self.root, &parent, flags, Mode::empty(), ResolveFlags::IN_ROOT) {
-                // Any rename or mount on the host can interrupt the resolution of `..`.
+                // `openat2` fails with `EAGAIN` if a rename or mount anywhere on the host races
+                // with the resolution of `..`.
                 Err(Errno::AGAIN) => {}
                 result => return Ok((result?, name)),
             }
@@ -82,7 +84,7 @@ impl Tree {
         Ok(file.into())
     }
 
-    /// Removes anything but a directory. Returns whether there was something to remove.
+    /// Unlinks a file that is not a directory. Returns true if it was removed.
     pub(super) fn remove_file(&self, path: &Path) -> bool {
         self.parent(path)
             .is_ok_and(|(parent, name)| at::unlinkat(parent, name, AtFlags::empty()).is_ok())
@@ -95,7 +97,8 @@ fn set_owner(parent: &OwnedFd, name: &OsStr, owner: Owner) -> io::Result<()> {
     }
     let (uid, gid) = (Uid::from_raw(owner.uid), Gid::from_raw(owner.gid));
     match at::chownat(parent, name, Some(uid), Some(gid), AtFlags::SYMLINK_NOFOLLOW) {
-        // The id is not mapped, so the file stays with the tracer's user.
+        // The uid or gid is not mapped in the user namespace, so the tracer's user remains the
+        // owner.
         Err(Errno::INVAL) => Ok(()),
         result => Ok(result?),
     }

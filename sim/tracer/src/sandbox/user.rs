@@ -6,7 +6,8 @@ use rustix::process::{Gid, Uid};
 use rustix::thread::{self, CapabilitySet};
 use std::fs;
 
-/// The bounding set of a command: Docker's default. It applies only to the tracer's namespaces.
+/// The capability bounding set of a command, which is Docker's default. The capabilities apply only
+/// within the tracer's user namespace.
 const CAPABILITIES: CapabilitySet = CapabilitySet::CHOWN
     .union(CapabilitySet::DAC_OVERRIDE)
     .union(CapabilitySet::FOWNER)
@@ -29,21 +30,22 @@ pub(super) struct Owner {
     pub(super) gid: u32,
 }
 
-/// The ids that the tracer's user namespace maps.
+/// The user and group ids that the tracer's user namespace maps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Identity {
-    /// All ids, each to itself.
+pub(super) enum IdMapping {
+    /// Every id is mapped to itself.
     Full,
-    /// Only those of the invoking user, to 0.
+    /// Only the ids of the user who started the tracer are mapped, both to 0.
     Single { uid: u32, gid: u32 },
 }
 
-impl Identity {
-    /// Takes the ids that the tracer had before it entered its namespace.
-    pub(super) fn detect(uid: u32, gid: u32) -> Identity {
+impl IdMapping {
+    /// Detects the id mapping. `uid` and `gid` are the tracer's ids from before it entered its user
+    /// namespace.
+    pub(super) fn detect(uid: u32, gid: u32) -> IdMapping {
         match fs::read("/proc/self/setgroups") {
-            Ok(policy) if policy.starts_with(b"allow") => Identity::Full,
-            _ => Identity::Single { uid, gid },
+            Ok(policy) if policy.starts_with(b"allow") => IdMapping::Full,
+            _ => IdMapping::Single { uid, gid },
         }
     }
 }
@@ -55,30 +57,31 @@ pub(super) struct User {
     uid: u32,
     gid: u32,
     groups: Vec<u32>,
-    identity: Identity,
+    id_mapping: IdMapping,
 }
 
 impl User {
-    /// Looks up a name or a number. NSS is not used, because a node cannot reach its services.
-    pub(super) fn find(identity: Identity, wanted: Option<&str>) -> Result<User, Error> {
+    /// Looks up a user name or a numeric uid in `/etc/passwd`. NSS is not used, because a node
+    /// cannot reach the host's name services.
+    pub(super) fn find(id_mapping: IdMapping, wanted: Option<&str>) -> Result<User, Error> {
         let Some(wanted) = wanted else {
-            let (uid, gid) = match identity {
-                Identity::Full => (0, 0),
-                Identity::Single { uid, gid } => (uid, gid),
+            let (uid, gid) = match id_mapping {
+                IdMapping::Full => (0, 0),
+                IdMapping::Single { uid, gid } => (uid, gid),
             };
-            return Ok(User { name: None, uid, gid, groups: vec![gid], identity });
+            return Ok(User { name: None, uid, gid, groups: vec![gid], id_mapping });
         };
         let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-        User::parse(identity, wanted, &read("/etc/passwd"), &read("/etc/group"))
+        User::parse(id_mapping, wanted, &read("/etc/passwd"), &read("/etc/group"))
             .ok_or_else(|| Error::UnknownUser(wanted.to_owned()))
     }
 
-    fn parse(identity: Identity, wanted: &str, passwd: &str, group: &str) -> Option<User> {
+    fn parse(id_mapping: IdMapping, wanted: &str, passwd: &str, group: &str) -> Option<User> {
         let mut users = passwd.lines().map(|line| line.split(':').collect::<Vec<_>>());
         let Some(entry) = users.find(|it| it.len() > 3 && (it[0] == wanted || it[2] == wanted))
         else {
             let id = wanted.parse().ok().filter(|id| *id < u32::MAX - 1)?;
-            return Some(User { name: None, uid: id, gid: id, groups: vec![id], identity });
+            return Some(User { name: None, uid: id, gid: id, groups: vec![id], id_mapping });
         };
         let (name, uid, gid) = (entry[0], entry[2].parse().ok()?, entry[3].parse().ok()?);
         let mut groups = vec![gid];
@@ -89,20 +92,22 @@ impl User {
                 groups.extend(id.parse::<u32>().ok().filter(|id| *id != gid));
             }
         }
-        Some(User { name: Some(name.to_owned()), uid, gid, groups, identity })
+        Some(User { name: Some(name.to_owned()), uid, gid, groups, id_mapping })
     }
 
-    /// The owner of files that the node sees as this user's.
+    /// Returns the ids in the tracer's namespace that a file needs in order to belong to this user
+    /// inside the node.
     pub(super) fn owner(&self) -> Owner {
-        match self.identity {
-            Identity::Full => Owner { uid: self.uid, gid: self.gid },
-            Identity::Single { .. } => Owner::default(),
+        match self.id_mapping {
+            IdMapping::Full => Owner { uid: self.uid, gid: self.gid },
+            IdMapping::Single { .. } => Owner::default(),
         }
     }
 
-    /// Makes the calling process this user, and limits the capabilities that it has after exec.
-    pub(super) fn assume(&self) -> Result<(), Error> {
-        if self.identity != Identity::Full {
+    /// Switches the calling process to this user, and limits the capabilities that the process has
+    /// after `execve`.
+    pub(super) fn switch_to(&self) -> Result<(), Error> {
+        if self.id_mapping != IdMapping::Full {
             if (self.uid, self.gid) != (0, 0) {
                 sys::unshare(libc::CLONE_NEWUSER)
                     .and_then(|()| fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid)))
@@ -128,7 +133,7 @@ fn limit_capabilities() -> Result<(), Error> {
             continue;
         }
         match thread::remove_capability_from_bounding_set(capability) {
-            // The kernel has no capability with this number, or a higher one.
+            // `EINVAL` means that this number is beyond the kernel's last capability.
             Err(rustix::io::Errno::INVAL) => break,
             result => result.during("drop capabilities")?,
         }
@@ -142,7 +147,7 @@ mod tests {
 
     fn parse(wanted: &str) -> Option<User> {
         let passwd = "root:x:0:0::/root:/bin/sh\nbroken\ndb:x:101:104::/var/lib/db:/bin/sh\n";
-        User::parse(Identity::Full, wanted, passwd, "db:x:104:db\ntls:x:9:web,db\nx:x:7:dba\n")
+        User::parse(IdMapping::Full, wanted, passwd, "db:x:104:db\ntls:x:9:web,db\nx:x:7:dba\n")
     }
 
     #[test]

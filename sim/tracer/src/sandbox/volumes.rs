@@ -1,4 +1,4 @@
-//! The writable file systems of a node, which outlast its boots.
+//! The writable file systems of a node, which persist across its boots.
 
 use super::host::{Host, create_directory};
 use super::imports::{self, Import, Imports};
@@ -77,13 +77,14 @@ pub(crate) struct BootChanges {
     pub(crate) imports: Vec<PathBuf>,
 }
 
-/// A node's disk, and the tmpfs that a power loss empties.
+/// A node's two writable file systems: its disk, and the memory volume, which a power loss empties.
 pub(crate) struct Volumes {
     pub(super) directory: PathBuf,
     disk: Volume,
     memory: Volume,
     is_full: Cell<bool>,
-    /// An unnamed file of one page. An empty tmpfs cannot be full, as a size of 0 means no limit.
+    /// An unnamed one-page file that keeps the disk from being empty. An empty tmpfs could not be
+    /// made full, because `size=0` means no limit.
     ballast: File,
     files: BTreeMap<String, Vec<u8>>,
     imports: Imports,
@@ -114,19 +115,19 @@ impl Volumes {
         Ok(volumes)
     }
 
-    /// The tmpfs that contains `srv`, `tmp` and `var`.
+    /// Returns the path of the disk's tmpfs, which contains `srv`, `tmp` and `var`.
     pub(crate) fn disk(&self) -> &Path {
         self.disk.tree.path()
     }
 
-    /// The tmpfs that contains `run` and `shm`.
+    /// Returns the path of the memory volume's tmpfs, which contains `run` and `shm`.
     pub(crate) fn memory(&self) -> &Path {
         self.memory.tree.path()
     }
 
-    /// Gives the disk the contents of a new one.
+    /// Resets the disk to the contents that it has at a first boot.
     pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
         self.with_free_space(|volumes| {
             create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
             volumes.files.clear();
@@ -136,9 +137,9 @@ impl Volumes {
         })
     }
 
-    /// Empties `/run` and `/dev/shm`.
+    /// Resets `/run` and `/dev/shm` to their initial contents.
     pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
         create_memory_layout(&self.memory.tree, host, owner).during("create /run")?;
         self.memory.imported = 0;
         let imports = self.imports.iter();
@@ -167,7 +168,8 @@ impl Volumes {
         self.has_mounted_directories
     }
 
-    /// The host paths that each boot binds read-only, at the same path.
+    /// Returns the imported host paths that each boot bind-mounts read-only, at the same path in
+    /// the node.
     pub(super) fn binds(&self) -> impl Iterator<Item = &Path> {
         let binds = self.imports.iter().filter(|(_, import)| matches!(import, Import::Bind { .. }));
         binds.map(|(path, _)| path.as_path())
@@ -187,7 +189,7 @@ impl Volumes {
     }
 
     fn install(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
-        let owner = User::find(host.identity, boot.user.as_deref())?.owner();
+        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
         let files = self.install_files(boot, owner)?;
         let mut added = imports::select(&boot.referenced, &host.snapshot);
         added.retain(|path, import| {
@@ -267,7 +269,8 @@ fn create_memory_layout(memory: &Tree, host: &Host, owner: Owner) -> io::Result<
     host.run.create_in(memory)
 }
 
-/// Converts a node's path to one that is relative to [`Volumes::memory`], if it is there.
+/// Converts a path below `/run` or `/dev/shm` to one relative to [`Volumes::memory`]. Returns
+/// `None` for a path on the disk.
 fn in_memory(path: &Path) -> Option<PathBuf> {
     if path.starts_with("/run") {
         return Some(path.components().skip(1).collect());

@@ -15,7 +15,7 @@ pub(crate) struct AioContextId {
 
 pub(crate) struct AioEvent {
     pub(crate) data: u64,
-    /// The address of the `iocb`.
+    /// The address of the request's `struct iocb` in the program.
     pub(crate) request: u64,
     pub(crate) result: i64,
 }
@@ -23,12 +23,13 @@ pub(crate) struct AioEvent {
 pub(crate) struct AioContext {
     capacity: usize,
     pub(crate) completed: VecDeque<AioEvent>,
-    /// Requests that wait for a sync, each with the eventfd that it signals.
+    /// The requests that wait for a sync, each with the eventfd to signal on completion, if any.
     syncing: BTreeMap<SyncId, (AioEvent, Option<OwnedFd>)>,
 }
 
 impl AioContext {
-    /// Like Linux, provides more room than requested, and at least a page of events.
+    /// Creates a context for `events` requests. As on Linux, the capacity is larger than requested,
+    /// and is at least one page of events.
     pub(crate) fn new(events: u32) -> AioContext {
         let capacity = (2 * events as usize).max(127);
         AioContext { capacity, completed: VecDeque::new(), syncing: BTreeMap::new() }
@@ -56,7 +57,8 @@ pub(crate) struct Aio {
 }
 
 impl Aio {
-    /// Returns false if no request waits for this sync.
+    /// Completes the AIO request that waits for a sync. Returns false if no request waits for that
+    /// sync.
     pub(super) fn complete_sync(&mut self, id: SyncId, ok: bool) -> bool {
         for context in self.contexts.values_mut() {
             if let Some((mut event, eventfd)) = context.syncing.remove(&id) {
@@ -72,7 +74,8 @@ impl Aio {
 }
 
 impl Storage {
-    /// Completes a request at once, or after `sync`.
+    /// Completes an AIO request immediately, or begins `sync` and completes the request when the
+    /// sync ends.
     pub(crate) fn submit_aio(
         &mut self,
         id: AioContextId,

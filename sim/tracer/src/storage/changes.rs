@@ -1,4 +1,5 @@
-//! Records the changes that programs have made to files. Each method follows a successful syscall.
+//! Records the changes that programs make to files. Syscall handlers call these methods after the
+//! syscall has succeeded.
 
 use super::file::read_data;
 use super::{FileKey, OpenFile, Storage};
@@ -7,30 +8,31 @@ use rustix::fs::{FileType, OFlags};
 use rustix::io::Result;
 use std::ops::Range;
 
-/// A name in a directory of one of the node's volumes.
+/// A directory entry's name, and its directory on one of the node's volumes.
 pub(crate) struct Name {
     pub(crate) directory: FileKey,
     pub(crate) name: Vec<u8>,
 }
 
 impl Storage {
-    pub(crate) fn created(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
+    pub(crate) fn record_creation(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
         self.identities.get_or_assign(file.key()).times = Times::all(self.now());
         self.add_inode(file, true)?;
         self.change_names(NameOperation::Create, &[(name, None, Some(file.key()))]);
         Ok(())
     }
 
-    /// Records a file from `O_TMPFILE`. Its contents are read only if it gets a name.
-    pub(crate) fn created_unnamed(&mut self, key: FileKey) {
+    /// Records a file created with `O_TMPFILE`. The file enters the disk model only if `linkat`
+    /// gives it a name.
+    pub(crate) fn record_tmpfile(&mut self, key: FileKey) {
         self.identities.get_or_assign(key).times = Times::all(self.now());
-        if self.tracks(key.device) {
+        if self.is_modelled(key.device) {
             let id = self.id(key);
             self.unnamed.insert(id, false);
         }
     }
 
-    pub(crate) fn linked(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
+    pub(crate) fn record_link(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
         let id = self.id(file.key());
         if let Some(is_synced) = self.unnamed.remove(&id) {
             self.add_inode(file, is_synced)?;
@@ -40,14 +42,15 @@ impl Storage {
         Ok(())
     }
 
-    /// `file` was opened before its name was removed.
-    pub(crate) fn removed(&mut self, name: &Name, file: &OpenFile) {
+    /// Records an `unlink` or `rmdir`. `file` must have been opened before its name was removed.
+    pub(crate) fn record_removal(&mut self, name: &Name, file: &OpenFile) {
         self.release_if_last_name(file);
         self.change_names(NameOperation::Remove, &[(name, Some(file.key()), None)]);
     }
 
-    /// `replaced` was opened before the rename. In an exchange, it takes the source's name.
-    pub(crate) fn renamed(
+    /// Records a rename. `replaced` is the file that had the destination name, opened before the
+    /// rename. With `RENAME_EXCHANGE`, that file takes the source name.
+    pub(crate) fn record_rename(
         &mut self,
         [from, to]: [&Name; 2],
         moved: FileKey,
@@ -71,7 +74,7 @@ impl Storage {
     }
 
     /// Records a change of mode, owner or extended attributes, and sets the given times.
-    pub(crate) fn attributes_changed(
+    pub(crate) fn record_attributes(
         &mut self,
         file: &OpenFile,
         accessed: Option<i128>,
@@ -90,27 +93,31 @@ impl Storage {
         Ok(())
     }
 
-    pub(crate) fn written(&mut self, key: FileKey, offset: u64, bytes: &[u8]) {
+    pub(crate) fn record_write(&mut self, key: FileKey, offset: u64, bytes: &[u8]) {
         let id = self.touch(key);
         if let Some(model) = self.model_for(key.device) {
             model.write(id, offset, bytes);
         }
     }
 
-    /// Like [`Storage::written`], but reads the bytes back from the file.
-    pub(crate) fn range_written(&mut self, file: &OpenFile, range: Range<u64>) -> Result<()> {
+    /// Records a write whose data the tracer has not seen, by reading `range` back from the file.
+    pub(crate) fn record_written_range(
+        &mut self,
+        file: &OpenFile,
+        range: Range<u64>,
+    ) -> Result<()> {
         self.touch(file.key());
-        if self.tracks(file.stat.st_dev) && !range.is_empty() {
+        if self.is_modelled(file.stat.st_dev) && !range.is_empty() {
             let mut bytes = vec![0; (range.end - range.start) as usize];
             read_data(&file.reopen(OFlags::RDONLY)?, range.clone(), |offset, data| {
                 bytes[(offset - range.start) as usize..][..data.len()].copy_from_slice(data);
             })?;
-            self.written(file.key(), range.start, &bytes);
+            self.record_write(file.key(), range.start, &bytes);
         }
         Ok(())
     }
 
-    pub(crate) fn resized(&mut self, key: FileKey, size: u64) {
+    pub(crate) fn record_resize(&mut self, key: FileKey, size: u64) {
         let id = self.touch(key);
         let is_ext4 = self.settings.model == FilesystemModel::Ext4;
         if let Some(model) = self.model_for(key.device) {
@@ -121,15 +128,16 @@ impl Storage {
         }
     }
 
-    pub(crate) fn hole_punched(&mut self, key: FileKey, range: Range<u64>) {
+    pub(crate) fn record_hole(&mut self, key: FileKey, range: Range<u64>) {
         let id = self.touch(key);
         if let Some(model) = self.model_for(key.device) {
             model.log(Metadata::Hole(id, range));
         }
     }
 
-    /// ext4 allocates blocks when a file that was truncated to zero is closed (`auto_da_alloc`).
-    pub(crate) fn closed(&mut self, key: FileKey) {
+    /// Records a `close`. ext4 allocates blocks when a file that was truncated to zero is closed
+    /// (`auto_da_alloc`).
+    pub(crate) fn record_close(&mut self, key: FileKey) {
         if self.is_disk(key.device)
             && let Some(id) = self.identities.get(key)
             && let Some(model) = &mut self.model
@@ -147,7 +155,8 @@ impl Storage {
         }
     }
 
-    /// Adds a file to the model, with its present contents.
+    /// Adds a file and its current contents to the disk model. The contents are durable if
+    /// `is_synced` is set.
     pub(super) fn add_inode(&mut self, file: &OpenFile, is_synced: bool) -> Result<()> {
         self.has_fifos |= file.file_type() == FileType::Fifo;
         let identity = *self.identities.get_or_assign(file.key());
@@ -172,7 +181,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Takes each name with the files that it refers to before and after.
+    /// Records an atomic change to directory entries. Each element of `names` is an entry, the file
+    /// that it named before, and the file that it names now.
     pub(super) fn change_names(
         &mut self,
         operation: NameOperation,

@@ -8,10 +8,10 @@ use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
 use std::path::Path;
 
-/// A multiple of the page size.
+/// The number of bytes that `read_data` reads at once. It must be a multiple of the page size.
 const CHUNK_SIZE: u64 = 1 << 18;
 
-/// The host's identity of a file.
+/// Identifies a file by its device and inode numbers on the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FileKey {
     pub(crate) device: u64,
@@ -24,7 +24,8 @@ impl FileKey {
     }
 }
 
-/// A descriptor of the tracer, which may be `O_PATH`, and the file's status when it was opened.
+/// A file that the tracer has opened, possibly with `O_PATH`, and the result of `fstat` at that
+/// time.
 pub(crate) struct OpenFile {
     pub(crate) fd: OwnedFd,
     pub(crate) stat: Stat,
@@ -53,17 +54,18 @@ impl OpenFile {
         format!("/proc/self/fd/{}", self.fd.as_raw_fd())
     }
 
-    /// The path in the mount namespace in which the file was opened.
+    /// Returns the file's path in the mount namespace in which the file was opened.
     pub(crate) fn path(&self) -> Result<Vec<u8>> {
         Ok(fs::readlink(self.proc_path(), [])?.into_bytes())
     }
 
-    /// Opens the file again, with its own offset and access mode.
+    /// Opens a new file description for the file, with its own offset and access mode.
     pub(super) fn reopen(&self, flags: OFlags) -> Result<OwnedFd> {
         fs::open(self.proc_path(), flags | OFlags::CLOEXEC, Mode::empty())
     }
 
-    /// `None` for a device, which a node cannot create, except as a whiteout.
+    /// Returns the file's type for the disk model, or `None` for a device file. The only device
+    /// file that a node can create is a whiteout.
     pub(super) fn kind(&self) -> Result<Option<Kind>> {
         Ok(Some(match self.file_type() {
             FileType::RegularFile => Kind::File,
@@ -82,7 +84,7 @@ impl OpenFile {
         Ok(Attributes { mode, user, group, times, extended })
     }
 
-    /// The names in a directory, sorted.
+    /// Returns the sorted names of this directory's entries, without `.` and `..`.
     pub(super) fn names(&self) -> Result<Vec<Vec<u8>>> {
         let mut names = Vec::new();
         for entry in fs::Dir::new(self.reopen(OFlags::DIRECTORY)?)? {
@@ -94,7 +96,8 @@ impl OpenFile {
     }
 }
 
-/// Omits the attributes of security modules, which come from the host's policy.
+/// Reads a file's extended attributes, except the `security.*` ones, which come from the host's
+/// security policy.
 fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
     let mut attributes = BTreeMap::new();
     let names = match read_extended(|buffer| fs::listxattr(path, buffer)) {
@@ -110,7 +113,8 @@ fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
     Ok(attributes)
 }
 
-/// Tries a small buffer first, because most files have no extended attributes.
+/// Calls `listxattr` or `getxattr` through `read`. A small buffer is tried first, because most
+/// files have no extended attributes.
 fn read_extended(read: impl Fn(&mut [u8]) -> Result<usize>) -> Result<Vec<u8>> {
     const XATTR_SIZE_MAX: usize = 65_536;
     let attempt = |mut buffer: Vec<u8>| read(&mut buffer).map(|length| buffer[..length].to_vec());
@@ -120,7 +124,8 @@ fn read_extended(read: impl Fn(&mut [u8]) -> Result<usize>) -> Result<Vec<u8>> {
     }
 }
 
-/// Visits the data in a range of a file, in chunks with their offsets, and skips holes.
+/// Calls `visit` with the offset and bytes of each chunk of data in a range of a file. Holes are
+/// skipped.
 pub(super) fn read_data(
     fd: &OwnedFd,
     range: Range<u64>,
@@ -133,7 +138,8 @@ pub(super) fn read_data(
             Err(Errno::NXIO) => break,
             start => start?,
         };
-        // SEEK_HOLE scans the whole extent, which may be far longer than a short range.
+        // `SEEK_HOLE` is avoided for a short range, because it scans the whole extent, which may be
+        // far longer.
         let is_short = range.end.saturating_sub(offset) <= CHUNK_SIZE;
         let end = if is_short { range.end } else { fs::seek(fd, SeekFrom::Hole(offset))? };
         while offset < end.min(range.end) {

@@ -5,11 +5,14 @@ use crate::disk::{InodeId, Times};
 use rustix::fs::makedev;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Files that programs create or meet are numbered from here, in order.
+/// The first sequential inode number. A file gets the next number when a program creates it or
+/// first observes it.
 const FIRST_NUMBER: u64 = 1000;
-/// Initial files are numbered from here, by a hash of their path. The result fits a `double`.
+/// The base of the inode numbers of a node's initial files, to which a hash of the path is added.
+/// The sum is exactly representable as a `double`.
 const FIRST_HASH: u64 = 1 << 40;
-/// The minor numbers of anonymous devices.
+/// The virtual minor device numbers of the memory volume and of the first other file system. Their
+/// major number is 0.
 const MEMORY_MINOR: u32 = 20;
 const FIRST_OTHER_MINOR: u32 = 21;
 
@@ -21,17 +24,19 @@ pub(super) struct Identity {
 
 struct Device {
     number: u64,
-    /// Whether its timestamps are stored, and so do not depend on when the run takes place.
+    /// Whether the device stores its timestamps, so that they do not depend on when the run takes
+    /// place.
     is_persistent: bool,
 }
 
 pub(super) struct Identities {
     files: BTreeMap<FileKey, Identity>,
     hashes: BTreeSet<u64>,
-    /// By device, so that the files of the host do not affect the numbers of others.
+    /// The next sequential inode number of each device. The counters are separate, so that
+    /// observing host files does not affect the numbers of the node's own files.
     next_numbers: BTreeMap<u64, u64>,
     devices: BTreeMap<u64, Device>,
-    /// The timestamp of files whose creation was not observed.
+    /// The timestamp for files that already existed when the node's storage was created.
     epoch: i128,
 }
 
@@ -41,13 +46,15 @@ impl Identities {
         Identities { files, hashes, next_numbers, devices, epoch }
     }
 
-    /// Forgets all files, because their numbers on the host are about to change.
+    /// Forgets the identities of all files, because rebuilding the volumes changes their host inode
+    /// numbers.
     pub(super) fn forget_files(&mut self) {
         self.files.clear();
         self.hashes.clear();
     }
 
-    /// The host may give the numbers of unmounted devices to the mounts of the next boot.
+    /// Forgets all devices except the node's two volumes, because the host may reuse the numbers of
+    /// unmounted devices at the next boot.
     pub(super) fn forget_devices_except(&mut self, kept: [u64; 2]) {
         self.files.retain(|key, _| kept.contains(&key.device));
         self.next_numbers.retain(|device, _| kept.contains(device));
@@ -70,7 +77,8 @@ impl Identities {
         self.files.insert(key, identity);
     }
 
-    /// Numbers an initial file so that the presence of other files makes no difference.
+    /// Assigns an inode number from a hash of the file's path, so that the number does not depend
+    /// on which other files exist.
     pub(super) fn assign_by_path(&mut self, key: FileKey, path: &[u8]) {
         let fnv1a = |hash: u64, &byte: &u8| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
         let mut number = FIRST_HASH + path.iter().fold(0xcbf2_9ce4_8422_2325, fnv1a) % FIRST_HASH;
@@ -91,29 +99,31 @@ impl Storage {
     }
 
     /// Whether the file has been given an inode number.
-    pub(crate) fn knows(&self, key: FileKey) -> bool {
+    pub(crate) fn has_inode_number(&self, key: FileKey) -> bool {
         self.identities.get(key).is_some()
     }
 
-    /// `None` until the device has been passed to [`Storage::add_device`].
+    /// Returns the virtual number of a host device. Returns `None` for a device outside the node's
+    /// volumes until [`Storage::add_device`] has registered it.
     pub(crate) fn virtual_device(&self, device: u64) -> Option<u64> {
         if self.is_disk(device) {
             Some(makedev(8, 1))
-        } else if self.owns(device) {
+        } else if self.is_node_volume(device) {
             Some(makedev(0, MEMORY_MINOR))
         } else {
             self.identities.devices.get(&device).map(|device| device.number)
         }
     }
 
-    /// Numbers a device that is not one of the node's volumes.
+    /// Assigns a virtual device number to a host device that is not one of the node's volumes.
     pub(crate) fn add_device(&mut self, device: u64, is_persistent: bool) -> u64 {
         let devices = &mut self.identities.devices;
         let number = makedev(0, FIRST_OTHER_MINOR + devices.len() as u32);
         devices.entry(device).or_insert(Device { number, is_persistent }).number
     }
 
-    /// The host's files keep their modification time, since caches such as `.pyc` files need it.
+    /// Returns the timestamps that programs see for a file. Files on the host's persistent file
+    /// systems keep their modification time, since caches such as `.pyc` files depend on it.
     pub(crate) fn virtual_times(&mut self, key: FileKey, host_modified: i128) -> Times {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
             return Times::all(host_modified);
@@ -121,7 +131,7 @@ impl Storage {
         self.identities.get_or_assign(key).times
     }
 
-    /// Sets the modification and change times to now.
+    /// Sets a file's modification and change times to the current virtual time.
     pub(crate) fn touch(&mut self, key: FileKey) -> InodeId {
         let now = self.now();
         let identity = self.identities.get_or_assign(key);

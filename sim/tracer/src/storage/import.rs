@@ -1,4 +1,5 @@
-//! Takes over the files that the tracer itself has written. They are durable at once.
+//! Adds the files that the tracer itself has written to the disk model. These files are durable
+//! immediately.
 
 use super::identity::Identity;
 use super::{Name, OpenFile, Storage};
@@ -39,7 +40,7 @@ impl Storage {
         for name in directory.names()? {
             let file = OpenFile::at(&directory.fd, &name[..])?;
             let path = [path, b"/", &name].concat();
-            if !self.knows(file.key()) {
+            if !self.has_inode_number(file.key()) {
                 self.identities.assign_by_path(file.key(), &path);
                 self.add_inode(&file, true)?;
             }
@@ -78,17 +79,17 @@ impl Storage {
                 }
                 file => file?,
             };
-            if !self.knows(file.key()) {
+            if !self.has_inode_number(file.key()) {
                 if numbering == Numbering::ByPath {
                     let path = [b"disk/", path.as_os_str().as_bytes()].concat();
                     self.identities.assign_by_path(file.key(), &path);
                 }
-                self.created(&name, &file)?;
+                self.record_creation(&name, &file)?;
             } else if file.file_type() == FileType::RegularFile {
-                self.resized(file.key(), 0);
-                self.range_written(&file, 0..file.stat.st_size as u64)?;
-                self.attributes_changed(&file, None, None)?;
-                self.closed(file.key());
+                self.record_resize(file.key(), 0);
+                self.record_written_range(&file, 0..file.stat.st_size as u64)?;
+                self.record_attributes(&file, None, None)?;
+                self.record_close(file.key());
                 self.sync_now(file.key());
             }
             self.sync_now(directory.key());

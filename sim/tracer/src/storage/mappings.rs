@@ -1,4 +1,4 @@
-//! Finds the stores to shared writable mappings, by comparing files with the disk model.
+//! Detects stores to shared writable mappings, by comparing the mapped files with the disk model.
 //!
 //! `munmap` is not observed, so a file counts as mapped until it is removed or the node is killed.
 
@@ -14,18 +14,20 @@ use std::os::fd::OwnedFd;
 #[derive(Default)]
 pub(super) struct Mappings {
     writable: BTreeMap<InodeId, OwnedFd>,
-    /// Mapped files from `O_TMPFILE`, whose space a descriptor would keep.
+    /// Mapped `O_TMPFILE` files without a name. The tracer holds no descriptor for them, because
+    /// that would prevent their space from being freed.
     unnamed: BTreeSet<InodeId>,
-    /// The elapsed time at which writable files are next written back.
+    /// The value of `Storage::elapsed` at which files with writable mappings are next written back.
     writeback_at: Option<u64>,
-    /// The ends of read-only shared mappings by their start, in any process of the node.
+    /// The address ranges of read-only shared mappings in all of the node's processes, as a map
+    /// from start to end.
     read_only: BTreeMap<u64, u64>,
 }
 
 impl Storage {
-    pub(crate) fn mapped_writable(&mut self, file: &OpenFile) -> Result<()> {
+    pub(crate) fn record_writable_mapping(&mut self, file: &OpenFile) -> Result<()> {
         let id = self.id(file.key());
-        if !self.tracks(file.stat.st_dev) || self.mappings.writable.contains_key(&id) {
+        if !self.is_modelled(file.stat.st_dev) || self.mappings.writable.contains_key(&id) {
             return Ok(());
         }
         if file.stat.st_nlink > 0 {
@@ -36,7 +38,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Starts to watch a file from `O_TMPFILE` that has got a name, if it was mapped.
+    /// Starts to track stores to an `O_TMPFILE` file that has just been linked, if the file has a
+    /// writable mapping.
     pub(super) fn watch_if_mapped(&mut self, id: InodeId, file: &OpenFile) -> Result<()> {
         if self.mappings.unnamed.remove(&id) { self.watch(id, file) } else { Ok(()) }
     }
@@ -51,8 +54,9 @@ impl Storage {
         self.elapsed.checked_add(self.settings.writeback?)
     }
 
-    /// Remembers addresses at which `mprotect` may later allow stores to a file.
-    pub(crate) fn mapped_read_only(&mut self, addresses: Range<u64>) {
+    /// Records the addresses of a read-only shared mapping, which `mprotect` may later make
+    /// writable.
+    pub(crate) fn record_read_only_mapping(&mut self, addresses: Range<u64>) {
         let end = self.mappings.read_only.entry(addresses.start).or_default();
         *end = addresses.end.max(*end);
     }
@@ -61,7 +65,8 @@ impl Storage {
         self.mappings.read_only.range(..addresses.end).any(|(_, &end)| end > addresses.start)
     }
 
-    /// Logs a write for each page in the range that differs from the model.
+    /// Logs a write for each page of a mapped file, within `bytes`, that differs from the disk
+    /// model.
     pub(super) fn scan_mapping(&mut self, id: InodeId, bytes: Range<u64>) {
         let (Some(model), Some(fd)) = (&mut self.model, self.mappings.writable.get(&id)) else {
             return;
@@ -89,7 +94,8 @@ impl Storage {
         }
     }
 
-    /// The time of a store is unknown, so mapped files are written back at regular intervals.
+    /// Writes back mapped files if that is due. The tracer does not know when a store happened, so
+    /// it writes them back at regular intervals.
     pub(super) fn write_back_mappings(&mut self) {
         let Some(due) = self.mappings.writeback_at.filter(|&due| due <= self.elapsed) else {
             return;
@@ -110,7 +116,8 @@ impl Storage {
         self.mappings = Mappings::default();
     }
 
-    /// Closes the descriptor, which would keep the space of a removed file.
+    /// Stops tracking a mapped file whose last name is being removed. The tracer's descriptor would
+    /// prevent the file's space from being freed.
     pub(super) fn release_if_last_name(&mut self, file: &OpenFile) {
         if file.stat.st_nlink <= 1 {
             let id = self.id(file.key());

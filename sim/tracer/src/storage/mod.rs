@@ -1,7 +1,8 @@
-//! A node's files on Linux: reports their changes to the disk model, and rebuilds them from it.
+//! Connects a node's real files to the disk model: reports their changes to the model, and rebuilds
+//! the files from the model after a power loss.
 //!
-//! The files are real, on two tmpfs volumes. Their inode numbers and times are kept here, because
-//! those of tmpfs depend on the host.
+//! The files are on two tmpfs volumes. This module keeps virtual inode numbers and timestamps for
+//! them, because those of tmpfs depend on the host.
 
 mod aio;
 mod changes;
@@ -43,7 +44,7 @@ impl Volume {
     }
 }
 
-/// The storage of one node. It outlives kills and boots.
+/// The storage of one node, which persists across kills and boots.
 pub(crate) struct Storage {
     disk: Volume,
     memory: Volume,
@@ -51,7 +52,8 @@ pub(crate) struct Storage {
     clock: Clock,
     /// Nanoseconds since the storage was created.
     elapsed: u64,
-    /// `None` if the node cannot lose power.
+    /// The model of what is durable, or `None` if the node can neither lose power nor restore a
+    /// backup.
     model: Option<Disk>,
     identities: Identities,
     syncs: Syncs,
@@ -65,7 +67,8 @@ pub(crate) struct Storage {
 }
 
 impl Storage {
-    /// Takes over two volumes. Everything on `disk` is durable.
+    /// Creates the storage for two existing volumes. All files that are already on `disk` count as
+    /// durable.
     pub(crate) fn new(
         disk: &Path,
         memory: &Path,
@@ -97,7 +100,7 @@ impl Storage {
         Ok(storage)
     }
 
-    /// Sets the clocks, and performs the writeback that has become due.
+    /// Advances the storage's clocks, and writes back the dirty data that has become due.
     pub(crate) fn advance(&mut self, clock: Clock) {
         self.elapsed += clock.monotonic.saturating_sub(self.clock.monotonic);
         self.clock = clock;
@@ -107,7 +110,8 @@ impl Storage {
         }
     }
 
-    /// Forgets what belonged to the node's processes and namespaces.
+    /// Discards the state that belonged to the node's killed processes, such as mappings and syncs
+    /// in flight.
     pub(crate) fn on_kill(&mut self) {
         self.release_mappings();
         self.close_truncated();
@@ -117,13 +121,14 @@ impl Storage {
         self.unnamed.clear();
     }
 
-    /// Rebuilds the disk as a power loss leaves it, and returns what was lost or torn.
+    /// Rebuilds the disk in its state after a power loss. Returns descriptions of the changes that
+    /// were lost or torn.
     pub(crate) fn lose_power(
         &mut self,
         survival: Survival,
         seed: u64,
     ) -> Result<Vec<String>, Error> {
-        let lost = self.stop()?.lose_power(survival, seed);
+        let lost = self.stop_for_rebuild()?.lose_power(survival, seed);
         self.rebuild()?;
         Ok(lost)
     }
@@ -133,17 +138,17 @@ impl Storage {
         if !self.settings.has_backups {
             return Err("the settings have no backups").during("restore a backup");
         }
-        self.stop()?.restore_backup(age);
+        self.stop_for_rebuild()?.restore_backup(age);
         self.rebuild()
     }
 
-    fn stop(&mut self) -> Result<&mut Disk, Error> {
+    fn stop_for_rebuild(&mut self) -> Result<&mut Disk, Error> {
         self.on_kill();
         self.model.as_mut().ok_or("the settings exclude power loss").during("rebuild the disk")
     }
 
     /// Whether a host device is one of the node's two volumes.
-    pub(crate) fn owns(&self, device: u64) -> bool {
+    pub(crate) fn is_node_volume(&self, device: u64) -> bool {
         self.is_disk(device) || device == self.memory.device
     }
 
@@ -160,8 +165,9 @@ impl Storage {
         self.settings.can_fill
     }
 
-    /// Whether the contents of files on this device must be reported.
-    pub(crate) fn tracks(&self, device: u64) -> bool {
+    /// Returns true if the disk model tracks a host device, so that writes to its files must be
+    /// recorded.
+    pub(crate) fn is_modelled(&self, device: u64) -> bool {
         self.model.is_some() && self.is_disk(device)
     }
 

@@ -39,7 +39,8 @@ fn remove_children(directory: &Path) -> io::Result<()> {
 struct Builder<'a> {
     image: &'a Image,
     identities: &'a mut Identities,
-    /// The first path of each inode, for hard links.
+    /// The path at which each inode was first created. Its further names become hard links to that
+    /// path.
     built: BTreeMap<InodeId, PathBuf>,
 }
 
@@ -56,7 +57,8 @@ impl Builder<'_> {
         for (name, &child) in &inode.entries {
             self.build(child, &path.join(OsStr::from_bytes(name)))?;
         }
-        // Last, so that children do not inherit a default ACL or the set-group-ID bit.
+        // A directory's attributes are set after its entries are created, so that they do not
+        // inherit a default ACL or the set-group-ID bit.
         set_attributes(&inode.attributes, &inode.kind, path)?;
         let identity = Identity { id, times: inode.attributes.times };
         self.identities.insert(FileKey::of(&fs::lstat(path)?), identity);

@@ -1,4 +1,5 @@
-//! Syncs in flight. The simulator decides when each completes, and whether it fails.
+//! Tracks the disk syncs in flight. The simulator decides when each completes, and whether it
+//! fails.
 
 use super::{FileKey, Storage};
 use crate::disk::{InodeId, Sequence, SyncScope};
@@ -8,23 +9,23 @@ use std::ops::Range;
 
 #[derive(Clone, Debug)]
 pub(crate) enum SyncRequest {
-    /// `sync`, which cannot report an error and therefore does not fail.
+    /// The `sync` syscall, which cannot report an error and therefore never fails.
     Everything,
-    /// `syncfs`.
+    /// The `syncfs` syscall, which covers the whole disk and can fail.
     Filesystem,
     File {
         key: FileKey,
         bytes: Range<u64>,
-        /// As in `fdatasync`.
+        /// Whether to skip metadata that is not needed to read the data, as `fdatasync` does.
         data_only: bool,
     },
-    /// Takes the time of a sync, but makes nothing durable.
+    /// A request that takes as long as a sync but makes nothing durable, as in `sync_file_range`.
     Wait,
 }
 
 struct InFlight {
     scope: Option<SyncScope>,
-    /// The sync covers the changes before this one.
+    /// The sync covers the changes with lower sequence numbers than this one.
     before: Sequence,
     can_fail: bool,
     /// Whether a concurrent sync of the same file has failed.
@@ -36,7 +37,8 @@ pub(super) struct Syncs {
     next: u64,
     started: Vec<SyncId>,
     in_flight: BTreeMap<SyncId, InFlight>,
-    /// Whether each completed sync succeeded, until its caller asks.
+    /// Whether each completed sync succeeded. An entry is removed when the waiting syscall reads
+    /// it.
     results: BTreeMap<SyncId, bool>,
 }
 
@@ -80,7 +82,8 @@ impl Storage {
         std::mem::take(&mut self.syncs.started)
     }
 
-    /// Ignores a sync that began before a kill.
+    /// Completes a sync, successfully or not. A sync that began before the node was killed is
+    /// ignored.
     pub(crate) fn complete_sync(&mut self, id: SyncId, ok: bool) {
         let Some(sync) = self.syncs.in_flight.remove(&id) else { return };
         let ok = !sync.can_fail || (ok && !sync.has_failed);
@@ -107,7 +110,8 @@ impl Storage {
         }
     }
 
-    /// Whether the sync succeeded, or `None` while it is in flight. Reports each result once.
+    /// Returns whether a sync succeeded, or `None` while it is in flight. Each result can be taken
+    /// only once.
     pub(crate) fn take_sync_result(&mut self, id: SyncId) -> Option<bool> {
         self.syncs.results.remove(&id)
     }

@@ -19,7 +19,7 @@ impl Fixture {
         fs::hard_link(root.join("srv/a"), root.join("srv/hard")).unwrap();
         symlink("a", root.join("srv/soft")).unwrap();
         let settings = DiskSettings { can_lose_power: true, ..DiskSettings::default() };
-        // The memory volume must be on another device, and is only read.
+        // The memory volume must be on another device than the disk. These tests only read it.
         let storage = Storage::new(&root, Path::new("/proc/sys/fs/inotify"), settings, at(0));
         Fixture { root, storage: storage.unwrap() }
     }
@@ -60,7 +60,7 @@ fn power_loss_restores_links_mode_inode_number_and_times() {
     let number = fixture.storage.virtual_inode(key.device, key.inode);
     fixture.storage.advance(at(7));
     fixture.overwrite("srv/a", b"data");
-    fixture.storage.written(key, 0, b"data");
+    fixture.storage.record_write(key, 0, b"data");
     assert_eq!(fixture.storage.virtual_times(key, 99).modified, 7);
 
     assert_eq!(fixture.storage.lose_power(Survival::None, 0).unwrap(), ["write to /srv/a"]);
@@ -74,7 +74,7 @@ fn power_loss_restores_links_mode_inode_number_and_times() {
 #[test]
 fn sync_finds_stores_to_mapped_file() {
     let mut fixture = Fixture::new("mapped");
-    fixture.storage.mapped_writable(&fixture.open("srv/a")).unwrap();
+    fixture.storage.record_writable_mapping(&fixture.open("srv/a")).unwrap();
     fixture.overwrite("srv/a", b"data");
     let sync = fixture.begin_fsync("srv/a");
     fixture.overwrite("srv/a", b"late");
@@ -113,9 +113,10 @@ fn adopted_files_survive_power_loss() {
 fn synced_extended_attribute_survives_power_loss() {
     let mut fixture = Fixture::new("xattr");
     let path = fixture.root.join("srv/a");
-    // Before Linux 6.6, tmpfs has no user attributes. Reading then fails in the same way.
+    // Before Linux 6.6, tmpfs has no `user.*` extended attributes, and `getxattr` then fails in the
+    // same way as `setxattr`.
     let set = rustix::fs::setxattr(&path, "user.a", &[7; 300], rustix::fs::XattrFlags::empty());
-    fixture.storage.attributes_changed(&fixture.open("srv/a"), None, None).unwrap();
+    fixture.storage.record_attributes(&fixture.open("srv/a"), None, None).unwrap();
     let sync = fixture.begin_fsync("srv/a");
     fixture.storage.complete_sync(sync, true);
     fixture.storage.lose_power(Survival::None, 0).unwrap();

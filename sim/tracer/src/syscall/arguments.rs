@@ -6,11 +6,11 @@ use rustix::io::Errno;
 
 const SECOND: u64 = 1_000_000_000;
 
-/// A descriptor of a program.
+/// A file descriptor number in a traced program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Fd(pub(crate) i32);
 
-/// A pointer to a path or another string, which the syscall log shows.
+/// A pointer to a path or another string. The syscall log shows the string rather than the address.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct PathPtr(pub(crate) Address);
 
@@ -27,7 +27,8 @@ impl Timespec {
         Timespec { seconds: (nanos / SECOND) as i64, nanoseconds: (nanos % SECOND) as i64 }
     }
 
-    /// Saturates, so that a very long timeout never expires.
+    /// Converts a valid `timespec` to nanoseconds. The result saturates, so that a very long
+    /// timeout never expires.
     pub(crate) fn to_nanos(self) -> Result<u64, Errno> {
         if self.seconds < 0 || !(0..SECOND as i64).contains(&self.nanoseconds) {
             return Err(Errno::INVAL);
@@ -92,7 +93,7 @@ impl<T> Argument for Ptr<T> {
     }
 }
 
-/// A function that takes the context and a prefix of a syscall's arguments.
+/// A syscall handler: a function that takes the [`Context`] and the syscall's first few arguments.
 pub(super) trait Handler<Arguments> {
     fn call(&self, cx: &mut Context<'_>) -> Handled;
 

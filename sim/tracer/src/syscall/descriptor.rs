@@ -25,7 +25,8 @@ pub(super) fn dup2(cx: &mut Context<'_>, _: Fd, new: Fd) -> Handled {
     close(cx, new)
 }
 
-/// Records a change of a description's status flags, which all its descriptors share.
+/// Records a change to the status flags of an open file description. Other descriptors may share
+/// that description, so all cached flags of kernel files are discarded.
 fn set_flags(cx: &mut Context<'_>, fd: Fd, nonblocking: bool) -> Result<(), Failure> {
     if let File::Emulated(id) = cx.file(fd)? {
         cx.description(id)?.nonblocking = nonblocking;
@@ -48,7 +49,8 @@ pub(super) fn fcntl(cx: &mut Context<'_>, fd: Fd, command: i32, argument: u64) -
         libc::F_SETLK | libc::F_OFD_SETLK | libc::F_SETLKW | libc::F_OFD_SETLKW => {
             return lock::set_record_lock(cx, fd, command, Address::new(argument).cast());
         }
-        // Breaking a lease blocks for a time that the host's clock measures.
+        // Leases are refused, because breaking one blocks `open` for a time that the host's clock
+        // measures.
         libc::F_SETLEASE => return cx.refuse("fcntl(F_SETLEASE)", Errno::INVAL),
         libc::F_NOTIFY => cx.node.has_signal_driven_io = true,
         _ => {}

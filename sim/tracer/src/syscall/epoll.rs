@@ -4,13 +4,13 @@ use super::poll::milliseconds;
 use super::signal::wait_mask;
 use super::{Context, Fd, Handled, Timespec, fail, ok};
 use crate::node::{DescriptionId, Epoll, EpollEvent, File, Interest, Interruption, Node, Object};
-use crate::node::{READABLE, Token, Wait, WaitKey};
+use crate::node::{READABLE, Wait, WaitKey, WatchToken};
 use crate::ptrace::{Address, Failure, Ptr};
 use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-/// The most events that one wait returns.
+/// The maximum number of events that one `epoll_wait` returns.
 const EVENTS_MAX: usize = 1 << 16;
 
 pub(super) fn epoll_create(cx: &mut Context<'_>, size: i32) -> Handled {
@@ -25,8 +25,8 @@ pub(super) fn epoll_create1(cx: &mut Context<'_>, flags: i32) -> Handled {
     cx.install(handle, Object::Epoll(Epoll::default()))
 }
 
-fn instance(cx: &mut Context<'_>, fd: Fd) -> Result<DescriptionId, Failure> {
-    match cx.subject(fd)? {
+fn epoll_instance(cx: &mut Context<'_>, fd: Fd) -> Result<DescriptionId, Failure> {
+    match cx.target_file(fd)? {
         File::Emulated(id) if cx.node.epoll(id).is_some() => Ok(id),
         _ => fail(Errno::INVAL),
     }
@@ -44,12 +44,14 @@ pub(super) fn epoll_ctl(
         libc::EPOLL_CTL_DEL => None,
         _ => return fail(Errno::INVAL),
     };
-    let (file, id) = (cx.file(fd)?, instance(cx, epoll)?);
+    let (file, id) = (cx.file(fd)?, epoll_instance(cx, epoll)?);
     let is_new = operation == libc::EPOLL_CTL_ADD;
-    let File::Emulated(target) = file else { return control_kernel(cx, id, fd, event, is_new) };
+    let File::Emulated(target) = file else {
+        return control_kernel_file(cx, id, fd, event, is_new);
+    };
     if target == id {
         return fail(Errno::INVAL);
-    } else if is_new && watches(cx.node, target, id) {
+    } else if is_new && is_watching(cx.node, target, id) {
         return fail(Errno::LOOP);
     }
     let (key, ready) = ((fd, target), cx.node.readiness(target, &cx.tracee));
@@ -70,27 +72,30 @@ pub(super) fn epoll_ctl(
     ok(0)
 }
 
-/// Returns true if `outer` is an epoll instance that watches `inner`, perhaps through others.
-fn watches(node: &Node, outer: DescriptionId, inner: DescriptionId) -> bool {
+/// Returns true if `outer` is an epoll instance that watches `inner`, directly or through nested
+/// instances.
+fn is_watching(node: &Node, outer: DescriptionId, inner: DescriptionId) -> bool {
     let mut targets = node.epoll(outer).into_iter().flat_map(|epoll| epoll.interests.keys());
-    targets.any(|(_, target)| *target == inner || watches(node, *target, inner))
+    targets.any(|(_, target)| *target == inner || is_watching(node, *target, inner))
 }
 
-/// Adds, modifies or deletes a file of the kernel.
-fn control_kernel(
+/// Handles `epoll_ctl` for a kernel file, by applying the operation to the tracer's real epoll
+/// instance.
+fn control_kernel_file(
     cx: &mut Context<'_>,
     id: DescriptionId,
     fd: Fd,
     event: Option<EpollEvent>,
     is_new: bool,
 ) -> Handled {
-    // The kernel identifies an entry by file and descriptor, so the copy needs the same number each
-    // time. The entry outlives the copy, until the program closes the file.
+    // The kernel identifies an epoll entry by file and descriptor number, so the tracer's duplicate
+    // must get the same number in every call. The entry remains after the duplicate is closed,
+    // until the program closes the file.
     let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).min(1 << 15) as i32;
     let copy = rustix::io::fcntl_dupfd_cloexec(cx.copy(fd)?, limit - 1 - fd.0 % (limit / 4))?;
     if cx.node.epoll(id).is_some_and(|epoll| epoll.kernel.is_none()) {
         let kernel = epoll::create(CreateFlags::CLOEXEC)?;
-        cx.node.watch.add(&kernel, Token::Epoll(id), READABLE)?;
+        cx.node.watch.add(&kernel, WatchToken::Epoll(id), READABLE)?;
         cx.node.epoll_mut(id).expect("it is an epoll instance").kernel = Some(kernel);
     }
     let kernel = cx.node.epoll(id).and_then(|epoll| epoll.kernel.as_ref()).expect("it exists now");
@@ -150,7 +155,7 @@ fn wait(
     timeout: Option<u64>,
     mask: Address,
 ) -> Handled {
-    let id = instance(cx, fd)?;
+    let id = epoll_instance(cx, fd)?;
     if limit <= 0 {
         return fail(Errno::INVAL);
     }

@@ -1,4 +1,4 @@
-//! Opening a FIFO, which blocks until its other end is opened too.
+//! Emulates `open` on a FIFO, which blocks until the other end is opened too.
 
 use super::{Action, Context, Fd, Handled, PathPtr, ok};
 use crate::node::{Interruption, Wait, WaitKey};
@@ -8,7 +8,7 @@ use rustix::io::Errno;
 use rustix::pipe::{PipeFlags, SpliceFlags, pipe_with, tee};
 use std::os::fd::{AsRawFd, OwnedFd};
 
-/// How often the FIFO had been opened for writing when a reader began to wait.
+/// The number of times that a FIFO had been opened for writing when a reader blocked in `open`.
 struct WritersSeen(u64);
 
 pub(super) fn open(
@@ -37,13 +37,15 @@ pub(super) fn open(
     if mode != libc::O_RDONLY {
         cx.node.fifo_writers.insert(inode, writers + 1);
     } else if blocks && !has_waited && !has_writer(&file)? {
-        // The tracer stands in as the reader, so that a signal leaves no descriptor behind.
+        // The tracer holds the read end while the thread waits, so that the program has no extra
+        // descriptor if a signal interrupts `open`.
         cx.tracee.execute(libc::SYS_close, &[fd.0 as u64])?;
         cx.progress.held = Some(file);
         cx.progress.state = Some(Box::new(WritersSeen(writers)));
         return wait();
     } else if has_waited {
-        // Linux reports a hang-up only to readers that were open when a writer came.
+        // Linux reports `POLLHUP` only to readers that were open while a writer was. This
+        // descriptor is new, so briefly open the FIFO for writing.
         let again = format!("/proc/self/fd/{}", file.as_raw_fd());
         rustix::fs::open(
             again,
@@ -57,7 +59,7 @@ pub(super) fn open(
     ok(fd.0)
 }
 
-/// Returns true if a FIFO has a writer, or data that one has left.
+/// Returns true if a FIFO is open for writing or contains unread data.
 fn has_writer(reader: &OwnedFd) -> Result<bool, Failure> {
     let (_sink, writer) = pipe_with(PipeFlags::CLOEXEC)?;
     Ok(tee(reader, &writer, 1, SpliceFlags::NONBLOCK) != Ok(0))

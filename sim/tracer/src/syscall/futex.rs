@@ -1,4 +1,5 @@
-//! Futexes. No other thread runs during a handler, so plain reads and writes are atomic.
+//! Emulates futexes. No other thread runs during a syscall handler, so plain reads and writes of a
+//! futex word are atomic.
 
 use super::{Action, Context, Handled, Timespec, fail, ok};
 use crate::node::{AddressSpace, Deadline, Interruption, Node, Tid, Wait, WaitKey};
@@ -10,14 +11,15 @@ use rustix::io::Errno;
 const ANY: u32 = u32::MAX;
 const PAGE: u64 = 4096;
 
-/// The device, inode and offset of a word in shared memory.
+/// Identifies a futex word in shared memory across processes, by device, inode and file offset.
 type Location = ((i32, i32), u64, u64);
 
 #[derive(Clone, Copy, Debug)]
 struct Futex {
     space: AddressSpace,
     word: Ptr<u32>,
-    /// Whether the program did not declare it private to its process.
+    /// Whether the operation lacks `FUTEX_PRIVATE_FLAG`, so that other processes may share the
+    /// futex.
     is_shared: bool,
 }
 
@@ -33,7 +35,8 @@ pub(crate) struct Waiter {
     value: u32,
     bits: u32,
     is_woken: bool,
-    /// Looked up only when another process wakes a futex.
+    /// The futex word's location in shared memory. It is looked up lazily, because it is rarely
+    /// needed within one process.
     location: Option<Option<Location>>,
 }
 
@@ -128,7 +131,7 @@ fn wait(
     block(cx, waiter, Wait::new(interruption).until(deadline))
 }
 
-fn locate(host_tid: i32, address: u64) -> Option<Location> {
+fn locate_shared_word(host_tid: i32, address: u64) -> Option<Location> {
     let maps = MemoryMaps::from_file(format!("/proc/{host_tid}/maps")).ok()?;
     let map = maps.iter().find(|map| (map.address.0..map.address.1).contains(&address))?;
     let offset = map.offset + address - map.address.0;
@@ -151,9 +154,10 @@ fn waiters(cx: &mut Context<'_>, futex: Futex, bits: u32, count: u32) -> Vec<Tid
             continue;
         }
         let mut is_same_memory = || {
-            let theirs =
-                *waiter.location.get_or_insert_with(|| locate(thread.tracee.host_tid, address));
-            let own = || locate(cx.tracee.host_tid, own_address);
+            let theirs = *waiter
+                .location
+                .get_or_insert_with(|| locate_shared_word(thread.tracee.host_tid, address));
+            let own = || locate_shared_word(cx.tracee.host_tid, own_address);
             theirs.is_some() && theirs == *own_location.get_or_insert_with(own)
         };
         if waiter.futex.key() == futex.key() || is_same_memory() {
@@ -181,8 +185,8 @@ fn wake(cx: &mut Context<'_>, futex: Futex, bits: u32, count: u32) -> usize {
 
 fn requeue(cx: &mut Context<'_>, from: Futex, to: Futex, count: u32) -> usize {
     let moved = waiters(cx, from, ANY, count);
-    let location =
-        (to.is_shared && !moved.is_empty()).then(|| locate(cx.tracee.host_tid, to.word.raw()));
+    let location = (to.is_shared && !moved.is_empty())
+        .then(|| locate_shared_word(cx.tracee.host_tid, to.word.raw()));
     for tid in &moved {
         let Some(waiter) = &mut cx.node.thread_mut(*tid).progress.futex else { continue };
         waiter.location = location;
@@ -206,7 +210,8 @@ fn apply_operation(encoded: u32, old: u32) -> Option<(u32, bool)> {
     Some((*results.get(encoded as usize >> 28 & 7)?, *outcomes.get(encoded as usize >> 24 & 15)?))
 }
 
-/// Takes a priority-inheritance lock. Without a deadline, not even an endless one, it only tries.
+/// Acquires a priority-inheritance futex. `deadline` is `None` for `FUTEX_TRYLOCK_PI`, and
+/// `Some(None)` for a wait without a timeout.
 fn lock(cx: &mut Context<'_>, futex: Futex, deadline: Option<Option<Deadline>>) -> Handled {
     let (word, own) = (cx.tracee.read(futex.word)?, cx.tid.0 as u32);
     match word & libc::FUTEX_TID_MASK {
@@ -227,7 +232,7 @@ fn lock(cx: &mut Context<'_>, futex: Futex, deadline: Option<Option<Deadline>>) 
     }
 }
 
-/// Hands a priority-inheritance lock to the thread that has waited longest.
+/// Releases a priority-inheritance futex, and passes it to the thread that has waited longest.
 fn unlock(cx: &mut Context<'_>, futex: Futex) -> Handled {
     if cx.tracee.read(futex.word)? & libc::FUTEX_TID_MASK != cx.tid.0 as u32 {
         return fail(Errno::PERM);
@@ -238,8 +243,8 @@ fn unlock(cx: &mut Context<'_>, futex: Futex) -> Handled {
     ok(0)
 }
 
-/// Wakes the waiters whose word the kernel has changed for a thread that exited: those that join
-/// it, and those that wait for its robust locks.
+/// Wakes the futex waiters whose word changed when a thread exited: those that join the thread
+/// (`CLONE_CHILD_CLEARTID`), and those that wait for its robust mutexes.
 pub(crate) fn wake_after_exit(node: &mut Node) {
     for tid in node.scheduler.waiting_for(WaitKey::SharedFutex) {
         let thread = &node.threads[&tid];

@@ -5,9 +5,10 @@ use crate::node::{File, Object};
 use crate::ptrace::{Address, Buffers};
 use rustix::io::Errno;
 
-/// Reading or printing this many bytes counts as much work as a syscall.
+/// Reading this many random bytes, or writing this many to standard output or error, counts as one
+/// syscall towards overwork.
 const BYTES_PER_WORK: usize = 4096;
-/// The most random bytes that one syscall returns.
+/// The maximum number of random bytes that one syscall returns.
 const RANDOM_MAX: usize = (1 << 25) - 1;
 
 pub(super) fn read(cx: &mut Context<'_>, fd: Fd, buffer: Address, count: usize) -> Handled {
@@ -58,7 +59,8 @@ fn message_flags(flags: i32) -> i32 {
     if flags & libc::RWF_NOWAIT != 0 { libc::MSG_DONTWAIT } else { 0 }
 }
 
-/// No file that can block supports offsets.
+/// Handles a read at an offset. Files that can block do not support offsets, so only the random
+/// devices need emulation.
 fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> Handled {
     match cx.file(fd)? {
         File::Random => fill_randomly(cx, buffers),
@@ -70,7 +72,7 @@ fn read_into(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Han
     if cx.progress.held.is_some() {
         return stream::receive(cx, fd, buffers, flags, true);
     }
-    match cx.subject(fd)? {
+    match cx.target_file(fd)? {
         File::Emulated(id) => match cx.description(id)?.object {
             Object::Socket(_) => socket::read(cx, id, buffers),
             Object::Timer => timer::read(cx, id, buffers),
@@ -142,7 +144,7 @@ fn write_from(
     if offset.is_none() && cx.progress.held.is_some() {
         return stream::send(cx, fd, buffers, message_flags(flags));
     }
-    match cx.subject(fd)? {
+    match cx.target_file(fd)? {
         File::Regular(file) => fs::write_file(cx, fd, file, buffers, offset, flags),
         File::Random => ok(buffers.len()),
         _ if offset.is_some() => Ok(Action::PassThrough),

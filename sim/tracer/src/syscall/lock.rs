@@ -1,4 +1,5 @@
-//! File locks. The kernel keeps them; a waiter retries whenever one may have been released.
+//! `flock` and `fcntl` record locks. The kernel manages the locks, and a blocked thread retries
+//! whenever a lock may have been released.
 
 use super::{Action, Context, Fd, Handled, fail, ok};
 use crate::arch::Call;
@@ -12,10 +13,11 @@ plain_struct! {
 }
 
 /// The process that holds the record lock that a thread waits for.
-struct Holder(Tid);
+struct LockHolder(Tid);
 
-/// Executes a non-blocking attempt, and blocks if the lock is taken and the program `waits`.
-fn attempt(cx: &mut Context<'_>, call: Call, waits: bool) -> Handled {
+/// Executes the non-blocking lock syscall `call`. If another process holds the lock and `waits` is
+/// set, blocks the thread.
+fn try_lock(cx: &mut Context<'_>, call: Call, waits: bool) -> Handled {
     match cx.execute(call) {
         Err(Failure::Errno(Errno::AGAIN)) if waits => {
             Ok(Action::Block(Wait::new(Interruption::Restartable).on(WaitKey::Locks)))
@@ -30,7 +32,7 @@ fn attempt(cx: &mut Context<'_>, call: Call, waits: bool) -> Handled {
 
 pub(super) fn flock(cx: &mut Context<'_>, _: Fd, operation: i32) -> Handled {
     let call = cx.call.with(1, (operation | libc::LOCK_NB) as u64);
-    attempt(cx, call, operation & libc::LOCK_NB == 0)
+    try_lock(cx, call, operation & libc::LOCK_NB == 0)
 }
 
 pub(super) fn set_record_lock(
@@ -44,7 +46,7 @@ pub(super) fn set_record_lock(
         libc::F_OFD_SETLKW => libc::F_OFD_SETLK,
         other => other,
     };
-    let action = attempt(cx, cx.call.with(1, immediate as u64), immediate != command)?;
+    let action = try_lock(cx, cx.call.with(1, immediate as u64), immediate != command)?;
     if command == libc::F_SETLKW && matches!(action, Action::Block(_)) {
         let query = cx.tracee.scratch().cast();
         cx.tracee.write(query, &cx.tracee.read(lock)?)?;
@@ -53,18 +55,19 @@ pub(super) fn set_record_lock(
         if would_deadlock(cx, holder) {
             return fail(Errno::DEADLK);
         }
-        cx.progress.state = Some(Box::new(Holder(holder)));
+        cx.progress.state = Some(Box::new(LockHolder(holder)));
     }
     Ok(action)
 }
 
-/// Returns true if `holder` waits, through other processes, for a lock of the caller.
+/// Returns true if `holder` waits, directly or through other processes, for a record lock that the
+/// calling process holds.
 fn would_deadlock(cx: &Context<'_>, holder: Tid) -> bool {
     let waiters = cx.node.scheduler.waiting_for(WaitKey::Locks);
     let next = |pid: &Tid| {
         let threads = waiters.iter().filter(|tid| !cx.node.scheduler.is_woken(**tid));
         let mut threads = threads.map(|tid| &cx.node.threads[tid]).filter(|it| it.pid == *pid);
-        threads.find_map(|it| Some(it.progress.state.as_ref()?.downcast_ref::<Holder>()?.0))
+        threads.find_map(|it| Some(it.progress.state.as_ref()?.downcast_ref::<LockHolder>()?.0))
     };
     std::iter::successors(Some(holder), next).take(waiters.len() + 1).any(|pid| pid == cx.pid)
 }

@@ -23,7 +23,8 @@ impl SyscallLog {
         Ok(SyscallLog { file: BufWriter::new(file), error: None })
     }
 
-    /// Writes a line. `nanos` is shown in milliseconds, like the times of events.
+    /// Writes a line to the syscall log. The time `nanos` is shown in milliseconds, like the times
+    /// of the simulator's events.
     pub(crate) fn write(&mut self, nanos: u64, node: &str, tid: Tid, text: fmt::Arguments<'_>) {
         let (millis, micros) = (nanos / 1_000_000, nanos / 1000 % 1000);
         if let Err(error) = writeln!(self.file, "{millis:>7}.{micros:03} {node} {} {text}", tid.0) {
@@ -50,7 +51,7 @@ pub(crate) fn format_call(tracee: &Tracee, call: Call) -> String {
     format!("{}({})", table::name(call.number), arguments.collect::<Vec<_>>().join(", "))
 }
 
-/// The raw result of a syscall.
+/// A syscall's raw return value, which is displayed as a number or an error.
 pub(crate) struct Outcome(pub(crate) i64);
 
 impl fmt::Display for Outcome {

@@ -1,8 +1,9 @@
-//! Syscall handlers, one module per family, and the context that they work in.
+//! The syscall handlers, with one module for each family of syscalls, and the [`Context`] that they
+//! receive.
 //!
 //! A handler is called when its thread enters the syscall, and again each time the thread is woken.
-//! It must check its condition before its deadline, and keep what it has done so far in
-//! [`Progress`].
+//! It must check whether the syscall can complete before it checks the deadline, and must store
+//! partial results in [`Progress`].
 
 mod arguments;
 mod descriptor;
@@ -42,37 +43,40 @@ use std::os::fd::OwnedFd;
 /// round their clock readings rely on waking late.
 const TIMER_SLACK: u64 = 50_000;
 
-/// What happens to a trapped syscall.
+/// A syscall handler's decision on how the trapped syscall proceeds.
 #[derive(Debug)]
 pub(crate) enum Action {
     Return(i64),
-    /// The kernel executes it unchanged. It must not block.
+    /// The kernel executes the syscall unchanged. The syscall must not block.
     PassThrough,
     Block(Wait),
-    /// Like `Return`, for a syscall that found nothing to do. It counts as this many polls.
+    /// The syscall found nothing to do and returns `result`. It counts as `polls` unsuccessful
+    /// polls.
     Polled {
         result: i64,
         polls: u32,
     },
-    /// Returns 0 after the other runnable threads have run.
+    /// The syscall returns 0 after the other runnable threads have run.
     Yield,
-    /// Like `Return`, after a signal was sent to a process, or to any if the id is not known.
+    /// The syscall has sent a signal and returns `result`. `process` and `thread` are the signal's
+    /// target; if `process` is `None`, all processes are checked.
     Signalled {
         result: i64,
         process: Option<Tid>,
         thread: Option<Tid>,
     },
-    /// The kernel executes it, and it ends the thread.
+    /// The kernel executes the syscall, which ends the calling thread.
     ExitThread,
-    /// The kernel executes it, and it ends the process.
+    /// The kernel executes the syscall, which ends the calling process.
     ExitProcess,
-    /// The thread never runs again, unless it becomes the last of its process.
+    /// The thread group leader has called `exit`, and is suspended until it is the last thread of
+    /// its process.
     Suspend,
 }
 
 pub(crate) type Handled = Result<Action, Failure>;
 
-/// Returns a count or another result that is not an error.
+/// Makes the syscall succeed with `result` as its return value.
 pub(crate) fn ok(result: impl TryInto<i64>) -> Handled {
     Ok(Action::Return(result.try_into().unwrap_or(i64::MAX)))
 }
@@ -81,26 +85,30 @@ pub(crate) fn fail<T>(errno: Errno) -> Result<T, Failure> {
     Err(Failure::Errno(errno))
 }
 
-/// What a syscall remembers while it is blocked.
+/// The state that a syscall handler keeps while its thread is blocked.
 #[derive(Debug, Default)]
 pub(crate) struct Progress {
     /// Whether the syscall has blocked before.
     pub(crate) has_blocked: bool,
-    /// The deadline, once it has been computed.
+    /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
+    /// timeout.
     pub(crate) deadline: Option<Option<Deadline>>,
-    /// The bytes or messages that have been transferred. If a signal interrupts the syscall, it
-    /// returns this count unless that is 0.
+    /// The number of bytes or messages transferred so far. If it is not 0, a syscall that a signal
+    /// interrupts returns this number.
     pub(crate) transferred: usize,
-    /// The description that the syscall uses. It stays open even if its descriptor is closed.
+    /// The emulated open file description that the syscall uses. It stays open even if another
+    /// thread closes its descriptor.
     pub(crate) description: Option<DescriptionId>,
-    /// The same for a file of the kernel.
+    /// A duplicate descriptor of the kernel file that the syscall uses, which keeps that file open
+    /// while the thread is blocked.
     pub(crate) held: Option<OwnedFd>,
     pub(crate) futex: Option<futex::Waiter>,
-    /// Any other state of the handler.
+    /// State that is specific to one syscall handler.
     pub(crate) state: Option<Box<dyn Any>>,
 }
 
-/// A thread in a syscall.
+/// The thread whose syscall is being handled, with its node and the syscall's arguments and
+/// progress.
 #[derive(Debug)]
 pub(crate) struct Context<'a> {
     pub(crate) node: &'a mut Node,
@@ -112,19 +120,19 @@ pub(crate) struct Context<'a> {
 }
 
 impl Context<'_> {
-    /// Executes the program's own syscall, and returns its result.
+    /// Executes the trapped syscall with its original arguments, and returns its result.
     pub(crate) fn execute_original(&mut self) -> Result<i64, Failure> {
         self.execute(self.call)
     }
 
-    /// Executes a syscall in the thread. It must not block.
+    /// Injects a syscall into the calling thread. The syscall must not block.
     pub(crate) fn execute(&mut self, call: Call) -> Result<i64, Failure> {
         Ok(checked(self.tracee.execute_raw(call)?)?)
     }
 
-    /// Looks up the descriptor that the syscall operates on. Once the syscall has blocked on an
-    /// emulated description, that one is returned.
-    pub(crate) fn subject(&mut self, fd: Fd) -> Result<File, Failure> {
+    /// Returns the file that the syscall operates on. A syscall that has blocked on an emulated
+    /// file keeps that file, even if `fd` has since been closed.
+    pub(crate) fn target_file(&mut self, fd: Fd) -> Result<File, Failure> {
         if let Some(id) = self.progress.description {
             return Ok(File::Emulated(id));
         }
@@ -148,8 +156,8 @@ impl Context<'_> {
         self.node.descriptions.all.get_mut(&id).ok_or(Failure::Errno(Errno::BADF))
     }
 
-    /// Opens a descriptor for an emulated description. Of `flags`, `O_NONBLOCK` and `O_CLOEXEC`
-    /// are used.
+    /// Creates a handle in the calling process, as the descriptor of a new emulated file. Only
+    /// `O_NONBLOCK` and `O_CLOEXEC` in `flags` have an effect.
     pub(crate) fn create_handle(&mut self, flags: i32) -> Result<Handle, Failure> {
         let kind = libc::SOCK_STREAM | flags & (libc::O_NONBLOCK | libc::O_CLOEXEC);
         let fd = self.tracee.execute(libc::SYS_socket, &[libc::AF_UNIX as u64, kind as u64])?;
@@ -157,21 +165,23 @@ impl Context<'_> {
         Ok(self.node.shared.handles.connect(fd, &self.copy(fd)?, nonblocking)?)
     }
 
-    /// Attaches an object to a handle, and returns its descriptor as the syscall's result.
+    /// Attaches an emulated file to a new handle, and makes the syscall return the handle's
+    /// descriptor.
     pub(crate) fn install(&mut self, handle: Handle, object: Object) -> Handled {
         let fd = handle.fd;
         self.node.add_description(self.pid, handle, object)?;
         ok(fd.0)
     }
 
-    /// Returns the deadline of a syscall with a relative timeout in nanoseconds. Only the first
-    /// call computes it.
+    /// Returns the deadline for a relative timeout in nanoseconds. The deadline is computed once
+    /// per syscall, so a wake-up does not extend it.
     pub(crate) fn deadline_after(&mut self, timeout: Option<u64>) -> Option<Deadline> {
         let now = Deadline::Monotonic(self.node.clock.monotonic);
         self.deadline_at(timeout.map(|timeout| now.later_by(timeout)))
     }
 
-    /// Like [`Context::deadline_after`], for an absolute time.
+    /// Returns the deadline for an absolute timeout, with the timer slack added. The deadline is
+    /// computed once per syscall.
     pub(crate) fn deadline_at(&mut self, deadline: Option<Deadline>) -> Option<Deadline> {
         let clock = self.node.clock;
         let slack = |at: Deadline| if at.remaining(clock) > 0 { TIMER_SLACK } else { 0 };
@@ -182,22 +192,24 @@ impl Context<'_> {
         deadline.is_some_and(|deadline| deadline.remaining(self.node.clock) == 0)
     }
 
-    /// Returns the nanoseconds that are left of the timeout that ends at `deadline`.
+    /// Returns the nanoseconds that remain until `deadline`, without the timer slack.
     pub(crate) fn time_left(&self, deadline: Deadline) -> u64 {
         deadline.remaining(self.node.clock).saturating_sub(TIMER_SLACK)
     }
 
-    /// Returns `result` for a syscall that has timed out, or that would have blocked.
+    /// Makes a syscall return `result` because it has timed out or would block. If the syscall
+    /// never blocked, it counts as an unsuccessful poll.
     pub(crate) fn timed_out(&self, result: i64) -> Handled {
         if self.progress.has_blocked { ok(result) } else { Ok(Action::Polled { result, polls: 1 }) }
     }
 
-    /// Blocks, or returns 0 if the deadline of `wait` has passed.
+    /// Blocks the thread on `wait`, or makes the syscall return 0 if the deadline has passed.
     pub(crate) fn block_unless_expired(&self, wait: Wait) -> Handled {
         if self.has_expired(wait.deadline) { self.timed_out(0) } else { Ok(Action::Block(wait)) }
     }
 
-    /// Returns the bytes transferred so far, or else `EAGAIN`.
+    /// Completes a syscall that may not block any longer: it returns the number of bytes
+    /// transferred so far, or fails with `EAGAIN` if there are none.
     pub(crate) fn would_block(&self) -> Handled {
         match self.progress.transferred {
             0 => self.timed_out(-i64::from(libc::EAGAIN)),
@@ -207,7 +219,7 @@ impl Context<'_> {
 
     /// Records that the thread has done useful work, so that it does not count as polling.
     pub(crate) fn made_progress(&mut self) {
-        self.node.note_progress(self.tid);
+        self.node.reset_polling(self.tid);
     }
 
     /// Sends a signal to the calling thread, as the kernel does with SIGPIPE.

@@ -1,4 +1,4 @@
-//! `poll` and `select`, over emulated files and files of the kernel.
+//! `poll` and `select`, for both emulated files and kernel files.
 
 use super::signal::wait_mask;
 use super::{Action, Context, Fd, Handled, Timespec, Timeval, fail, ok};
@@ -7,7 +7,7 @@ use crate::ptrace::{Address, Failure, Ptr, plain_struct};
 use rustix::io::Errno;
 
 const MILLISECOND: u64 = 1_000_000;
-/// More descriptors than a program can have open.
+/// An upper bound on the number of descriptors that a program can have open.
 const DESCRIPTORS_MAX: usize = 1 << 20;
 const ALWAYS: u32 = (libc::POLLERR | libc::POLLHUP) as u32;
 const INVALID: u32 = libc::POLLNVAL as u32;
@@ -20,9 +20,14 @@ pub(super) fn milliseconds(timeout: i32) -> Option<u64> {
     u64::try_from(timeout).ok().map(|timeout| timeout * MILLISECOND)
 }
 
-/// Returns those of `events` that are true of a descriptor, with errors and hang-ups. Adds the
-/// descriptor to `wait`.
-fn check(cx: &mut Context<'_>, fd: Fd, events: u32, wait: &mut Wait) -> Result<u32, Failure> {
+/// Polls one descriptor for `events` and returns its `revents`. Also adds the descriptor to `wait`,
+/// in case the syscall blocks.
+fn poll_descriptor(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    events: u32,
+    wait: &mut Wait,
+) -> Result<u32, Failure> {
     let ready = match cx.file(fd) {
         Ok(File::Emulated(id)) => {
             wait.keys.push(WaitKey::Description(id));
@@ -31,7 +36,8 @@ fn check(cx: &mut Context<'_>, fd: Fd, events: u32, wait: &mut Wait) -> Result<u
         Ok(File::Stream { .. }) => {
             let copy = cx.copy(fd)?;
             let ready = poll_now(&copy, events);
-            // After a hang-up that the caller ignores, there is nothing more to wait for.
+            // A file that already reports an event is not watched. `select` may ignore a hang-up,
+            // which would otherwise wake the thread endlessly.
             if ready == 0 {
                 wait.descriptors.push((copy, events));
             }
@@ -70,7 +76,8 @@ pub(super) fn ppoll(
     poll_until(cx, entries, count as usize, deadline, mask)
 }
 
-/// Reads a timeout, and after a wait replaces it with the time that is left, as Linux does.
+/// Returns the deadline for a timeout argument. After a wait, also overwrites the argument with the
+/// remaining time, as Linux does.
 fn update_timeout<T: bytemuck::Pod>(
     cx: &mut Context<'_>,
     timeout: Ptr<T>,
@@ -79,7 +86,7 @@ fn update_timeout<T: bytemuck::Pod>(
 ) -> Result<Option<Deadline>, Failure> {
     if let Some(deadline) = cx.progress.deadline {
         if let Some(deadline) = deadline {
-            // The timeout may be in read-only memory.
+            // Errors are ignored, because the timeout may be in read-only memory.
             let _ = cx.tracee.write(timeout, &from_nanos(cx.time_left(deadline)));
         }
         return Ok(deadline);
@@ -106,7 +113,8 @@ fn poll_until(
     let mut has_changed = false;
     for entry in &mut entries {
         let (fd, events) = (Fd(entry.fd), entry.events.into());
-        let returned = if entry.fd < 0 { 0 } else { check(cx, fd, events, &mut wait)? as u16 };
+        let returned =
+            if entry.fd < 0 { 0 } else { poll_descriptor(cx, fd, events, &mut wait)? as u16 };
         has_changed |= std::mem::replace(&mut entry.returned, returned) != returned;
     }
     if has_changed {
@@ -129,7 +137,7 @@ pub(super) fn select(
     except: Ptr<u64>,
     timeout: Ptr<Timeval>,
 ) -> Handled {
-    // Unlike other syscalls, `select` accepts more than a second's worth of microseconds.
+    // Unlike other syscalls, `select` accepts a `tv_usec` of one second or more.
     let to_nanos = |Timeval { seconds, microseconds }| {
         let seconds = seconds.saturating_add(microseconds / 1_000_000);
         Timeval { seconds, microseconds: microseconds % 1_000_000 }.to_nanos()
@@ -163,8 +171,8 @@ fn select_until(
     const WANTED: [u32; 3] = [READABLE, WRITABLE, libc::POLLPRI as u32];
     const COUNTED: [u32; 3] = [READABLE | ALWAYS, WRITABLE | libc::POLLERR as u32, WANTED[2]];
     let count = usize::try_from(count).map_err(|_| Errno::INVAL)?.min(DESCRIPTORS_MAX);
-    // Linux reads no more of the sets than the descriptor table needs, so programs can pass their
-    // limit as `count` with sets of `FD_SETSIZE` bits.
+    // Linux limits `nfds` to the size of the descriptor table. Some programs rely on that, and pass
+    // `RLIMIT_NOFILE` with sets of only `FD_SETSIZE` bits.
     let has_high_descriptors =
         || (libc::FD_SETSIZE..count).any(|fd| cx.copy(Fd(fd as i32)).is_ok());
     let is_exact = count <= libc::FD_SETSIZE || has_high_descriptors();
@@ -182,7 +190,7 @@ fn select_until(
         let Some(events) = members().map(|set| WANTED[set]).reduce(|all, one| all | one) else {
             continue;
         };
-        let returned = check(cx, Fd(fd as i32), events, &mut wait)?;
+        let returned = poll_descriptor(cx, Fd(fd as i32), events, &mut wait)?;
         if returned == INVALID {
             return fail(Errno::BADF);
         }

@@ -1,4 +1,4 @@
-//! Creating and ending threads and processes, and waiting for children.
+//! Syscalls that create and end threads and processes, and that wait for children.
 
 use super::time::{ResourceUsage, resource_usage};
 use super::{Action, Context, Fd, Handled, PathPtr, fail, futex, ok};
@@ -38,7 +38,8 @@ pub(super) fn unshare(cx: &mut Context<'_>, flags: i32) -> Handled {
     Ok(Action::PassThrough)
 }
 
-/// The stop tells the tracer to expect the end of the other threads.
+/// `execve` is trapped only so that the tracer knows that the process's other threads are about to
+/// exit.
 pub(super) fn execve(_: &mut Context<'_>, _: PathPtr, _: Address, _: Address) -> Handled {
     Ok(Action::PassThrough)
 }
@@ -57,8 +58,9 @@ pub(super) fn exit(cx: &mut Context<'_>, _: i32) -> Handled {
     } else if cx.node.processes[&cx.pid].threads.len() == 1 {
         return Ok(Action::ExitProcess);
     }
-    // The tracer reaches a process's descriptors through its first thread, so that one exits last.
-    // To threads that join it, it looks as if it had exited.
+    // The tracer accesses a process's descriptors through the thread group leader, so the leader's
+    // exit is postponed until the other threads have exited. Clearing its `clear_child_tid` word
+    // lets `pthread_join` return meanwhile.
     let scratch = cx.tracee.scratch().cast::<u64>();
     cx.tracee.execute(libc::SYS_prctl, &[libc::PR_GET_TID_ADDRESS as u64, scratch.raw()])?;
     cx.tracee.write_optional(Ptr::new(cx.tracee.read(scratch)?), &0_u32)?;

@@ -1,4 +1,5 @@
-//! The seccomp filter. It allows what the table passes through, and traps everything else.
+//! The seccomp filter, which allows the pass-through syscalls of the syscall table and traps all
+//! others.
 
 use super::table;
 use crate::arch::SECCOMP_ARCH;
@@ -8,7 +9,8 @@ use seccompiler::{
 };
 use std::collections::BTreeMap;
 
-/// Builds the filter. The syscall log needs one that `traps_all`.
+/// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
+/// syscalls are trapped.
 pub(crate) fn filter(traps_all: bool) -> BpfProgram {
     let rule = |exception: &table::Exception| {
         let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(exception.mask));

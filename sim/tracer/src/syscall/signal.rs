@@ -1,4 +1,4 @@
-//! Sending signals, and waiting for them.
+//! Syscalls that send signals or wait for them.
 
 use super::{Action, Context, Fd, Handled, Timespec, fail, ok};
 use crate::node::{DescriptionId, File, Interruption, Object, READABLE, Tid, Wait, WaitKey};
@@ -17,7 +17,8 @@ fn read_set(cx: &Context<'_>, set: Address, size: usize) -> Result<SignalSet, Fa
     Ok(SignalSet(cx.tracee.read(set.cast())?).without(UNBLOCKABLE))
 }
 
-/// Validates the signal mask of a wait, which may be null.
+/// Validates the optional signal mask argument of a syscall such as `ppoll`, and returns its
+/// address.
 pub(super) fn wait_mask(cx: &Context<'_>, mask: Address, size: usize) -> Result<Address, Failure> {
     if !mask.is_null() {
         read_set(cx, mask, size)?;
@@ -25,7 +26,8 @@ pub(super) fn wait_mask(cx: &Context<'_>, mask: Address, size: usize) -> Result<
     Ok(mask)
 }
 
-/// Executes a syscall that sends a signal to a thread's process, or to that thread only.
+/// Executes a syscall that sends a signal to the process of `target`, or only to that thread if
+/// `is_for_thread` is set.
 fn send(cx: &mut Context<'_>, target: Tid, signal: i32, is_for_thread: bool) -> Handled {
     let process = cx.node.threads.get(&target).map(|thread| thread.pid);
     if signal == 0 {
@@ -66,18 +68,19 @@ pub(super) fn rt_sigsuspend(cx: &mut Context<'_>, mask: Address, size: usize) ->
     Ok(Action::Block(Wait::new(Interruption::Fails).with_mask(mask)))
 }
 
-/// Dequeues a pending signal of `set`, if there is one.
+/// Dequeues one of the calling thread's pending signals that is in `set`, if there is one.
 fn dequeue(cx: &mut Context<'_>, set: SignalSet) -> Result<Option<SignalInfo>, Failure> {
     if !cx.tracee.pending_signals()?.intersects(set) {
         return Ok(None);
     }
-    // The set, a timeout of zero, and room for the result.
+    // The scratch memory holds the arguments of `rt_sigtimedwait`: the signal set, a zero timeout,
+    // and room for the `siginfo_t`.
     let scratch = cx.tracee.scratch().cast::<u64>();
     cx.tracee.write_array(scratch, &[set.0, 0, 0])?;
     let arguments = [scratch.raw(), scratch.at(3).raw(), scratch.at(1).raw(), 8];
     cx.tracee.execute(libc::SYS_rt_sigtimedwait, &arguments)?;
     cx.made_progress();
-    Ok(Some(cx.node.correct_signal(cx.pid, cx.tracee.read(scratch.at(3).cast())?)))
+    Ok(Some(cx.node.correct_signal_info(cx.pid, cx.tracee.read(scratch.at(3).cast())?)))
 }
 
 pub(super) fn rt_sigtimedwait(

@@ -10,7 +10,7 @@ use rustix::pipe::{PipeFlags, SpliceFlags, pipe_with};
 
 const CHUNK: usize = 1 << 16;
 
-/// The two ends of a transfer.
+/// The arguments of a syscall that transfers data between two descriptors.
 #[derive(Clone, Copy)]
 struct Transfer {
     from: Fd,
@@ -18,7 +18,7 @@ struct Transfer {
     to: Fd,
     to_offset: Ptr<i64>,
     count: usize,
-    /// `SPLICE_F_NONBLOCK`, which applies to pipes only.
+    /// Whether `SPLICE_F_NONBLOCK` is set. That flag affects only the ends that are pipes.
     pipes_never_block: bool,
 }
 
@@ -80,7 +80,8 @@ fn transfer(cx: &mut Context<'_>, transfer: Transfer) -> Handled {
     }
     let (source, target) = (cx.file(transfer.from)?, cx.file(transfer.to)?);
     let is_pipe = |file| matches!(file, File::Stream { is_socket: false, .. } | File::Output(..));
-    // Programs fall back to `read` and `write` after `EINVAL`.
+    // Unsupported combinations of files fail with `EINVAL`, after which programs fall back to
+    // `read` and `write`.
     let moved = match (source, target) {
         _ if transfer.count == 0 => Ok(0),
         (File::Regular(_), File::Emulated(id)) => send_file(cx, transfer, id),
@@ -113,7 +114,8 @@ fn transfer(cx: &mut Context<'_>, transfer: Transfer) -> Handled {
     }
 }
 
-/// Waits for the end that is not ready, unless that end is non-blocking.
+/// Blocks a transfer until its source is readable or its target is writable. Does not block if the
+/// descriptor that is not ready is non-blocking.
 fn block(cx: &mut Context<'_>, transfer: Transfer, source: File, target: File) -> Handled {
     let has_input = match source {
         File::Emulated(id) => cx.node.readiness(id, &cx.tracee) & READABLE != 0,
@@ -166,7 +168,8 @@ fn send_from_pipe(
     transfer: Transfer,
     socket: DescriptionId,
 ) -> Result<i64, Failure> {
-    // `tee` is the only way to peek at a pipe.
+    // The socket may accept only part of the data, so peek at the pipe first. `tee` is the only way
+    // to do that.
     let (pipe, (reader, writer)) = (cx.copy(transfer.from)?, pipe_with(PipeFlags::CLOEXEC)?);
     let count =
         rustix::pipe::tee(&pipe, &writer, transfer.count.min(CHUNK), SpliceFlags::NONBLOCK)?;

@@ -1,4 +1,4 @@
-//! Blocking transfers on files of the kernel: pipes, Unix sockets, eventfds and terminals.
+//! Emulates blocking reads and writes on kernel files: pipes, Unix sockets, eventfds and terminals.
 
 use super::{Action, Context, Fd, Handled, ok};
 use crate::node::{Deadline, File, Interruption, READABLE, WRITABLE, Wait, WaitKey, poll_now};
@@ -9,10 +9,11 @@ use rustix::net::sockopt::{Timeout, socket_timeout, socket_type};
 use rustix::net::{RecvFlags, SocketType, recv};
 use std::os::fd::OwnedFd;
 
-/// The most bytes that the tracer transfers at once on a program's behalf.
+/// The maximum number of bytes that the tracer reads or writes at once on a program's behalf.
 const CHUNK: usize = 1 << 20;
 
-/// Returns the file of a blocking transfer, or `None` if the transfer does not block.
+/// Returns a duplicate of `fd` if the read or write is in blocking mode, or `None` if it is
+/// non-blocking.
 fn blocking_file(cx: &mut Context<'_>, fd: Fd, flags: i32) -> Result<Option<OwnedFd>, Failure> {
     if let Some(held) = cx.progress.held.take() {
         return Ok(Some(held));
@@ -21,9 +22,9 @@ fn blocking_file(cx: &mut Context<'_>, fd: Fd, flags: i32) -> Result<Option<Owne
     if blocks && flags & libc::MSG_DONTWAIT == 0 { cx.copy(fd).map(Some) } else { Ok(None) }
 }
 
-/// Handles a non-blocking transfer. Its result costs another stop, and is needed only to recognize
-/// polling.
-fn attempt(cx: &mut Context<'_>) -> Handled {
+/// Handles a non-blocking read or write. Observing its result costs another ptrace-stop, so the
+/// tracer does that only if the thread may be polling.
+fn transfer_nonblocking(cx: &mut Context<'_>) -> Handled {
     if !cx.node.may_be_polling(cx.tid) {
         return Ok(Action::PassThrough);
     }
@@ -36,7 +37,8 @@ fn attempt(cx: &mut Context<'_>) -> Handled {
     }
 }
 
-/// Runs `action` with `O_NONBLOCK` set on a file. No other thread runs meanwhile.
+/// Runs `action` with `O_NONBLOCK` temporarily set on a file. No other thread runs meanwhile, so
+/// none can observe the flag.
 pub(super) fn without_blocking<T>(
     file: &OwnedFd,
     action: impl FnOnce() -> Result<T, Failure>,
@@ -59,7 +61,8 @@ fn block(cx: &mut Context<'_>, file: OwnedFd, events: u32) -> Handled {
     let interruption =
         if deadline.is_some() { Interruption::Fails } else { Interruption::Restartable };
     let wait = Wait::new(interruption).until(deadline);
-    // An unconnected datagram socket is writable even if the receiver's queue is full.
+    // An unconnected datagram socket polls as writable even if the receiver's queue is full, so the
+    // send is retried after any activity.
     let wait = if events == WRITABLE && poll_now(&file, events) != 0 {
         wait.on(WaitKey::Activity)
     } else {
@@ -69,7 +72,8 @@ fn block(cx: &mut Context<'_>, file: OwnedFd, events: u32) -> Handled {
     Ok(Action::Block(wait))
 }
 
-/// Returns true if a read from a file that is not readable would fail rather than block.
+/// Returns true if reading a file that does not poll as readable would fail rather than block, as
+/// on the write end of a pipe.
 fn read_fails(file: &OwnedFd) -> Result<bool, Failure> {
     match recv(file, &mut [0_u8; 0], RecvFlags::DONTWAIT | RecvFlags::PEEK) {
         Err(Errno::NOTSOCK) => Ok(fcntl_getfl(file)? & OFlags::ACCMODE == OFlags::WRONLY),
@@ -78,7 +82,8 @@ fn read_fails(file: &OwnedFd) -> Result<bool, Failure> {
     }
 }
 
-/// Handles a syscall that receives into `buffers`. It is `plain` if it returns nothing but bytes.
+/// Handles a syscall that reads from a kernel file into `buffers`. `plain` means that the syscall
+/// returns only data, without an address or control messages.
 pub(super) fn receive(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -86,7 +91,7 @@ pub(super) fn receive(
     flags: i32,
     plain: bool,
 ) -> Handled {
-    let Some(file) = blocking_file(cx, fd, flags)? else { return attempt(cx) };
+    let Some(file) = blocking_file(cx, fd, flags)? else { return transfer_nonblocking(cx) };
     if plain && buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }
@@ -100,7 +105,8 @@ pub(super) fn receive(
             return block(cx, file, READABLE);
         }
         cx.made_progress();
-        // After a wait, the descriptor may no longer refer to the file.
+        // After a wait, another thread may have closed or replaced the descriptor, so the tracer
+        // performs plain reads itself, from its duplicate.
         if !plain || !(waits_for_all || cx.progress.has_blocked && flags == 0) {
             return without_blocking(&file, || cx.execute_original()).and_then(ok);
         }
@@ -118,15 +124,16 @@ pub(super) fn receive(
     }
 }
 
-/// Handles a syscall that sends `buffers`. The thread sends the first part itself, with its
-/// credentials and control messages, and the tracer sends the rest.
+/// Handles a syscall that writes `buffers` to a kernel file. The thread writes the first part
+/// itself, so that its credentials and control messages apply. The tracer writes the rest.
 pub(super) fn send(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Handled {
-    let Some(file) = blocking_file(cx, fd, flags)? else { return attempt(cx) };
+    let Some(file) = blocking_file(cx, fd, flags)? else { return transfer_nonblocking(cx) };
     cx.made_progress();
     if cx.progress.transferred == 0 {
         match without_blocking(&file, || cx.execute_original()) {
             Ok(count) if (count as usize) < buffers.len() => {
-                // A stream socket or a pipe. An eventfd takes eight bytes of any buffer.
+                // A short write is continued only if the file is now full, as a pipe or stream
+                // socket would be. An eventfd accepts just eight bytes of any buffer.
                 if poll_now(&file, WRITABLE) != 0 {
                     return ok(count);
                 }

@@ -1,4 +1,5 @@
-//! Syscalls that describe the machine. It has the CPUs and the memory that its limits allow.
+//! Syscalls that describe the simulated machine, whose CPU count and memory size come from the
+//! node's limits.
 
 use super::{Action, Context, Handled, fail, io, ok};
 use crate::node::Tid;
@@ -25,7 +26,7 @@ pub(super) fn sysinfo(cx: &mut Context<'_>, into: Ptr<[u64; 14]>) -> Handled {
     ok(0)
 }
 
-/// Returns the thread that an affinity syscall names.
+/// Returns the thread that the `pid` argument of `sched_getaffinity` or `sched_setaffinity` names.
 fn affinity_target(cx: &Context<'_>, id: i32) -> Tid {
     if id == 0 { cx.tid } else { Tid(id) }
 }
@@ -58,7 +59,7 @@ pub(super) fn sched_setaffinity(
     if let Some(thread) = cx.node.threads.get_mut(&target) {
         thread.affinity = affinity;
     }
-    cx.node.publish_cpu(cx.tid);
+    cx.node.write_cpu_to_clock_page(cx.tid);
     ok(0)
 }
 
@@ -68,7 +69,8 @@ pub(super) fn getcpu(cx: &mut Context<'_>, cpu: Ptr<u32>, numa_node: Ptr<u32>) -
     ok(0)
 }
 
-/// Reports every mapped page as resident, whatever the host has cached.
+/// Handles `mincore` by reporting every mapped page as resident, regardless of the host's page
+/// cache.
 pub(super) fn mincore(cx: &mut Context<'_>, _: Address, length: usize, into: Address) -> Handled {
     cx.execute_original()?;
     cx.tracee.write_array(into, &vec![1; length.div_ceil(4096)])?;
@@ -89,7 +91,7 @@ pub(super) fn arch_prctl(cx: &mut Context<'_>, option: u64, _: u64) -> Handled {
     Ok(Action::PassThrough)
 }
 
-/// Keeps address-space randomization off.
+/// Handles `personality`, but keeps address space layout randomization disabled.
 pub(super) fn personality(cx: &mut Context<'_>, persona: u32) -> Handled {
     ok(cx.execute(cx.call.with(0, u64::from(persona | libc::ADDR_NO_RANDOMIZE as u32)))?)
 }

@@ -7,8 +7,9 @@ use crate::ptrace::{Address, Failure, Ptr};
 use rustix::fs::{OFlags, fcntl_getfl};
 use rustix::io::Errno;
 
-/// Executes a non-blocking attempt. Returns `None` if it failed with `busy`.
-fn attempt(cx: &mut Context<'_>, call: Call, busy: Errno) -> Result<Option<i64>, Failure> {
+/// Executes the non-blocking IPC syscall `call`. Returns `None` if it failed with `busy`, which
+/// means that it would have blocked.
+fn try_operation(cx: &mut Context<'_>, call: Call, busy: Errno) -> Result<Option<i64>, Failure> {
     match cx.execute(call) {
         Err(Failure::Errno(errno)) if errno == busy || errno == Errno::INTR => Ok(None),
         Err(Failure::Errno(Errno::INVAL)) if cx.progress.has_blocked => fail(Errno::IDRM),
@@ -23,8 +24,8 @@ fn block(deadline: Option<Deadline>) -> Handled {
     Ok(Action::Block(Wait::new(Interruption::Fails).on(WaitKey::Ipc).until(deadline)))
 }
 
-/// The semaphore set and the operations that a thread waits for.
-struct Pending(i32, Vec<[i16; 3]>);
+/// The semaphore set id and the `sembuf` operations of a blocked `semop`.
+struct BlockedSemop(i32, Vec<[i16; 3]>);
 
 pub(super) fn semctl(cx: &mut Context<'_>, id: i32, semaphore: i32, command: i32) -> Handled {
     if !matches!(command, libc::GETNCNT | libc::GETZCNT) {
@@ -37,13 +38,14 @@ pub(super) fn semctl(cx: &mut Context<'_>, id: i32, semaphore: i32, command: i32
     };
     let waiters = cx.node.scheduler.waiting_for(WaitKey::Ipc);
     let states = waiters.iter().filter_map(|tid| cx.node.threads[tid].progress.state.as_ref());
-    let pending = states.filter_map(|state| state.downcast_ref::<Pending>());
+    let pending = states.filter_map(|state| state.downcast_ref::<BlockedSemop>());
     ok(pending
-        .filter(|Pending(set, operations)| *set == id && operations.iter().any(is_counted))
+        .filter(|BlockedSemop(set, operations)| *set == id && operations.iter().any(is_counted))
         .count())
 }
 
-/// Can change or remove what others wait for.
+/// Passes `msgctl` through, and wakes all IPC waiters, because the syscall can change or remove the
+/// object that they wait for.
 pub(super) fn msgctl(cx: &mut Context<'_>, _: i32, _: i32) -> Handled {
     cx.node.scheduler.wake(WaitKey::Ipc);
     Ok(Action::PassThrough)
@@ -69,7 +71,9 @@ pub(super) fn semtimedop(
     let (deadline, no_time) = (cx.deadline_after(timeout), cx.tracee.scratch().cast());
     cx.tracee.write(no_time, &Timespec::from_nanos(0))?;
     let arguments = [id as u64, operations.raw(), count as u64, no_time.raw()];
-    if let Some(result) = attempt(cx, Call::new(libc::SYS_semtimedop, &arguments), Errno::AGAIN)? {
+    if let Some(result) =
+        try_operation(cx, Call::new(libc::SYS_semtimedop, &arguments), Errno::AGAIN)?
+    {
         return ok(result);
     }
     let never_waits =
@@ -78,13 +82,13 @@ pub(super) fn semtimedop(
     if cx.has_expired(deadline) || operations.iter().any(never_waits) {
         return cx.would_block();
     }
-    cx.progress.state = Some(Box::new(Pending(id, operations)));
+    cx.progress.state = Some(Box::new(BlockedSemop(id, operations)));
     block(deadline)
 }
 
-/// Transfers a message. The syscall's flags are its argument at `index`.
+/// Handles `msgsnd` or `msgrcv`. `index` is the position of the syscall's flags argument.
 fn transfer(cx: &mut Context<'_>, index: usize, flags: i32, busy: Errno) -> Handled {
-    match attempt(cx, cx.call.with(index, (flags | libc::IPC_NOWAIT) as u64), busy)? {
+    match try_operation(cx, cx.call.with(index, (flags | libc::IPC_NOWAIT) as u64), busy)? {
         Some(result) => ok(result),
         None if flags & libc::IPC_NOWAIT != 0 => cx.timed_out(-i64::from(busy.raw_os_error())),
         None => block(None),
@@ -106,12 +110,17 @@ pub(super) fn msgrcv(
     transfer(cx, 4, flags, Errno::NOMSG)
 }
 
-fn use_queue(cx: &mut Context<'_>, fd: Fd, events: u32, until: Ptr<Timespec>) -> Handled {
+fn transfer_queue_message(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    events: u32,
+    until: Ptr<Timespec>,
+) -> Handled {
     let queue = cx.copy(fd)?;
     let until = cx.tracee.read_optional(until)?.map(Timespec::to_nanos).transpose()?;
     match super::stream::without_blocking(&queue, || cx.execute_original()) {
         Err(Failure::Errno(Errno::AGAIN)) if !fcntl_getfl(&queue)?.contains(OFlags::NONBLOCK) => {}
-        // `mq_notify` may have sent a signal.
+        // The operation may have sent a signal to a process that registered with `mq_notify`.
         result => return Ok(Action::Signalled { result: result?, process: None, thread: None }),
     }
     let deadline = cx.deadline_at(until.map(Deadline::Wall));
@@ -130,7 +139,7 @@ pub(super) fn mq_timedsend(
     _: u32,
     until: Ptr<Timespec>,
 ) -> Handled {
-    use_queue(cx, fd, WRITABLE, until)
+    transfer_queue_message(cx, fd, WRITABLE, until)
 }
 
 pub(super) fn mq_timedreceive(
@@ -141,5 +150,5 @@ pub(super) fn mq_timedreceive(
     _: Address,
     until: Ptr<Timespec>,
 ) -> Handled {
-    use_queue(cx, fd, READABLE, until)
+    transfer_queue_message(cx, fd, READABLE, until)
 }

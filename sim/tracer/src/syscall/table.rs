@@ -1,13 +1,13 @@
 //! Classifies every x86-64 syscall. The seccomp filter, the syscall log and the guide's list of
-//! refused syscalls derive from this table. A number that it does not have is refused.
+//! refused syscalls derive from this table. A syscall number that is not in the table is refused.
 //!
 //! | class | meaning |
 //! |---|---|
-//! | `emulate` | it can block, or exposes the host's time, randomness or hardware |
-//! | `observe` | the kernel executes it, and the tracer records or corrects the effect |
-//! | `pass` | the kernel executes it without a stop; the letters give the log's argument formats |
-//! | `absent` | it fails as on a kernel without it, which programs are prepared for |
-//! | `refuse` | it fails, and the run gets a warning |
+//! | `emulate` | the syscall can block, or exposes the host's time, randomness or hardware |
+//! | `observe` | the kernel executes the syscall, and the tracer records or corrects the effect |
+//! | `pass` | the syscall is not trapped; the letters are the argument formats for the log |
+//! | `absent` | the syscall fails as on a kernel that lacks it, which programs can handle |
+//! | `refuse` | the syscall fails, and the run gets a warning |
 
 use super::arguments::{Format, Handler};
 use super::{Action, Context, Handled, fail};
@@ -33,7 +33,8 @@ pub(super) struct Row {
     formats: fn() -> Vec<Format>,
 }
 
-/// A trapped syscall passes through if the masked bits of one of its arguments have this value.
+/// An exception to trapping a syscall: it passes through if its argument at index `argument`,
+/// masked with `mask`, equals `value`.
 pub(super) struct Exception {
     pub(super) number: i64,
     pub(super) argument: u8,
@@ -41,17 +42,17 @@ pub(super) struct Exception {
     pub(super) value: u64,
 }
 
-const fn unless(number: i64, argument: u8, mask: i32, value: i32) -> Exception {
+const fn pass_if(number: i64, argument: u8, mask: i32, value: i32) -> Exception {
     Exception { number, argument, mask: mask as u32 as u64, value: value as u64 }
 }
 
 pub(super) const EXCEPTIONS: &[Exception] = &[
-    unless(libc::SYS_mmap, 3, libc::MAP_SHARED, 0),
-    unless(libc::SYS_mmap, 3, libc::MAP_ANONYMOUS, libc::MAP_ANONYMOUS),
-    unless(libc::SYS_mprotect, 2, libc::PROT_WRITE, 0),
-    // F_DUPFD, F_GETFD, F_SETFD and F_GETFL.
-    unless(libc::SYS_fcntl, 1, !3, 0),
-    unless(libc::SYS_fcntl, 1, !0, libc::F_DUPFD_CLOEXEC),
+    pass_if(libc::SYS_mmap, 3, libc::MAP_SHARED, 0),
+    pass_if(libc::SYS_mmap, 3, libc::MAP_ANONYMOUS, libc::MAP_ANONYMOUS),
+    pass_if(libc::SYS_mprotect, 2, libc::PROT_WRITE, 0),
+    // This mask matches the `fcntl` commands 0 to 3: `F_DUPFD`, `F_GETFD`, `F_SETFD` and `F_GETFL`.
+    pass_if(libc::SYS_fcntl, 1, !3, 0),
+    pass_if(libc::SYS_fcntl, 1, !0, libc::F_DUPFD_CLOEXEC),
 ];
 
 macro_rules! table {
@@ -493,7 +494,8 @@ pub(super) fn formats(number: i64) -> Vec<Format> {
     row(number).map_or_else(Vec::new, |row| (row.formats)())
 }
 
-/// Returns true if the usual filter allows this call without a stop.
+/// Returns true if the seccomp filter allows this call without a ptrace-stop when the syscall log
+/// is off.
 pub(crate) fn passes_through(call: Call) -> bool {
     let applies = |it: &Exception| {
         it.number == call.number && call.arguments[usize::from(it.argument)] & it.mask == it.value
@@ -508,8 +510,8 @@ pub(crate) fn dispatch(cx: &mut Context<'_>) -> Handled {
     }
 }
 
-/// Returns the names of the syscalls that fail with a warning, and of those that fail silently, as
-/// on a kernel without them.
+/// Returns two lists of syscall names: those that fail with a warning, and those that fail
+/// silently, as on a kernel that lacks them.
 #[must_use]
 pub fn refused_syscalls() -> [Vec<&'static str>; 2] {
     [Class::Refuse, Class::Absent].map(|class| {
@@ -536,7 +538,8 @@ mod tests {
         assert!(defined.len() > 300);
         for (wanted, number) in defined {
             let number: i64 = number.parse().unwrap();
-            // Headers that are newer than the table have higher numbers, which are refused.
+            // Newer kernel headers define syscall numbers beyond the table, which the tracer
+            // refuses.
             if number <= ROWS[ROWS.len() - 1].number {
                 assert_eq!(name(number), wanted);
             }

@@ -1,4 +1,4 @@
-//! Reading clocks, and sleeping.
+//! Syscalls that read clocks or sleep.
 
 use super::{Action, Context, Handled, Timespec, Timeval, fail, ok};
 use crate::arch::Call;
@@ -7,18 +7,20 @@ use crate::ptrace::Ptr;
 use rustix::io::Errno;
 
 const SECOND: u64 = 1_000_000_000;
-/// The unit of `times`, in nanoseconds.
+/// The clock tick in which the `times` syscall reports, in nanoseconds.
 const TICK: u64 = 10_000_000;
-/// The monitor thread of Go's runtime sleeps for 20 µs again and again, which would take most of a
-/// run's CPU time. It sleeps for its longest period instead, except while another thread is in a
-/// syscall, whose processor it has to take over. It does so only after seeing the same syscall
-/// twice, so during a sync, which may be short, it sleeps no longer than it asked to.
+/// The sleep times of Go's monitor thread (`sysmon`), in nanoseconds. The thread requests
+/// `GO_MONITOR_SLEEP` in a loop, which would take most of a run's CPU time, so it gets
+/// `GO_MONITOR_IDLE` instead. While another thread is in a syscall, the monitor must retake that
+/// thread's processor, and gets `GO_MONITOR_BUSY`. Retaking needs two wake-ups during the same
+/// syscall, so during a disk sync, which may be short, the sleep is not extended.
 const GO_MONITOR_SLEEP: u64 = 20_000;
 const GO_MONITOR_IDLE: u64 = 10_000_000;
 const GO_MONITOR_BUSY: u64 = 1_000_000;
-/// A clock syscall counts as this many reads through the vDSO.
+/// A syscall that reads a clock uses as much of the read budget as this many reads through the
+/// vDSO.
 const READS_PER_SYSCALL: i64 = 100;
-/// Using up the budget of clock reads counts as this many polls.
+/// Exhausting the budget of clock reads counts as this many unsuccessful polls.
 const POLLS_PER_BUDGET: u32 = 8;
 
 pub(super) fn parse_clock(id: i32) -> Result<TimerClock, Errno> {
@@ -43,12 +45,13 @@ fn now(cx: &Context<'_>, clock: TimerClock) -> u64 {
         TimerClock::Monotonic => cx.node.clock.monotonic,
         TimerClock::Cpu => {
             let process = &cx.node.processes[&cx.pid];
-            (cx.node.clock.monotonic - process.started) / clock.scale() + process.spun
+            (cx.node.clock.monotonic - process.started) / clock.scale() + process.extra_cpu_time
         }
     }
 }
 
-/// Converts an absolute or relative time on a clock. A relative time ignores jumps of the clock.
+/// Converts an absolute or relative time on a clock to a deadline. Only an absolute wall-clock
+/// deadline is affected by jumps of the wall clock.
 pub(super) fn to_deadline(
     cx: &Context<'_>,
     clock: TimerClock,
@@ -64,9 +67,10 @@ pub(super) fn to_deadline(
     Deadline::Monotonic(cx.node.clock.monotonic).later_by(relative.saturating_mul(clock.scale()))
 }
 
-/// Returns the result of a syscall that reads a clock. Too many of those count as polling.
+/// Completes a syscall that reads a clock, and charges it to the read budget. If that exhausts the
+/// budget, the syscall counts as polling.
 fn clock_read(cx: &Context<'_>, result: i64) -> Handled {
-    if cx.node.clock_page.as_ref().is_some_and(|page| page.spend(READS_PER_SYSCALL)) {
+    if cx.node.clock_page.as_ref().is_some_and(|page| page.spend_reads(READS_PER_SYSCALL)) {
         return Ok(Action::Polled { result, polls: POLLS_PER_BUDGET });
     }
     ok(result)
@@ -100,7 +104,7 @@ pub(super) fn times(cx: &mut Context<'_>, into: Ptr<[u64; 4]>) -> Handled {
     clock_read(cx, (cx.node.clock.monotonic / TICK) as i64)
 }
 
-/// `struct rusage`: two times, the maximum resident set in KiB, and counters.
+/// `struct rusage`: user and system CPU time, the maximum resident set size in KiB, and counters.
 pub(super) type ResourceUsage = [i64; 18];
 
 pub(super) fn resource_usage(cpu_time: u64) -> ResourceUsage {
@@ -173,7 +177,8 @@ pub(super) fn nanosleep(
 
 struct GoMonitor;
 
-/// Returns false for the syscalls in which Go's runtime waits for work.
+/// Returns true if a Go thread that blocks in this syscall keeps its processor (P) until the
+/// monitor thread retakes it. That excludes the syscalls in which the runtime waits for work.
 pub(crate) fn occupies_go_processor(call: Call) -> bool {
     !matches!(call.number, libc::SYS_futex | libc::SYS_epoll_pwait | libc::SYS_nanosleep)
 }

@@ -10,7 +10,7 @@ use rustix::io::Errno;
 const SECOND: u64 = 1_000_000_000;
 
 plain_struct! {
-    /// The start of `struct sigevent`.
+    /// The leading fields of `struct sigevent`.
     pub(super) struct SignalEvent { value: u64, signal: i32, kind: i32, thread: i32, padding: i32 }
 }
 
@@ -60,7 +60,7 @@ fn interval_timer(cx: &mut Context<'_>, which: i32) -> Result<TimerKey, Errno> {
     Ok(key)
 }
 
-/// Rounds up, so that a timer that is armed does not look disarmed.
+/// Converts nanoseconds to a `timeval`, rounding up so that an armed timer never appears disarmed.
 fn to_timeval(nanos: u64) -> Timeval {
     Timeval::from_nanos(nanos.saturating_add(999))
 }

@@ -1,10 +1,12 @@
-//! Emulates the instructions that expose the host's time or processor. They raise SIGSEGV.
+//! Emulates `rdtsc`, `rdtscp` and `cpuid`, which expose the host's time or processor. Tracees are
+//! configured so that these instructions raise SIGSEGV.
 
 use super::{Call, Registers};
 use std::arch::x86_64::{__cpuid_count, CpuidResult};
 use std::collections::BTreeMap;
 
-/// `arch_prctl(ARCH_SET_CPUID, 0)`. Fails on processors without CPUID faulting.
+/// The syscall `arch_prctl(ARCH_SET_CPUID, 0)`, which makes `cpuid` raise SIGSEGV. It fails on
+/// processors without CPUID faulting.
 pub(crate) const TRAP_CPUID: Call =
     Call { number: libc::SYS_arch_prctl, arguments: [0x1012, 0, 0, 0, 0, 0] };
 
@@ -28,8 +30,8 @@ impl Instruction {
         }
     }
 
-    /// Returns the registers after the instruction. `cache` holds the results of `cpuid`, which is
-    /// slow in a virtual machine.
+    /// Emulates the instruction and returns the resulting registers. `cache` holds earlier results
+    /// of `cpuid`, which is slow in a virtual machine.
     pub(crate) fn emulate(
         self,
         mut registers: Registers,
@@ -57,7 +59,8 @@ impl Instruction {
     }
 }
 
-/// The host's answer without the core's id and without features that are not deterministic.
+/// Executes `cpuid` on the host, and masks the core's APIC id and the non-deterministic features,
+/// such as `rdrand`.
 fn cpuid(leaf: u32, subleaf: u32) -> [u32; 4] {
     const RDRAND: u32 = 1 << 30;
     const RDSEED: u32 = 1 << 18;

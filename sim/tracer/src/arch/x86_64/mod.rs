@@ -11,7 +11,7 @@ pub(crate) const SYSCALL_INSTRUCTION: [u8; 2] = [0x0f, 0x05];
 pub(crate) const SECCOMP_ARCH: seccompiler::TargetArch = seccompiler::TargetArch::x86_64;
 /// The offset of a syscall's result for `PTRACE_PEEKUSER`.
 pub(crate) const RESULT_OFFSET: u64 = libc::RAX as u64 * 8;
-/// The code segment of a 64-bit process.
+/// The code segment selector of a 64-bit process.
 const USER_CS: u64 = 0x33;
 
 /// A syscall with its arguments.
@@ -67,8 +67,9 @@ impl Registers {
         self.get(libc::CS) == USER_CS
     }
 
-    /// At a syscall's entry: makes the kernel execute `call` instead.
-    pub(crate) fn replacing(mut self, call: Call) -> Registers {
+    /// Returns registers that make the kernel execute `call` instead of the syscall that the thread
+    /// is entering.
+    pub(crate) fn replacing_syscall(mut self, call: Call) -> Registers {
         self.set(libc::ORIG_RAX, call.number as u64);
         for (register, value) in ARGUMENTS.into_iter().zip(call.arguments) {
             self.set(register, value);
@@ -76,21 +77,22 @@ impl Registers {
         self
     }
 
-    /// At a syscall's entry: makes the kernel skip it.
-    pub(crate) fn skipping(mut self) -> Registers {
+    /// Returns registers that make the kernel skip the syscall that the thread is entering.
+    pub(crate) fn skipping_syscall(mut self) -> Registers {
         self.set(libc::ORIG_RAX, u64::MAX);
         self
     }
 
-    pub(crate) fn returning(mut self, result: i64) -> Registers {
+    pub(crate) fn with_result(mut self, result: i64) -> Registers {
         self.set(libc::RAX, result as u64);
         self
     }
 
-    /// At a syscall's exit: makes the thread execute its `syscall` instruction again, for `call`.
-    pub(crate) fn repeating(self, call: Call) -> Registers {
+    /// Returns registers that make a thread in a syscall-exit-stop execute its `syscall`
+    /// instruction again, this time for `call`.
+    pub(crate) fn repeating_syscall(self, call: Call) -> Registers {
         let length = SYSCALL_INSTRUCTION.len() as i64;
-        self.replacing(call).skipping().returning(call.number).advanced(-length)
+        self.replacing_syscall(call).skipping_syscall().with_result(call.number).advanced(-length)
     }
 
     /// The address of the running goroutine, in Go's calling convention.
@@ -98,8 +100,9 @@ impl Registers {
         self.get(libc::R14)
     }
 
-    /// Sets the flags that unsigned jumps read, as `cmp left, right` does.
-    pub(crate) fn comparing_unsigned(mut self, left: u64, right: u64) -> Registers {
+    /// Sets the carry and zero flags as `cmp left, right` would. Unsigned conditional jumps read
+    /// only these flags.
+    pub(crate) fn with_unsigned_comparison(mut self, left: u64, right: u64) -> Registers {
         const CARRY: u64 = 1;
         const ZERO: u64 = 1 << 6;
         let flags = match left.cmp(&right) {

@@ -1,5 +1,5 @@
-//! Lets programs read virtual time without a syscall: the functions of the vDSO jump to code that
-//! reads a page shared with the tracer.
+//! Lets programs read virtual time without a syscall. The vDSO's functions are patched to jump to
+//! code that reads the *clock page*, which the tracer shares with a node's processes.
 
 #![expect(unsafe_code, reason = "assembly source and a shared mapping")]
 
@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 const PAGE: usize = 4096;
 /// The bytes reserved for each function in `vdso.s`.
 const SLOT: usize = 128;
-/// The replaced functions, in the order of their slots.
+/// The vDSO functions that are replaced, in the order of their slots in `vdso.s`.
 const FUNCTIONS: [&str; 5] = [
     "__vdso_clock_gettime",
     "__vdso_gettimeofday",
@@ -27,11 +27,12 @@ const FUNCTIONS: [&str; 5] = [
     "__vdso_getcpu",
     "__vdso_getrandom",
 ];
-/// How often a node may read its clocks before that counts as polling.
+/// The number of clock reads at one instant after which a node's running thread counts as polling.
 const READ_BUDGET: i64 = 20_000;
 const REDUCED_READ_BUDGET: i64 = 1_000;
 
-// Indices of the words in the clock page. A clock is seconds, followed by nanoseconds.
+// Indices of the 64-bit words in the clock page. Each clock takes two words: seconds, then
+// nanoseconds.
 const WALL: usize = 0;
 const MONOTONIC: usize = 2;
 const MICROSECONDS: usize = 4;
@@ -66,13 +67,13 @@ unsafe extern "C" {
 pub(crate) struct ClockPage(NonNull<[AtomicI64; WORDS]>);
 
 impl ClockPage {
-    /// The size of the file that programs map: the clock page and the code.
+    /// The size of the clock file that programs map: the clock page, then one page of code.
     pub(crate) const FILE_SIZE: u64 = 2 * PAGE as u64;
 
     pub(crate) fn new(file: &File) -> Result<ClockPage, Error> {
         file.write_all_at(&squall_vdso_code, PAGE as u64).during("write the clock page")?;
         let access = ProtFlags::READ | ProtFlags::WRITE;
-        // SAFETY: The kernel chooses an unused address.
+        // SAFETY: With a null hint, `mmap` chooses an unused address and replaces no mapping.
         let page = unsafe { mmap(std::ptr::null_mut(), PAGE, access, MapFlags::SHARED, file, 0) };
         let page = NonNull::new(page.during("map the clock page")?.cast());
         Ok(ClockPage(page.expect("mmap does not return null")))
@@ -102,8 +103,9 @@ impl ClockPage {
         self.words()[BUDGET].fetch_min(REDUCED_READ_BUDGET, Relaxed);
     }
 
-    /// Uses up `reads` of the budget. If it is exhausted, renews it and returns true.
-    pub(crate) fn spend(&self, reads: i64) -> bool {
+    /// Subtracts `reads` from the budget of clock reads. If that exhausts the budget, refills it
+    /// and returns true.
+    pub(crate) fn spend_reads(&self, reads: i64) -> bool {
         let budget = &self.words()[BUDGET];
         let left = budget.load(Relaxed).saturating_sub(reads);
         budget.store(if left < 0 { READ_BUDGET } else { left }, Relaxed);
@@ -118,7 +120,7 @@ impl Drop for ClockPage {
     }
 }
 
-/// The offset in the vDSO and the slot of each replaced function.
+/// The vDSO functions to patch: for each, its offset in the vDSO and its slot in `vdso.s`.
 #[derive(Debug)]
 pub(crate) struct Vdso(Vec<(u64, usize)>);
 
@@ -143,8 +145,8 @@ impl Vdso {
         Ok(Vdso(functions.collect()))
     }
 
-    /// Returns the code to write into a process, with its addresses, given where the process has
-    /// mapped its vDSO and the clock file.
+    /// Returns the jump instructions to write into a process's vDSO, each with its address. `vdso`
+    /// and `clock` are the addresses at which the process has mapped the vDSO and the clock file.
     pub(crate) fn patches(&self, vdso: u64, clock: u64) -> impl Iterator<Item = (u64, Vec<u8>)> {
         const MOV_RAX: [u8; 2] = [0x48, 0xb8];
         const JMP_RAX: [u8; 2] = [0xff, 0xe0];

@@ -1,6 +1,6 @@
 // Replacements for the functions of the vDSO. They are copied to the page after the clock page, so
-// `.Lclock` is the address of that page. Each read of a clock uses up part of a budget. When that
-// is exhausted, they make the syscall, so that a loop that waits for the clock lets time pass.
+// `.Lclock` is the address of the clock page. Each clock read decrements a budget. When the budget
+// is exhausted, the functions make a real syscall, so that the tracer can advance the time.
 .pushsection .rodata.squall_vdso, "a"
 .balign 16
 .globl squall_vdso_code

@@ -1,4 +1,5 @@
-//! Random sequences of calls, which a program is free to make.
+//! Tests the network stack with random sequences of socket calls, since a program may make any of
+//! them.
 
 use super::*;
 use crate::ipc::{ClientAction, ClientId};

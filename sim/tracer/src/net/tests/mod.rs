@@ -23,7 +23,7 @@ struct Link {
     loss_percent: u64,
     duplicate_percent: u64,
     jitter: u64,
-    /// By arrival time and serial number.
+    /// The messages in transit, by arrival time and serial number.
     in_transit: BTreeMap<(u64, u64), Vec<Packet>>,
     /// Every message, with the time at which it was sent.
     log: Vec<(u64, Vec<Packet>)>,
@@ -62,7 +62,7 @@ impl Link {
         }
     }
 
-    /// Runs the next event, unless there is none until `limit`.
+    /// Runs the next event. Returns false if no event is due by the time `limit`.
     fn step(&mut self, limit: u64) -> bool {
         self.flush();
         let arrival = self.in_transit.keys().next().map(|&(time, _)| time);

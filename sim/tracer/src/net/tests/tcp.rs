@@ -19,7 +19,8 @@ impl Peer {
         Peer { id, data, sent: 0, received: Vec::new(), ended: false }
     }
 
-    /// Acts only on edges, so that a missing edge stalls the transfer.
+    /// Reads and writes only after readiness events, as with `EPOLLET`, so that a missing event
+    /// stalls the transfer.
     fn react(&mut self, stack: &mut Stack, first: bool) {
         let edges = stack.take_events().iter().fold(0, |all, (_, bits)| all | bits);
         while (first || edges & OUT != 0) && self.sent < self.data.len() {

@@ -1,4 +1,5 @@
-//! Linux AIO. Reads and writes happen at submission; only syncs take time.
+//! The Linux AIO syscalls. Reads and writes complete during `io_submit`; only syncs take virtual
+//! time.
 
 use super::key_of;
 use super::write::{FileWrite, is_writable};
@@ -20,7 +21,7 @@ const POLL: u16 = 5;
 const PREADV: u16 = 7;
 const PWRITEV: u16 = 8;
 const FLAG_RESFD: u32 = 1;
-/// The default of `fs.aio-max-nr`.
+/// The maximum number of events in an AIO context: the default of `fs.aio-max-nr`.
 const EVENTS_MAX: u32 = 65_536;
 
 plain_struct! {
@@ -39,7 +40,9 @@ fn context<'a>(cx: &'a mut Context<'_>, address: u64) -> Result<&'a mut AioConte
     cx.node.storage.aio.contexts.get_mut(&id).ok_or(Errno::INVAL)
 }
 
-/// libaio reads the context as a ring buffer, and makes the syscall if its magic number is missing.
+/// Creates an AIO context, whose id is the address of a zeroed page. libaio looks for a completion
+/// ring at that address, and falls back to `io_getevents` because the ring's magic number is
+/// missing.
 pub(in crate::syscall) fn io_setup(cx: &mut Context<'_>, events: u32, result: Ptr<u64>) -> Handled {
     if cx.tracee.read(result)? != 0 || events == 0 {
         return fail(Errno::INVAL);
@@ -64,7 +67,7 @@ pub(in crate::syscall) fn io_destroy(cx: &mut Context<'_>, address: u64) -> Hand
     ok(cx.tracee.execute(libc::SYS_munmap, &[address, PAGE_SIZE])?)
 }
 
-/// Linux cannot cancel requests on regular files either.
+/// `io_cancel` always fails with `EINVAL`, as it does on Linux for requests on regular files.
 pub(in crate::syscall) fn io_cancel(
     _cx: &mut Context<'_>,
     _address: u64,
@@ -128,7 +131,8 @@ fn copy_eventfd(cx: &Context<'_>, fd: Fd) -> Result<OwnedFd, Failure> {
     if file.path()? == b"anon_inode:[eventfd]" { Ok(file.fd) } else { fail(Errno::INVAL) }
 }
 
-/// Returns the result for the event, and the sync that must precede it.
+/// Performs an AIO read or write. Returns the result for its completion event, and any sync that
+/// must finish before that event.
 fn transfer(
     cx: &mut Context<'_>,
     request: &Iocb,
@@ -147,7 +151,7 @@ fn transfer(
         cx.tracee.write(vector.cast(), &[request.buffer, request.length])?;
     }
     let buffers = cx.tracee.read_buffers(vector, count as usize)?;
-    // Nothing waits on tmpfs, but it rejects the flag.
+    // I/O on tmpfs never waits, but tmpfs rejects `RWF_NOWAIT`.
     let rwf_flags = request.rwf_flags & !libc::RWF_NOWAIT;
     let number = if is_write { libc::SYS_pwritev2 } else { libc::SYS_preadv2 };
     let arguments = [request.fd as u64, vector.raw(), count, offset, 0, rwf_flags as u64];
@@ -171,7 +175,7 @@ pub(in crate::syscall) fn io_getevents(
     io_pgetevents(cx, address, minimum, maximum, events, timeout, Ptr::NULL)
 }
 
-/// `mask` points to the address and the size of a signal set.
+/// Handles `io_pgetevents`. `mask` points to a pair of the address and the size of a signal set.
 pub(in crate::syscall) fn io_pgetevents(
     cx: &mut Context<'_>,
     address: u64,

@@ -1,30 +1,35 @@
 //! Syscalls that change the mode, owner, times or extended attributes of a file.
 
 use super::resolve::Target;
-use super::{CWD, NANOS_PER_SECOND, recorded};
+use super::{CWD, NANOS_PER_SECOND, or_end_run};
 use crate::ptrace::{Address, Ptr};
 use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, Timeval, ok};
 
-/// New access and modification times, in nanoseconds since the epoch.
+/// The new access and modification times of a file, in nanoseconds since the epoch. `None` leaves a
+/// time unchanged.
 type NewTimes = [Option<i128>; 2];
 
 const SAME_TIMES: NewTimes = [None; 2];
 
-fn change(cx: &mut Context<'_>, target: Target, [accessed, modified]: NewTimes) -> Handled {
+fn change_attributes(
+    cx: &mut Context<'_>,
+    target: Target,
+    [accessed, modified]: NewTimes,
+) -> Handled {
     cx.execute_original()?;
     let file = target.open(cx)?;
-    if cx.node.storage.owns(file.stat.st_dev) {
-        recorded(cx.node.storage.attributes_changed(&file, accessed, modified))?;
+    if cx.node.storage.is_node_volume(file.stat.st_dev) {
+        or_end_run(cx.node.storage.record_attributes(&file, accessed, modified))?;
     }
     ok(0)
 }
 
 pub(in crate::syscall) fn chmod(cx: &mut Context<'_>, path: PathPtr, _mode: u32) -> Handled {
-    change(cx, Target::path(path), SAME_TIMES)
+    change_attributes(cx, Target::path(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fchmod(cx: &mut Context<'_>, fd: Fd, _mode: u32) -> Handled {
-    change(cx, Target::descriptor(fd), SAME_TIMES)
+    change_attributes(cx, Target::descriptor(fd), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fchmodat(
@@ -33,7 +38,7 @@ pub(in crate::syscall) fn fchmodat(
     path: PathPtr,
     _mode: u32,
 ) -> Handled {
-    change(cx, Target::at(dirfd, path, 0), SAME_TIMES)
+    change_attributes(cx, Target::at(dirfd, path, 0), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fchmodat2(
@@ -43,7 +48,7 @@ pub(in crate::syscall) fn fchmodat2(
     _mode: u32,
     flags: i32,
 ) -> Handled {
-    change(cx, Target::at(dirfd, path, flags), SAME_TIMES)
+    change_attributes(cx, Target::at(dirfd, path, flags), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn chown(
@@ -52,7 +57,7 @@ pub(in crate::syscall) fn chown(
     _user: i32,
     _group: i32,
 ) -> Handled {
-    change(cx, Target::path(path), SAME_TIMES)
+    change_attributes(cx, Target::path(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn lchown(
@@ -61,11 +66,11 @@ pub(in crate::syscall) fn lchown(
     _user: i32,
     _group: i32,
 ) -> Handled {
-    change(cx, Target::link(path), SAME_TIMES)
+    change_attributes(cx, Target::link(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fchown(cx: &mut Context<'_>, fd: Fd, _user: i32, _group: i32) -> Handled {
-    change(cx, Target::descriptor(fd), SAME_TIMES)
+    change_attributes(cx, Target::descriptor(fd), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fchownat(
@@ -76,7 +81,7 @@ pub(in crate::syscall) fn fchownat(
     _group: i32,
     flags: i32,
 ) -> Handled {
-    change(cx, Target::at(dirfd, path, flags), SAME_TIMES)
+    change_attributes(cx, Target::at(dirfd, path, flags), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn setxattr(
@@ -87,7 +92,7 @@ pub(in crate::syscall) fn setxattr(
     _size: usize,
     _flags: i32,
 ) -> Handled {
-    change(cx, Target::path(path), SAME_TIMES)
+    change_attributes(cx, Target::path(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn lsetxattr(
@@ -98,7 +103,7 @@ pub(in crate::syscall) fn lsetxattr(
     _size: usize,
     _flags: i32,
 ) -> Handled {
-    change(cx, Target::link(path), SAME_TIMES)
+    change_attributes(cx, Target::link(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fsetxattr(
@@ -109,7 +114,7 @@ pub(in crate::syscall) fn fsetxattr(
     _size: usize,
     _flags: i32,
 ) -> Handled {
-    change(cx, Target::descriptor(fd), SAME_TIMES)
+    change_attributes(cx, Target::descriptor(fd), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn removexattr(
@@ -117,7 +122,7 @@ pub(in crate::syscall) fn removexattr(
     path: PathPtr,
     _name: PathPtr,
 ) -> Handled {
-    change(cx, Target::path(path), SAME_TIMES)
+    change_attributes(cx, Target::path(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn lremovexattr(
@@ -125,11 +130,11 @@ pub(in crate::syscall) fn lremovexattr(
     path: PathPtr,
     _name: PathPtr,
 ) -> Handled {
-    change(cx, Target::link(path), SAME_TIMES)
+    change_attributes(cx, Target::link(path), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn fremovexattr(cx: &mut Context<'_>, fd: Fd, _name: PathPtr) -> Handled {
-    change(cx, Target::descriptor(fd), SAME_TIMES)
+    change_attributes(cx, Target::descriptor(fd), SAME_TIMES)
 }
 
 pub(in crate::syscall) fn utime(
@@ -182,8 +187,8 @@ fn set_times<T: bytemuck::Pod>(
     convert: impl Fn(T) -> Option<i128>,
 ) -> Handled {
     match cx.tracee.read_optional(times)?.map(|times| times.map(convert)) {
-        None => change(cx, target, [Some(cx.node.storage.now()); 2]),
+        None => change_attributes(cx, target, [Some(cx.node.storage.now()); 2]),
         Some(SAME_TIMES) => ok(0),
-        Some(times) => change(cx, target, times),
+        Some(times) => change_attributes(cx, target, times),
     }
 }

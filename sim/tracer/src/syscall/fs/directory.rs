@@ -1,4 +1,5 @@
-//! Reads directories and symbolic links, and replaces the inode numbers in them.
+//! `getdents` and `readlink`, whose results contain host inode numbers that must be replaced with
+//! virtual ones.
 
 use super::CWD;
 use super::resolve::Target;
@@ -6,7 +7,7 @@ use crate::node::{File, Object};
 use crate::ptrace::Address;
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, ok};
 
-/// The offset of `d_reclen` in both kinds of directory entry. `d_ino` comes first.
+/// The offset of `d_reclen` in both `linux_dirent` and `linux_dirent64`. Both begin with `d_ino`.
 const LENGTH_OFFSET: usize = 16;
 
 pub(in crate::syscall) fn getdents(
@@ -48,7 +49,7 @@ pub(in crate::syscall) fn readlink(
     readlinkat(cx, CWD, path, buffer, size)
 }
 
-/// Links in `/proc` to files without a path read like `socket:[1234]`.
+/// Handles `readlinkat`. Replaces the host's inode number in `/proc` links such as `socket:[1234]`.
 pub(in crate::syscall) fn readlinkat(
     cx: &mut Context<'_>,
     dirfd: Fd,
@@ -64,7 +65,7 @@ pub(in crate::syscall) fn readlinkat(
     };
     let Ok(file) = Target::at(dirfd, path, 0).open(cx) else { return ok(length) };
     let (device, inode) = (file.stat.st_dev, file.stat.st_ino);
-    // The buffer may have truncated the number.
+    // The number is compared as a prefix, because a short buffer may have truncated it.
     if kind.contains('/') || !format!("{inode}]").starts_with(number) {
         return ok(length);
     }
@@ -77,7 +78,8 @@ pub(in crate::syscall) fn readlinkat(
     let mut text = text.into_bytes();
     text.truncate(size as usize);
     let length = text.len();
-    // Erases the rest of the host's text.
+    // The kernel has already written the host's link target to the buffer. If that was longer,
+    // overwrite its tail with zeros.
     text.resize(length.max(host_text.len()), 0);
     cx.tracee.write_array(buffer, &text)?;
     ok(length)

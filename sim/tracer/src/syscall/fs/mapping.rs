@@ -1,8 +1,8 @@
-//! Shared mappings of files on the disk.
+//! `mmap` and related syscalls, for shared mappings of files on the node's disk.
 
 use super::resolve::resolve;
 use super::write::is_writable;
-use super::{CWD, recorded, sync};
+use super::{CWD, or_end_run, sync};
 use crate::error::During;
 use crate::node::File;
 use crate::ptrace::Failure;
@@ -22,7 +22,8 @@ fn mapped_file(map: &MemoryMap) -> FileKey {
     FileKey { device: makedev(map.dev.0 as u32, map.dev.1 as u32), inode: map.inode }
 }
 
-/// The shared mappings of files on the disk that overlap `range`.
+/// Returns the calling process's shared mappings that overlap `range` and map a file on the node's
+/// disk.
 fn shared_mappings(cx: &Context<'_>, range: &Range<u64>) -> Result<Vec<MemoryMap>, Failure> {
     let operation = "read the mappings of a process";
     let text = std::fs::read(format!("/proc/{}/maps", cx.tracee.host_tid)).during(operation)?;
@@ -51,15 +52,15 @@ pub(in crate::syscall) fn mmap(
         return Ok(Action::PassThrough);
     }
     match cx.file(fd)? {
-        File::Regular(file) if is_writable(file) && cx.node.storage.tracks(file.device) => {}
+        File::Regular(file) if is_writable(file) && cx.node.storage.is_modelled(file.device) => {}
         _ => return Ok(Action::PassThrough),
     }
     let address = cx.execute_original()?;
     if protection & libc::PROT_WRITE == 0 {
-        cx.node.storage.mapped_read_only(addresses(address as u64, length));
+        cx.node.storage.record_read_only_mapping(addresses(address as u64, length));
     } else {
-        let file = recorded(OpenFile::new(cx.copy(fd)?))?;
-        recorded(cx.node.storage.mapped_writable(&file))?;
+        let file = or_end_run(OpenFile::new(cx.copy(fd)?))?;
+        or_end_run(cx.node.storage.record_writable_mapping(&file))?;
     }
     ok(address)
 }
@@ -76,12 +77,13 @@ pub(in crate::syscall) fn mprotect(
     }
     cx.execute_original()?;
     for map in shared_mappings(cx, &range)? {
-        // The path of a removed file leads nowhere, and its contents no longer matter.
+        // An unlinked file cannot be found by its path. It is skipped, because its contents cannot
+        // survive a power loss.
         if let MMapPath::Path(path) = &map.pathname
             && let Ok(file) = resolve(cx, CWD, path.as_os_str().as_bytes(), false)
             && file.key() == mapped_file(&map)
         {
-            recorded(cx.node.storage.mapped_writable(&file))?;
+            or_end_run(cx.node.storage.record_writable_mapping(&file))?;
         }
     }
     ok(0)
@@ -99,7 +101,7 @@ pub(in crate::syscall) fn mremap(
         return Ok(Action::PassThrough);
     }
     let address = cx.execute_original()?;
-    cx.node.storage.mapped_read_only(addresses(address as u64, new_length));
+    cx.node.storage.record_read_only_mapping(addresses(address as u64, new_length));
     ok(address)
 }
 
@@ -124,7 +126,8 @@ pub(in crate::syscall) fn msync(
         SyncRequest::File { key: mapped_file(map), bytes, data_only: true }
     };
     let maps = shared_mappings(cx, &range)?;
-    // Stores are not observed, so this is when they count as a modification.
+    // The tracer does not observe stores to a mapping, so `msync` updates the file's modification
+    // time.
     for map in maps.iter().filter(|map| map.perms.contains(MMPermissions::WRITE)) {
         cx.node.storage.touch(mapped_file(map));
     }

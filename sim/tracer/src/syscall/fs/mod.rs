@@ -1,5 +1,5 @@
-//! Syscalls on files. The kernel executes them on tmpfs; the handlers report changes to the node's
-//! storage, wait for syncs, and replace what depends on the host.
+//! File system syscalls. The kernel executes them on a tmpfs. The handlers report changes to the
+//! node's storage, wait for syncs, and replace results that depend on the host.
 
 mod aio;
 mod attributes;
@@ -44,7 +44,8 @@ fn key_of(file: RegularFile) -> FileKey {
     FileKey { device: file.device, inode: file.inode }
 }
 
-/// Ends the run on an error. The syscall has succeeded, so the error is not the program's.
-fn recorded<T>(result: rustix::io::Result<T>) -> Result<T, Failure> {
+/// Converts an error in recording a successful syscall into one that ends the run. The error must
+/// not reach the program as an `errno`.
+fn or_end_run<T>(result: rustix::io::Result<T>) -> Result<T, Failure> {
     Ok(result.during("record a change to a file")?)
 }

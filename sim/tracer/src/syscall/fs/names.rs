@@ -1,7 +1,7 @@
 //! Syscalls that add, remove and move directory entries.
 
 use super::resolve::Location;
-use super::{CWD, recorded};
+use super::{CWD, or_end_run};
 use crate::ptrace::Failure;
 use crate::syscall::{Context, Fd, Handled, PathPtr, ok};
 use rustix::io::Errno;
@@ -68,9 +68,11 @@ pub(in crate::syscall) fn record_created(cx: &mut Context<'_>, path: &[u8]) -> R
 }
 
 fn record_created_at(cx: &mut Context<'_>, dirfd: Fd, path: &[u8]) -> Result<(), Failure> {
-    let location = recorded(Location::find(cx, dirfd, path))?;
-    if cx.node.storage.owns(location.name.directory.device) {
-        recorded(location.file().and_then(|file| cx.node.storage.created(&location.name, &file)))?;
+    let location = or_end_run(Location::find(cx, dirfd, path))?;
+    if cx.node.storage.is_node_volume(location.name.directory.device) {
+        or_end_run(
+            location.file().and_then(|file| cx.node.storage.record_creation(&location.name, &file)),
+        )?;
     }
     Ok(())
 }
@@ -88,9 +90,11 @@ pub(in crate::syscall) fn linkat(
     _flags: i32,
 ) -> Handled {
     cx.execute_original()?;
-    let location = recorded(locate(cx, dirfd, path)?)?;
-    if cx.node.storage.owns(location.name.directory.device) {
-        recorded(location.file().and_then(|file| cx.node.storage.linked(&location.name, &file)))?;
+    let location = or_end_run(locate(cx, dirfd, path)?)?;
+    if cx.node.storage.is_node_volume(location.name.directory.device) {
+        or_end_run(
+            location.file().and_then(|file| cx.node.storage.record_link(&location.name, &file)),
+        )?;
     }
     ok(0)
 }
@@ -111,9 +115,9 @@ pub(in crate::syscall) fn unlinkat(
 ) -> Handled {
     let found = locate(cx, dirfd, path)?.and_then(|location| Ok((location.file()?, location)));
     cx.execute_original()?;
-    let (file, location) = recorded(found)?;
-    if cx.node.storage.owns(file.stat.st_dev) {
-        cx.node.storage.removed(&location.name, &file);
+    let (file, location) = or_end_run(found)?;
+    if cx.node.storage.is_node_volume(file.stat.st_dev) {
+        cx.node.storage.record_removal(&location.name, &file);
     }
     ok(0)
 }
@@ -146,15 +150,16 @@ pub(in crate::syscall) fn renameat2(
     let from = locate(cx, from_dirfd, from)?.and_then(|location| Ok((location.file()?, location)));
     let to = locate(cx, to_dirfd, to)?.map(|location| (location.file().ok(), location));
     cx.execute_original()?;
-    let ((moved, from), (replaced, to)) = (recorded(from)?, recorded(to)?);
-    if cx.node.storage.owns(moved.stat.st_dev) {
+    let ((moved, from), (replaced, to)) = (or_end_run(from)?, or_end_run(to)?);
+    if cx.node.storage.is_node_volume(moved.stat.st_dev) {
         let (names, is_exchange) = ([&from.name, &to.name], flags & libc::RENAME_EXCHANGE != 0);
-        cx.node.storage.renamed(names, moved.key(), replaced.as_ref(), is_exchange);
+        cx.node.storage.record_rename(names, moved.key(), replaced.as_ref(), is_exchange);
     }
     ok(0)
 }
 
-/// The inner error matters only if the syscall succeeds: the kernel decides which errno applies.
+/// Finds the directory entry that a path argument names. The inner error matters only if the
+/// syscall itself succeeds; otherwise the program gets the kernel's `errno`.
 fn locate(cx: &Context<'_>, dirfd: Fd, path: PathPtr) -> Result<Result<Location, Errno>, Failure> {
     Ok(Location::find(cx, dirfd, &cx.tracee.read_string(path.0)?))
 }

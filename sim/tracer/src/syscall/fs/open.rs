@@ -1,7 +1,7 @@
 //! `open` and its variants.
 
 use super::resolve::{Location, resolve};
-use super::{CWD, recorded};
+use super::{CWD, or_end_run};
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::OpenFile;
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok};
@@ -60,7 +60,8 @@ pub(in crate::syscall) fn openat2(
     })
 }
 
-/// Drops `O_DIRECT`, which tmpfs rejects before Linux 6.6 and ignores since.
+/// Executes `open` or `openat` without `O_DIRECT`, which tmpfs rejects before Linux 6.6 and ignores
+/// from then on.
 fn execute_buffered(cx: &mut Context<'_>, flags_index: usize) -> Result<i64, Failure> {
     let flags = cx.call.arguments[flags_index] & !(libc::O_DIRECT as u64);
     cx.execute(cx.call.with(flags_index, flags))
@@ -89,7 +90,7 @@ fn open_file(
         && file.file_type() == FileType::Fifo
         && fstatfs(&file.fd)?.f_type != PIPEFS_MAGIC
     {
-        if !cx.node.storage.owns(file.stat.st_dev) {
+        if !cx.node.storage.is_node_volume(file.stat.st_dev) {
             return fail(Errno::ACCESS);
         }
         return fifo::open(cx, dirfd, path_pointer, flags, file.stat.st_ino);
@@ -98,24 +99,25 @@ fn open_file(
         return Ok(Action::PassThrough);
     }
     let fd = execute(cx)?;
-    let file = recorded(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
+    let file = or_end_run(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
     cx.node.sdk_files.on_open(&path, file.key());
     let storage = &mut cx.node.storage;
-    if !storage.owns(file.stat.st_dev) || file.file_type() != FileType::RegularFile {
+    if !storage.is_node_volume(file.stat.st_dev) || file.file_type() != FileType::RegularFile {
         return ok(fd);
     }
     if has(libc::O_TMPFILE) {
-        storage.created_unnamed(file.key());
-    } else if has(libc::O_CREAT) && !storage.knows(file.key()) {
-        let location = recorded(locate_created(cx, dirfd, &path, &file))?;
-        recorded(cx.node.storage.created(&location.name, &file))?;
+        storage.record_tmpfile(file.key());
+    } else if has(libc::O_CREAT) && !storage.has_inode_number(file.key()) {
+        let location = or_end_run(locate_created(cx, dirfd, &path, &file))?;
+        or_end_run(cx.node.storage.record_creation(&location.name, &file))?;
     } else if has(libc::O_TRUNC) {
-        storage.resized(file.key(), 0);
+        storage.record_resize(file.key(), 0);
     }
     ok(fd)
 }
 
-/// The file is not at `path` if that is a symbolic link, or with `RESOLVE_IN_ROOT`.
+/// Finds the directory entry of a file that `open` has created. The entry is not at `path` if
+/// `path` is a symbolic link, or if `RESOLVE_IN_ROOT` was used.
 fn locate_created(
     cx: &Context<'_>,
     dirfd: Fd,

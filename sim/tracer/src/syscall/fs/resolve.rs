@@ -8,7 +8,7 @@ use rustix::fs::{self, FileType, Mode, OFlags, ResolveFlags, Stat};
 use rustix::io::{Errno, Result};
 use std::os::fd::OwnedFd;
 
-/// The most symbolic links in one path (`MAXSYMLINKS`).
+/// The maximum number of symbolic links in one path (`MAXSYMLINKS`).
 const LINKS_MAX: u32 = 40;
 const OPEN_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 
@@ -16,7 +16,7 @@ const OPEN_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 #[derive(Clone, Copy)]
 pub(super) struct Target {
     dirfd: Fd,
-    /// If null or empty, the target is `dirfd` itself.
+    /// The path, relative to `dirfd`. If it is null or empty, the target is `dirfd` itself.
     path: PathPtr,
     follow: bool,
 }
@@ -45,7 +45,7 @@ impl Target {
     }
 }
 
-/// A directory entry, which need not exist.
+/// The location of a directory entry, whether or not the entry exists.
 pub(super) struct Location {
     directory: OpenFile,
     pub(super) name: Name,
@@ -73,7 +73,8 @@ pub(in crate::syscall) fn stat_path(
     Ok(resolve(cx, dirfd, path, true)?.stat)
 }
 
-/// `follow` applies to a symbolic link in the last component.
+/// Opens the file that `path` names in the tracee. `follow` says whether to follow a symbolic link
+/// in the last component.
 pub(super) fn resolve(cx: &Context<'_>, dirfd: Fd, path: &[u8], follow: bool) -> Result<OpenFile> {
     let is_absolute = path.starts_with(b"/");
     let start = match dirfd {
@@ -84,8 +85,8 @@ pub(super) fn resolve(cx: &Context<'_>, dirfd: Fd, path: &[u8], follow: bool) ->
     if path.is_empty() {
         return OpenFile::new(start);
     }
-    // Symbolic links depend on the tracee's root and pid, so only paths without any are left to
-    // the kernel.
+    // The target of a symbolic link depends on the tracee's root directory and pid, so `openat2`
+    // resolves only paths without links. `walk` resolves the others.
     let mut how = ResolveFlags::NO_SYMLINKS;
     how.set(ResolveFlags::IN_ROOT, is_absolute);
     let flags = if follow { OPEN_FLAGS } else { OPEN_FLAGS | OFlags::NOFOLLOW };
@@ -128,7 +129,8 @@ fn walk(cx: &Context<'_>, mut current: OpenFile, path: &[u8], follow: bool) -> R
             _ => fs::readlinkat(&next.fd, "", [])?.into_bytes(),
         };
         if is_in_proc && !name.ends_with(b"self") && !target.starts_with(b"self/") {
-            // A magic link, such as /proc/1/fd/3, leads to its file whatever its text says.
+            // The kernel must follow a magic link such as `/proc/1/fd/3`, because its target need
+            // not be a valid path.
             let file = fs::openat(&current.fd, &name[..], OPEN_FLAGS, Mode::empty())?;
             current = OpenFile::new(file)?;
             continue;

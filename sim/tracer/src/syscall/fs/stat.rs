@@ -1,4 +1,5 @@
-//! The `stat` and `statfs` families, without anything that depends on the host.
+//! The `stat` and `statfs` families of syscalls. Fields that depend on the host are replaced with
+//! virtual values.
 
 use super::NANOS_PER_SECOND;
 use super::resolve::Target;
@@ -10,8 +11,9 @@ use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, ok};
 use rustix::fs::{major, makedev, minor};
 
 const EXT4_MAGIC: i64 = 0xef53;
-/// File systems whose timestamps show when the host booted or when the run began: tmpfs, ramfs,
-/// proc, sysfs, devpts, pipefs, sockfs, anonymous inodes, pidfs, nsfs, mqueue, cgroup, cgroup2.
+/// The magic numbers of file systems whose timestamps reveal when the host booted or when the run
+/// began: tmpfs, ramfs, proc, sysfs, devpts, pipefs, sockfs, anonymous inodes, pidfs, nsfs, mqueue,
+/// cgroup and cgroup2.
 const VOLATILE_MAGICS: [i64; 13] = [
     0x0102_1994,
     0x8584_58f6,
@@ -29,7 +31,7 @@ const VOLATILE_MAGICS: [i64; 13] = [
 ];
 /// The unit of `st_blocks`, in bytes.
 const BLOCK_SIZE: u64 = 512;
-/// The default of `mkfs.ext4`.
+/// The default ratio of disk bytes to inodes in `mkfs.ext4`.
 const BYTES_PER_INODE: u64 = 16_384;
 const ST_VALID: u64 = 0x20;
 
@@ -42,7 +44,8 @@ plain_struct! {
 }
 
 plain_struct! {
-    // A `statx_timestamp` has the layout of a `timespec` whose nanoseconds are valid.
+    // The timestamps are declared as `Timespec`, which has the same layout as `statx_timestamp` for
+    // valid nanosecond values.
     pub(in crate::syscall) struct Statx {
         mask: u32, block_size: u32, attributes: u64, links: u32, owner: [u32; 2], mode: u32,
         inode: u64, size: u64, blocks: u64, attributes_mask: u64,
@@ -95,10 +98,11 @@ fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Stat
     let times = storage.virtual_times(key, host.times.modified);
     let mut status = Status { device, inode, times, ..host };
     let is_directory = host.mode & libc::S_IFMT == libc::S_IFDIR;
-    let is_owned = storage.owns(host.device);
+    let is_owned = storage.is_node_volume(host.device);
     if is_directory {
         status.size = PAGE_SIZE;
-        // The link count of /proc includes the host's processes. 1 means unknown.
+        // Directories of the host report a link count of 1, which means unknown. The real count of
+        // `/proc` includes the host's processes.
         status.links = if is_owned { host.links } else { 1 };
     }
     if is_directory || !is_owned {
@@ -106,7 +110,8 @@ fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Stat
     }
     let description = cx.node.descriptions.of_handle((host.device, host.inode));
     if description.is_some_and(|it| !matches!(it.object, Object::Socket(_))) {
-        // An anonymous inode has no file type.
+        // On Linux, an epoll instance, a timerfd or a signalfd is an anonymous inode, whose mode
+        // has no file type.
         status.mode = 0o600;
     }
     Ok(status)
@@ -166,7 +171,7 @@ pub(in crate::syscall) fn statx(
     mask: u32,
     buffer: Ptr<Statx>,
 ) -> Handled {
-    // The kernel may omit fields that were not requested.
+    // Request all basic fields, because the kernel may omit fields that were not requested.
     cx.execute(cx.call.with(3, u64::from(mask | libc::STATX_BASIC_STATS)))?;
     let host = cx.tracee.read(buffer)?;
     let Statx { inode, mode, size, blocks, .. } = host;
@@ -215,7 +220,7 @@ fn statfs_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Statfs>) -> H
     let is_ext4 = cx.node.storage.is_disk(device) || !VOLATILE_MAGICS.contains(&host.magic);
     let size = if is_ext4 || host.blocks > 0 { cx.node.boot.limits.disk } else { 0 };
     let (blocks, inodes) = (size / PAGE_SIZE, size / BYTES_PER_INODE);
-    let free = if cx.node.storage.owns(device) { host.free.min(blocks) } else { blocks };
+    let free = if cx.node.storage.is_node_volume(device) { host.free.min(blocks) } else { blocks };
     let statfs = Statfs {
         magic: if is_ext4 { EXT4_MAGIC } else { host.magic },
         block_size: PAGE_SIZE,

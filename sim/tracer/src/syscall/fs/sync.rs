@@ -1,4 +1,4 @@
-//! `fsync` and its relatives, which block until the simulator completes the sync.
+//! `fsync` and related syscalls, which block until the simulator completes the sync.
 
 use super::key_of;
 use crate::ipc::SyncId;
@@ -10,12 +10,13 @@ use rustix::io::Errno;
 /// The state of a syscall that waits for a sync.
 struct Syncing {
     id: SyncId,
-    /// The syncs that follow, last first.
+    /// The syncs to perform after the current one, in reverse order.
     remaining: Vec<SyncRequest>,
     result: i64,
 }
 
-/// Performs the syncs in turn, and then returns `result`. The handler must begin with [`resume`].
+/// Performs the syncs in `requests`, last one first, and then makes the syscall return `result`. A
+/// handler that uses this function must first call [`resume`].
 pub(super) fn begin(cx: &mut Context<'_>, mut requests: Vec<SyncRequest>, result: i64) -> Handled {
     let Some(request) = requests.pop() else { return ok(result) };
     let id = cx.node.storage.begin_sync(request);
@@ -24,7 +25,7 @@ pub(super) fn begin(cx: &mut Context<'_>, mut requests: Vec<SyncRequest>, result
     wait_for(id)
 }
 
-/// Continues a syscall that has begun a sync, or returns `None` if it has not.
+/// Continues a syscall that is waiting for a sync. Returns `None` if the syscall has not begun one.
 pub(in crate::syscall) fn resume(cx: &mut Context<'_>) -> Option<Handled> {
     let syncing: &mut Syncing = cx.progress.state.as_mut()?.downcast_mut()?;
     Some(match cx.node.storage.take_sync_result(syncing.id) {
@@ -77,12 +78,13 @@ pub(in crate::syscall) fn syncfs(cx: &mut Context<'_>, fd: Fd) -> Handled {
         File::Regular(file) if cx.node.storage.is_disk(file.device) => {
             begin(cx, vec![SyncRequest::Filesystem], 0)
         }
-        // The kernel would sync a file system of the host.
+        // Passing `syncfs` through could sync one of the host's file systems.
         _ => ok(0),
     }
 }
 
-/// Makes nothing durable, because it flushes neither metadata nor the disk's cache.
+/// Handles `sync_file_range`, which makes nothing durable, because it flushes neither metadata nor
+/// the disk's write cache.
 pub(in crate::syscall) fn sync_file_range(
     cx: &mut Context<'_>,
     fd: Fd,

@@ -1,7 +1,7 @@
 //! Syscalls that change the contents or the size of a regular file.
 
 use super::resolve::Target;
-use super::{key_of, recorded, sync};
+use super::{key_of, or_end_run, sync};
 use crate::node::{File, RegularFile};
 use crate::ptrace::{Buffers, Failure, Ptr};
 use crate::storage::{OpenFile, SyncRequest};
@@ -16,9 +16,10 @@ pub(super) fn is_writable(file: RegularFile) -> bool {
     file.flags.intersects(OFlags::WRONLY | OFlags::RDWR)
 }
 
-/// `None` if a write does not sync, or else whether it syncs only data.
+/// Returns `Some(true)` if a write must sync only its data (`O_DSYNC`), `Some(false)` if it must
+/// also sync metadata (`O_SYNC`), and `None` if it need not sync.
 fn sync_mode(cx: &Context<'_>, file: RegularFile, rwf_flags: i32) -> Option<bool> {
-    // rustix gives `OFlags::DSYNC` the value of `O_SYNC`.
+    // The libc constants are used because rustix gives `OFlags::DSYNC` the value of `O_SYNC`.
     let has = |bits: i32| file.flags.bits() as i32 & bits == bits;
     if !cx.node.storage.is_disk(file.device) {
         None
@@ -44,40 +45,41 @@ pub(super) struct FileWrite<'a> {
     pub(super) fd: Fd,
     pub(super) file: RegularFile,
     pub(super) buffers: &'a Buffers,
-    /// `None` for the file offset.
+    /// The position to write at, or `None` for the current file offset.
     pub(super) offset: Option<u64>,
     pub(super) rwf_flags: i32,
 }
 
 impl FileWrite<'_> {
-    /// Records that `count` bytes have been written, and returns the sync that must follow.
+    /// Records that `count` bytes have been written. Returns the sync that `O_SYNC` or `O_DSYNC`
+    /// requires, if any.
     pub(super) fn record(
         &self,
         cx: &mut Context<'_>,
         count: u64,
     ) -> Result<Option<SyncRequest>, Failure> {
         let FileWrite { fd, file, buffers, offset, rwf_flags } = *self;
-        if count == 0 || !cx.node.storage.owns(file.device) {
+        if count == 0 || !cx.node.storage.is_node_volume(file.device) {
             return Ok(None);
         }
-        if !cx.node.storage.tracks(file.device) {
+        if !cx.node.storage.is_modelled(file.device) {
             cx.node.storage.touch(key_of(file));
             return Ok(sync_after_write(cx, file, 0..u64::MAX, rwf_flags));
         }
         let appends = rwf_flags & libc::RWF_APPEND != 0
             || (file.flags.contains(OFlags::APPEND) && rwf_flags & RWF_NOAPPEND == 0);
         let end = match offset {
-            None => recorded(tell(cx.copy(fd)?))?,
-            Some(_) if appends => recorded(fstat(cx.copy(fd)?))?.st_size as u64,
+            None => or_end_run(tell(cx.copy(fd)?))?,
+            Some(_) if appends => or_end_run(fstat(cx.copy(fd)?))?.st_size as u64,
             Some(offset) => offset + count,
         };
         let bytes = cx.tracee.gather(buffers, 0, count as usize)?;
-        cx.node.storage.written(key_of(file), end - count, &bytes);
+        cx.node.storage.record_write(key_of(file), end - count, &bytes);
         Ok(sync_after_write(cx, file, end - count..end, rwf_flags))
     }
 }
 
-/// Handles `write` and its variants.
+/// Handles `write` and its variants on a regular file.
 pub(in crate::syscall) fn write_file(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -97,11 +99,12 @@ pub(in crate::syscall) fn write_file(
             return ok(buffers.len());
         }
     }
-    if !cx.node.storage.owns(file.device) || !is_writable(file) || buffers.len() == 0 {
+    if !cx.node.storage.is_node_volume(file.device) || !is_writable(file) || buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }
-    if !cx.node.storage.tracks(file.device) && sync_mode(cx, file, rwf_flags).is_none() {
-        // Saves a stop. Linux also sets the times before it finds that the disk is full.
+    if !cx.node.storage.is_modelled(file.device) && sync_mode(cx, file, rwf_flags).is_none() {
+        // Updating the times before the write avoids a second ptrace-stop. Linux also updates them
+        // if the write then fails with `ENOSPC`.
         cx.node.storage.touch(key_of(file));
         return Ok(Action::PassThrough);
     }
@@ -110,7 +113,8 @@ pub(in crate::syscall) fn write_file(
     sync::begin(cx, request.into_iter().collect(), count)
 }
 
-/// Handles a `sendfile`, `splice` or `copy_file_range` to `fd` that does not wait for its source.
+/// Handles a `sendfile`, `splice` or `copy_file_range` into the regular file `fd`. The source must
+/// be ready, so that the syscall cannot block.
 pub(in crate::syscall) fn copy_into(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -121,27 +125,28 @@ pub(in crate::syscall) fn copy_into(
         return handled;
     }
     if cx.node.sdk_files.contains(key_of(file)) {
-        // Programs then fall back to `write`, whose bytes are captured.
+        // After `EINVAL`, programs fall back to `write`, where the tracer captures the SDK's
+        // output.
         return fail(Errno::INVAL);
     }
     let count = cx.execute_original()?;
-    if count == 0 || !cx.node.storage.owns(file.device) {
+    if count == 0 || !cx.node.storage.is_node_volume(file.device) {
         return ok(count);
     }
     cx.made_progress();
-    let copy = recorded(OpenFile::new(cx.copy(fd)?))?;
+    let copy = or_end_run(OpenFile::new(cx.copy(fd)?))?;
     let end = match cx.tracee.read_optional(offset)? {
         Some(offset) => offset as u64,
-        None => recorded(tell(&copy.fd))?,
+        None => or_end_run(tell(&copy.fd))?,
     };
     let bytes = end - count as u64..end;
-    recorded(cx.node.storage.range_written(&copy, bytes.clone()))?;
+    or_end_run(cx.node.storage.record_written_range(&copy, bytes.clone()))?;
     let request = sync_after_write(cx, file, bytes, 0);
     sync::begin(cx, request.into_iter().collect(), count)
 }
 
 pub(in crate::syscall) fn before_close(cx: &mut Context<'_>, file: RegularFile) {
-    cx.node.storage.closed(key_of(file));
+    cx.node.storage.record_close(key_of(file));
 }
 
 pub(in crate::syscall) fn truncate(cx: &mut Context<'_>, path: PathPtr, length: i64) -> Handled {
@@ -155,8 +160,8 @@ pub(in crate::syscall) fn ftruncate(cx: &mut Context<'_>, fd: Fd, length: i64) -
 fn resize(cx: &mut Context<'_>, target: Target, length: i64) -> Handled {
     cx.execute_original()?;
     let key = target.open(cx)?.key();
-    if cx.node.storage.owns(key.device) {
-        cx.node.storage.resized(key, length as u64);
+    if cx.node.storage.is_node_volume(key.device) {
+        cx.node.storage.record_resize(key, length as u64);
     }
     ok(0)
 }
@@ -179,27 +184,28 @@ pub(in crate::syscall) fn fallocate(
         && offset >= 0
         && length > 0
         && offset.checked_add(length).is_some();
-    if !is_valid || !cx.node.storage.owns(file.device) {
+    if !is_valid || !cx.node.storage.is_node_volume(file.device) {
         return Ok(Action::PassThrough);
     }
     let bytes = offset as u64..(offset + length) as u64;
     if mode != PUNCH && length as u64 > cx.node.boot.limits.disk {
         return fail(Errno::NOSPC);
     }
-    // ext4 has FALLOC_FL_ZERO_RANGE, but tmpfs does not.
+    // tmpfs lacks `FALLOC_FL_ZERO_RANGE`, which ext4 has, so a hole is punched instead.
     if zeroes {
         cx.execute(cx.call.with(1, PUNCH as u64))?;
-        cx.node.storage.hole_punched(key_of(file), bytes.clone());
+        cx.node.storage.record_hole(key_of(file), bytes.clone());
     }
     let grows = keep_size == 0 && bytes.end > stat.st_size as u64;
     if mode != PUNCH && cx.node.storage.can_fill() {
         cx.execute(cx.call.with(1, keep_size as u64))?;
     } else if grows {
-        // Allocating on tmpfs takes memory, and makes no difference unless the disk can be full.
+        // Only the size is set. Allocating blocks on tmpfs takes host memory, and makes no
+        // difference unless the disk can be full.
         cx.tracee.execute(libc::SYS_ftruncate, &[fd.0 as u64, bytes.end])?;
     }
     if grows {
-        cx.node.storage.resized(key_of(file), bytes.end);
+        cx.node.storage.record_resize(key_of(file), bytes.end);
     }
     ok(0)
 }

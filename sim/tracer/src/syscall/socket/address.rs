@@ -1,4 +1,4 @@
-//! Socket addresses in the memory of a program.
+//! Reads and writes socket addresses in a program's memory.
 
 use super::Inet;
 use crate::net::{Protocol, is_group_address};
@@ -11,7 +11,7 @@ use std::net::{Ipv4Addr, Ipv6Addr, SocketAddrV4};
 pub(super) const MAX_LENGTH: u32 = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Role {
+pub(super) enum AddressRole {
     Local,
     Peer,
 }
@@ -23,7 +23,8 @@ pub(super) fn read(cx: &Context<'_>, from: Address, length: u32) -> Result<Vec<u
     cx.tracee.read_array(from, length as usize)
 }
 
-/// Stores as much of an address as fits, and its full length.
+/// Writes a socket address to the program's buffer, truncated if necessary, and stores its full
+/// length in `length`.
 pub(super) fn write(
     cx: &Context<'_>,
     to: Address,
@@ -39,7 +40,8 @@ pub(super) fn family(address: &[u8]) -> Result<i32, Errno> {
     Ok(u16::from_ne_bytes(*address.first_chunk().ok_or(Errno::INVAL)?).into())
 }
 
-/// Returns a `sockaddr_in`, or a `sockaddr_in6` with `::` or an IPv4-mapped address.
+/// Encodes an address as a `sockaddr_in`. With `ipv6`, encodes it as a `sockaddr_in6` that holds
+/// `::` or an IPv4-mapped address.
 pub(super) fn encode(address: SocketAddrV4, ipv6: bool) -> Vec<u8> {
     let (ip, port) = (address.ip(), address.port().to_be_bytes());
     if !ipv6 {
@@ -49,15 +51,16 @@ pub(super) fn encode(address: SocketAddrV4, ipv6: bool) -> Vec<u8> {
     [&(libc::AF_INET6 as u16).to_ne_bytes()[..], &port, &[0; 4], &ip.octets(), &[0; 4]].concat()
 }
 
-/// Converts an address for use with a socket, and refuses multicast and broadcast.
+/// Decodes a `sockaddr` argument for an IPv4 or IPv6 socket. Multicast and broadcast addresses are
+/// refused.
 pub(super) fn decode(
     cx: &mut Context<'_>,
     socket: Inet,
     address: &[u8],
-    role: Role,
+    role: AddressRole,
 ) -> Result<SocketAddrV4, Failure> {
     let v6_only = cx.node.network.options(socket.id).v6_only;
-    let is_udp_peer = socket.protocol == Protocol::Udp && role == Role::Peer;
+    let is_udp_peer = socket.protocol == Protocol::Udp && role == AddressRole::Peer;
     let address = if !socket.ipv6 || (is_udp_peer && !v6_only && family(address)? == libc::AF_INET)
     {
         decode_v4(address)?
@@ -65,7 +68,8 @@ pub(super) fn decode(
         decode_v6(address, role, v6_only)?
     };
     if is_group_address(*address.ip()) {
-        let errno = if role == Role::Local { Errno::ADDRNOTAVAIL } else { Errno::NETUNREACH };
+        let errno =
+            if role == AddressRole::Local { Errno::ADDRNOTAVAIL } else { Errno::NETUNREACH };
         return cx.refuse("multicast and broadcast", errno);
     }
     Ok(address)
@@ -82,7 +86,7 @@ fn decode_v4(address: &[u8]) -> Result<SocketAddrV4, Errno> {
     Ok(SocketAddrV4::new(ip, u16::from_be_bytes([high, low])))
 }
 
-fn decode_v6(address: &[u8], role: Role, v6_only: bool) -> Result<SocketAddrV4, Errno> {
+fn decode_v6(address: &[u8], role: AddressRole, v6_only: bool) -> Result<SocketAddrV4, Errno> {
     let &[_, _, high, low, _, _, _, _, ip @ ..] =
         address.first_chunk::<24>().ok_or(Errno::INVAL)?;
     if family(address)? != libc::AF_INET6 {
@@ -90,11 +94,13 @@ fn decode_v6(address: &[u8], role: Role, v6_only: bool) -> Result<SocketAddrV4, 
     }
     let ip = Ipv6Addr::from(ip);
     let ip = match (ip.to_ipv4_mapped(), role) {
-        (Some(_), Role::Local) if v6_only => return Err(Errno::INVAL),
-        (Some(_), Role::Peer) if v6_only => return Err(Errno::NETUNREACH),
+        (Some(_), AddressRole::Local) if v6_only => return Err(Errno::INVAL),
+        (Some(_), AddressRole::Peer) if v6_only => return Err(Errno::NETUNREACH),
         (Some(mapped), _) => mapped,
-        _ if ip.is_unspecified() && (role == Role::Local || !v6_only) => Ipv4Addr::UNSPECIFIED,
-        (None, Role::Peer) if !ip.is_loopback() && !ip.is_unspecified() => {
+        _ if ip.is_unspecified() && (role == AddressRole::Local || !v6_only) => {
+            Ipv4Addr::UNSPECIFIED
+        }
+        (None, AddressRole::Peer) if !ip.is_loopback() && !ip.is_unspecified() => {
             return Err(Errno::NETUNREACH);
         }
         (None, _) => return Err(Errno::ADDRNOTAVAIL),
@@ -120,12 +126,12 @@ mod tests {
     #[test]
     fn ipv6_sockets_reach_only_mapped_addresses() {
         let mut bytes = encode(ADDRESS, true);
-        assert_eq!(decode_v6(&bytes, Role::Peer, false), Ok(ADDRESS));
-        assert_eq!(decode_v6(&bytes, Role::Peer, true), Err(Errno::NETUNREACH));
-        assert_eq!(decode_v6(&bytes, Role::Local, true), Err(Errno::INVAL));
+        assert_eq!(decode_v6(&bytes, AddressRole::Peer, false), Ok(ADDRESS));
+        assert_eq!(decode_v6(&bytes, AddressRole::Peer, true), Err(Errno::NETUNREACH));
+        assert_eq!(decode_v6(&bytes, AddressRole::Local, true), Err(Errno::INVAL));
         bytes[8..24].copy_from_slice(&Ipv6Addr::LOCALHOST.octets());
-        assert_eq!(decode_v6(&bytes, Role::Local, false), Err(Errno::ADDRNOTAVAIL));
+        assert_eq!(decode_v6(&bytes, AddressRole::Local, false), Err(Errno::ADDRNOTAVAIL));
         bytes[23] = 0;
-        assert!(decode_v6(&bytes, Role::Local, true).unwrap().ip().is_unspecified());
+        assert!(decode_v6(&bytes, AddressRole::Local, true).unwrap().ip().is_unspecified());
     }
 }

@@ -1,6 +1,6 @@
-//! The syscalls that name sockets, and that open and shut down connections.
+//! The syscalls that bind sockets, report their addresses, and open and shut down connections.
 
-use super::address::{self, Role};
+use super::address::{self, AddressRole};
 use super::{CREATION_FLAGS, Emulated, Inet, Socket, Target, netlink, unix};
 use crate::net::NetError;
 use crate::node::Object;
@@ -13,7 +13,7 @@ pub(in crate::syscall) fn bind(cx: &mut Context<'_>, fd: Fd, name: Address, size
     let name = address::read(cx, name, size)?;
     let Target::Emulated(socket) = target else { return unix::bind(cx, &name) };
     let Some(inet) = socket.inet else { return netlink::bind(cx, socket, &name) };
-    let local = address::decode(cx, inet, &name, Role::Local)?;
+    let local = address::decode(cx, inet, &name, AddressRole::Local)?;
     cx.node.network.bind(inet.id, local)?;
     ok(0)
 }
@@ -55,7 +55,8 @@ pub(in crate::syscall) fn accept4(
     if !name.is_null() {
         address::write(cx, name, size, &address::encode(peer, listener.ipv6))?;
     }
-    // The connection stays queued if the process has no free descriptor.
+    // The descriptor is created first, so that the connection stays in the accept queue if the
+    // process has no free descriptor.
     let handle = cx.create_handle(flags)?;
     let id = cx.node.network.accept(listener.id)?;
     cx.made_progress();
@@ -83,16 +84,17 @@ pub(in crate::syscall) fn connect(
 }
 
 fn connect_inet(cx: &mut Context<'_>, socket: Emulated, inet: Inet, name: &[u8]) -> Handled {
-    let peer = address::decode(cx, inet, name, Role::Peer)?;
+    let peer = address::decode(cx, inet, name, AddressRole::Peer)?;
     let blocking = socket.blocking(cx, 0, libc::SO_SNDTIMEO)?;
     let mut result = cx.node.network.connect(inet.id, peer);
     if result == Err(NetError::InProgress) && blocking.is_allowed {
-        // A handshake on the loopback interface has finished already.
+        // A handshake over the loopback interface completes immediately, so check for its result
+        // before blocking.
         result = cx.node.network.connect(inet.id, peer);
     }
     match result {
         Ok(()) => ok(0),
-        // Another thread has seen the handshake finish first.
+        // The handshake has succeeded, and another thread's `connect` has already reported that.
         Err(NetError::IsConnected) if cx.progress.has_blocked => ok(0),
         Err(NetError::Already) if blocking.is_allowed => blocking.wait(cx),
         Err(NetError::Already) if cx.progress.has_blocked => fail(Errno::INPROGRESS),

@@ -22,8 +22,9 @@ fn encode(level: i32, kind: i32, parts: &[&[u8]]) -> Vec<u8> {
     [bytemuck::bytes_of(&header), &data].concat()
 }
 
-/// Returns the control messages that the socket's options request, without padding.
-pub(super) fn describe(options: &Options, datagram: &Datagram) -> Vec<Vec<u8>> {
+/// Returns the control messages for a received datagram that the socket's options request. They are
+/// not padded.
+pub(super) fn for_datagram(options: &Options, datagram: &Datagram) -> Vec<Vec<u8>> {
     let local = *datagram.destination.ip();
     let index = Interface::index_for(local).to_ne_bytes();
     let mut messages = Vec::new();

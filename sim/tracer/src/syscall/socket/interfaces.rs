@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-/// Both networks, 127.0.0.0 and 10.0.0.0, have this prefix length.
+/// The prefix length of both of a node's networks, 127.0.0.0/8 and 10.0.0.0/8.
 pub(super) const PREFIX_LENGTH: u8 = 8;
 pub(super) const NETMASK: Ipv4Addr = Ipv4Addr::new(255, 0, 0, 0);
 pub(super) const QUEUE_LENGTH: u32 = 1000;
@@ -20,7 +20,7 @@ pub(super) struct Interface {
 }
 
 impl Interface {
-    /// Returns `lo` and `eth0` of the node with this address.
+    /// Returns the interfaces `lo` and `eth0` of the node that has this address.
     pub(super) fn all(address: Ipv4Addr) -> [Interface; 2] {
         let up = libc::IFF_UP | libc::IFF_RUNNING | libc::IFF_LOWER_UP;
         let [a, b, c, d] = address.octets();
@@ -47,12 +47,13 @@ impl Interface {
         [loopback, ethernet]
     }
 
-    /// Returns the index of the interface that has one of the node's addresses.
+    /// Returns the index of the interface to which one of the node's own addresses belongs.
     pub(super) fn index_for(address: Ipv4Addr) -> u32 {
         if address.is_loopback() { 1 } else { 2 }
     }
 
-    /// `name` may end with a NUL and further bytes.
+    /// Returns true if the interface is called `name`. A NUL in `name` and any bytes after it are
+    /// ignored.
     pub(super) fn has_name(&self, name: &[u8]) -> bool {
         name.split(|byte| *byte == 0).next() == Some(self.name.as_bytes())
     }

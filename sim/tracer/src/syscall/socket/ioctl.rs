@@ -58,7 +58,8 @@ pub(in crate::syscall) fn ioctl(
         _ => status.unsent,
     };
     cx.tracee.write(argument.cast(), &(count as i32))?;
-    // Programs poll these until data arrives or drains, so time has to pass.
+    // Programs repeat these ioctls until data arrives or drains, so each counts as a poll, which
+    // lets time pass.
     Ok(Action::Polled { result: 0, polls: 1 })
 }
 
@@ -82,21 +83,21 @@ fn list_interfaces(cx: &mut Context<'_>, at: Ptr<InterfaceList>) -> Handled {
 
 fn query_interface(cx: &mut Context<'_>, request: u64, at: Ptr<InterfaceRequest>) -> Handled {
     let interfaces = Interface::all(cx.node.network.address());
-    if property(&interfaces[0], request).is_none() {
+    if interface_property(&interfaces[0], request).is_none() {
         return cx.refuse(format!("socket ioctl {request:#x}"), Errno::OPNOTSUPP);
     }
     let given = cx.tracee.read(at)?;
-    let is_meant = |interface: &&Interface| match request {
+    let is_requested = |interface: &&Interface| match request {
         libc::SIOCGIFNAME => given.value[..4] == interface.index.to_ne_bytes(),
         _ => interface.has_name(&given.name),
     };
-    let interface = interfaces.iter().find(is_meant).ok_or(Errno::NODEV)?;
-    let value = property(interface, request).unwrap_or_default();
+    let interface = interfaces.iter().find(is_requested).ok_or(Errno::NODEV)?;
+    let value = interface_property(interface, request).unwrap_or_default();
     cx.tracee.write(at, &InterfaceRequest::new(interface, &value))?;
     ok(0)
 }
 
-fn property(interface: &Interface, request: u64) -> Option<Vec<u8>> {
+fn interface_property(interface: &Interface, request: u64) -> Option<Vec<u8>> {
     let number = |number: u32| number.to_ne_bytes().to_vec();
     Some(match request {
         libc::SIOCGIFNAME | libc::SIOCGIFINDEX => number(interface.index),

@@ -8,7 +8,7 @@ use crate::syscall::{Context, Fd, Handled, Timespec, fail, ok, stream};
 use rustix::io::Errno;
 use std::mem::offset_of;
 
-/// `net.core.optmem_max`.
+/// The maximum size of a message's control data (`net.core.optmem_max`).
 const CONTROL_MAX: u64 = 128 << 10;
 
 plain_struct! {
@@ -31,13 +31,13 @@ plain_struct! {
     pub(in crate::syscall) struct BatchEntry { header: Header, length: u32, padding: u32 }
 }
 
-/// How far a blocked `sendmmsg` or `recvmmsg` has come.
+/// The progress of a blocked `sendmmsg` or `recvmmsg`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Batch {
     index: usize,
-    /// The bytes transferred of the message at `index`.
+    /// The number of bytes of the message at `index` that have been transferred.
     partial: usize,
-    /// The end of the timeout of `recvmmsg`.
+    /// The deadline from the `timeout` argument of `recvmmsg`.
     deadline: Option<Deadline>,
 }
 
@@ -46,7 +46,8 @@ impl Batch {
         cx.progress.state.take()?.downcast().ok().map(|batch| *batch)
     }
 
-    /// Stores the state before blocking. If the wait ends early, a partial message counts.
+    /// Saves the batch's progress before the thread blocks. If a signal or a timeout ends the wait,
+    /// a partly transferred message is included in the returned count.
     fn suspend(self, cx: &mut Context<'_>, entries: Ptr<BatchEntry>) -> Result<(), Failure> {
         if self.partial > 0 {
             write_length(cx, entries.at(self.index), self.partial)?;
@@ -85,7 +86,8 @@ impl Header {
         cx.tracee.read_array(Ptr::new(self.control), self.control_length as usize)
     }
 
-    /// Stores the address, the control messages and the flags of a message in the header at `at`.
+    /// Writes a received message's source address, control messages and flags to the program's
+    /// `msghdr` at `at`.
     fn report(mut self, cx: &Context<'_>, at: Ptr<Header>, got: &Received) -> Result<(), Failure> {
         if self.name != 0 {
             let length = got.name.len().min(self.name_length as usize);
@@ -180,7 +182,8 @@ pub(in crate::syscall) fn sendmmsg(
     ok(batch.index)
 }
 
-/// Returns whether the whole message was sent, or `None` if it has to wait for room.
+/// Sends one message of a `sendmmsg` batch. Returns whether all of it was sent, or `None` if the
+/// thread must wait for buffer space.
 fn send_entry(
     cx: &mut Context<'_>,
     socket: Emulated,
@@ -232,7 +235,7 @@ pub(in crate::syscall) fn recvmsg(
     transfer::receive(cx, socket, &buffers, flags, |cx, received| header.report(cx, at, received))
 }
 
-/// As in Linux, the timeout is checked only after each message.
+/// Handles `recvmmsg`. As in Linux, its timeout is checked only after each received message.
 pub(in crate::syscall) fn recvmmsg(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -272,7 +275,7 @@ pub(in crate::syscall) fn recvmmsg(
     ok(batch.index)
 }
 
-/// Returns false if it has to wait for data.
+/// Receives one message of a `recvmmsg` batch. Returns false if the thread must wait for data.
 fn receive_entry(
     cx: &mut Context<'_>,
     socket: Emulated,

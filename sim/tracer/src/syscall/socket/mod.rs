@@ -28,7 +28,7 @@ use crate::ptrace::Failure;
 use netlink::Netlink;
 use rustix::io::Errno;
 
-/// The flags of `socket` and `accept4`.
+/// The flags that `socket` and `accept4` accept.
 const CREATION_FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
 /// An emulated socket.
@@ -79,13 +79,13 @@ enum Target {
 struct Emulated {
     description: DescriptionId,
     nonblocking: bool,
-    /// `None` for a netlink socket.
+    /// The TCP or UDP socket in the network stack, or `None` for a netlink socket.
     inet: Option<Inet>,
 }
 
 impl Target {
     fn of(cx: &mut Context<'_>, fd: Fd) -> Result<Target, Failure> {
-        match cx.subject(fd)? {
+        match cx.target_file(fd)? {
             File::Emulated(id) => Ok(Target::Emulated(Emulated::of(cx, id)?)),
             File::Stream { nonblocking, is_socket: true } => Ok(Target::Unix { nonblocking }),
             _ => fail(Errno::NOTSOCK),
@@ -122,27 +122,34 @@ impl Emulated {
         }
     }
 
-    /// Finds out how the current syscall may block. `timeout` is `SO_RCVTIMEO` or `SO_SNDTIMEO`.
-    fn blocking(self, cx: &mut Context<'_>, flags: i32, timeout: i32) -> Result<Blocking, Failure> {
+    /// Determines whether the current syscall may block, and until when. `timeout` is the option
+    /// that applies: `SO_RCVTIMEO` or `SO_SNDTIMEO`.
+    fn blocking(
+        self,
+        cx: &mut Context<'_>,
+        flags: i32,
+        timeout: i32,
+    ) -> Result<BlockingMode, Failure> {
         let description = self.description;
         if self.nonblocking || flags & libc::MSG_DONTWAIT != 0 {
-            return Ok(Blocking { description, deadline: None, is_allowed: false });
+            return Ok(BlockingMode { description, deadline: None, is_allowed: false });
         }
         let timeout = options::timeout(self.options(cx)?, timeout);
         let deadline = cx.deadline_after(timeout);
-        Ok(Blocking { description, deadline, is_allowed: !cx.has_expired(deadline) })
+        Ok(BlockingMode { description, deadline, is_allowed: !cx.has_expired(deadline) })
     }
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Blocking {
+struct BlockingMode {
     description: DescriptionId,
     deadline: Option<Deadline>,
     is_allowed: bool,
 }
 
-impl Blocking {
-    /// Blocks if that is allowed. Otherwise returns what has been transferred, or `EAGAIN`.
+impl BlockingMode {
+    /// Blocks the thread on the socket, if blocking is allowed. Otherwise the syscall returns the
+    /// amount transferred so far, or fails with `EAGAIN`.
     fn wait(self, cx: &Context<'_>) -> Handled {
         if !self.is_allowed {
             return cx.would_block();
@@ -151,7 +158,8 @@ impl Blocking {
     }
 }
 
-/// A syscall on a socket with a timeout is never restarted. See signal(7).
+/// Returns the wait for a blocking socket syscall. If the socket has a timeout, the syscall is not
+/// restarted after a signal handler; see signal(7).
 fn wait_until(deadline: Option<Deadline>) -> Wait {
     let interruption =
         if deadline.is_some() { Interruption::Fails } else { Interruption::Restartable };
@@ -198,7 +206,8 @@ fn inet_protocol(cx: &mut Context<'_>, kind: i32, protocol: i32) -> Result<Proto
         (libc::SOCK_STREAM, 0 | libc::IPPROTO_TCP) => Ok(Protocol::Tcp),
         (libc::SOCK_DGRAM, 0 | libc::IPPROTO_UDP) => Ok(Protocol::Udp),
         (libc::SOCK_RAW, _) => cx.refuse("raw sockets", Errno::PERM),
-        // Go tries MPTCP for every listener and falls back to TCP, so it deserves no warning.
+        // These protocols fail without a warning, because Go tries MPTCP for every listener and
+        // falls back to TCP.
         (_, libc::IPPROTO_MPTCP | libc::IPPROTO_TCP | libc::IPPROTO_UDP) => {
             fail(Errno::PROTONOSUPPORT)
         }

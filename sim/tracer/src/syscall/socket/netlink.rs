@@ -9,7 +9,7 @@ use crate::syscall::{Context, Handled, fail, ok};
 use rustix::io::Errno;
 use std::collections::VecDeque;
 
-/// The number of unread replies at which requests fail.
+/// The maximum number of unread replies on a netlink socket. Further requests fail with `ENOBUFS`.
 const QUEUE_MAX: usize = 256;
 
 plain_struct! {
@@ -34,10 +34,10 @@ impl NetlinkAddress {
 
 #[derive(Debug)]
 pub(crate) struct Netlink {
-    /// `SOCK_RAW` or `SOCK_DGRAM`.
+    /// The socket type: `SOCK_RAW` or `SOCK_DGRAM`.
     pub(super) kind: i32,
     pub(super) options: Options,
-    /// Zero until the socket is bound.
+    /// The socket's netlink port id, or 0 until the socket is bound.
     port: u32,
     groups: u32,
     replies: VecDeque<Vec<u8>>,
@@ -72,7 +72,8 @@ fn is_in_use(cx: &Context<'_>, port: u32) -> bool {
     })
 }
 
-/// Returns the socket's port id. As in Linux, it is the process id, or negative if that is taken.
+/// Binds a netlink socket if it is unbound, and returns its port id. As in Linux, the port id is
+/// the process id, or a negative number if that id is in use.
 fn autobind(cx: &mut Context<'_>, socket: Emulated) -> Result<u32, Failure> {
     if socket.netlink(cx)?.port == 0 {
         let mut candidates = [cx.pid.0].into_iter().chain((i32::MIN..-4096).rev());

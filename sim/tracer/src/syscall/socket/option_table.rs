@@ -1,4 +1,5 @@
-//! The socket options that are only stored, and those that are refused.
+//! Tables of the socket options that are stored without being simulated, and of those that are
+//! refused.
 
 use crate::net::{MSS, Options};
 use libc::{SOL_IP, SOL_IPV6, SOL_SOCKET, SOL_TCP, SOL_UDP};
@@ -7,7 +8,8 @@ const SO_INCOMING_NAPI_ID: i32 = 56;
 const SO_ZEROCOPY: i32 = 60;
 const TCP_INQ: i32 = 36;
 
-/// An option that a program can set and read back. Most of them only tune performance.
+/// A socket option that a program can set and read back, but that the network stack ignores. Most
+/// such options only tune performance.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stored {
     Flag { default: bool },
@@ -45,13 +47,15 @@ pub(super) fn stored(level: i32, name: i32) -> Option<Stored> {
         (SOL_TCP, TCP_LINGER2) => number(60),
         (SOL_TCP, TCP_MAXSEG) => number(MSS as i32),
         (SOL_UDP, UDP_GRO) => off,
-        // The interfaces never change, so a multicast group has no messages.
+        // Joining a netlink multicast group needs no emulation: the interfaces never change, so
+        // there are no notifications.
         (SOL_NETLINK, NETLINK_ADD_MEMBERSHIP..=NETLINK_GET_STRICT_CHK) => off,
         _ => return None,
     })
 }
 
-/// Returns the name of an option that is not simulated, and is off by default.
+/// Returns the name of a socket option that is off by default, and that the tracer refuses to
+/// enable because it is not simulated.
 pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
     Some(match (level, name) {
         (SOL_SOCKET, libc::SO_ATTACH_FILTER) => "SO_ATTACH_FILTER",
@@ -75,10 +79,10 @@ pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
     })
 }
 
-/// Returns the name of an option that would show the host's clock or counters. These are refused
-/// for Unix sockets too.
+/// Returns the name of a socket option that would expose the host's clock or counters. Such options
+/// are refused for Unix sockets too.
 pub(super) fn exposes_host(level: i32, name: i32) -> Option<&'static str> {
-    // The second numbers are the variants with 64-bit times.
+    // Options 63 to 65 are the `_NEW` variants of the timestamp options, which use 64-bit times.
     Some(match (level, name) {
         (SOL_SOCKET, libc::SO_TIMESTAMP | 63) => "SO_TIMESTAMP",
         (SOL_SOCKET, libc::SO_TIMESTAMPNS | 64) => "SO_TIMESTAMPNS",

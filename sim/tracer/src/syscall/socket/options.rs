@@ -9,14 +9,16 @@ use libc::{SOL_IP, SOL_IPV6, SOL_NETLINK, SOL_SOCKET, SOL_TCP, SOL_UDP};
 use rustix::io::Errno;
 
 const MILLISECOND: u64 = SECOND / 1000;
-/// No option that is simulated has a longer value.
+/// The maximum number of bytes that `setsockopt` reads. No simulated option has a longer value.
 const VALUE_MAX: usize = 64;
-/// `TCP_CA_NAME_MAX`.
+/// The size of a congestion control algorithm's name (`TCP_CA_NAME_MAX`).
 const CONGESTION_NAME: usize = 16;
-/// The option of netfilter that proxies use to ask for the address before NAT.
+/// Netfilter's `SO_ORIGINAL_DST` option, with which proxies ask for a connection's destination
+/// before NAT.
 const ORIGINAL_DESTINATION: i32 = 80;
 
-/// Returns `SO_RCVTIMEO` or `SO_SNDTIMEO` in nanoseconds.
+/// Returns the value of `SO_RCVTIMEO` or `SO_SNDTIMEO` in nanoseconds, or `None` if there is no
+/// timeout.
 pub(super) fn timeout(options: &Options, name: i32) -> Option<u64> {
     let value: Timeval = bytemuck::pod_read_unaligned(options.stored.get(&(SOL_SOCKET, name))?);
     // A negative timeout expires at once.
@@ -84,7 +86,7 @@ pub(in crate::syscall) fn setsockopt(
     ok(0)
 }
 
-/// Returns false if the option is not simulated.
+/// Sets a socket option in `options`. Returns false if the option is not simulated.
 fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<bool, Errno> {
     let number = match (value.first_chunk(), value) {
         (Some(bytes), _) => Ok(i32::from_ne_bytes(*bytes)),
@@ -131,7 +133,8 @@ fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<boo
     Ok(true)
 }
 
-/// Validates the value of an option that is kept as bytes, and returns it as it is read back.
+/// Validates the value of an option that is stored as bytes, and returns the bytes that
+/// `getsockopt` will report.
 fn stored_value(
     options: &Options,
     level: i32,
@@ -197,7 +200,7 @@ pub(in crate::syscall) fn getsockopt(
     ok(0)
 }
 
-/// Returns the value of a read-only option.
+/// Returns the value of a read-only socket option, or `None` for any other option.
 fn get_state(
     cx: &mut Context<'_>,
     socket: Emulated,
@@ -262,7 +265,8 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
             (options.user_timeout.unwrap_or(0) / MILLISECOND) as i32
         }
         (SOL_TCP, libc::TCP_CONGESTION) => return Some(congestion_name(b"cubic")),
-        // Programs take a successful read of this option as proof that they can use it.
+        // `getsockopt` must fail for `UDP_SEGMENT`, because programs take its success as proof that
+        // segmentation offload works.
         (SOL_UDP, libc::UDP_SEGMENT) => return None,
         _ => match option_table::stored(level, name) {
             Some(Stored::Flag { default }) => default.into(),
@@ -276,7 +280,8 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
 /// Returns a `struct tcp_info`. The fields that are not simulated are zero.
 fn tcp_info(status: &Status) -> Vec<u8> {
     let (mss, backoff) = (MSS as u64, status.backoff.min(255) as u8);
-    // For a listener, Linux reports its queue in `unacked` and its backlog in `sacked`.
+    // For a listening socket, Linux reports the accept queue's length in `tcpi_unacked` and the
+    // backlog in `tcpi_sacked`.
     let in_flight = (status.unacknowledged - status.unsent).div_ceil(MSS);
     let unacked = if status.listening { status.accept_queue } else { in_flight };
     let fields = [

@@ -16,17 +16,17 @@ plain_struct! {
     struct Header { length: u32, kind: u16, flags: u16, sequence: u32, port: u32 }
 }
 
-/// The type and the payload of a message.
+/// The type and the payload of a netlink message.
 type Message = (u16, Vec<u8>);
 
 #[derive(Debug, Default)]
 pub(super) struct Answer {
     pub(super) datagrams: Vec<Vec<u8>>,
-    /// The types of the requests that are not simulated.
+    /// The message types of the requests that were refused because they are not simulated.
     pub(super) refused: Vec<u16>,
 }
 
-/// Handles the requests in one datagram from the socket with this port id.
+/// Answers the rtnetlink requests in one datagram. `port` is the port id of the sending socket.
 pub(super) fn answer(stack: &Stack, port: u32, mut requests: &[u8]) -> Answer {
     let mut answer = Answer::default();
     while let Some(raw_header) = requests.get(..HEADER) {
@@ -42,7 +42,8 @@ pub(super) fn answer(stack: &Stack, port: u32, mut requests: &[u8]) -> Answer {
             let header = Header { length, kind, flags: flags as u16, port, ..header };
             [bytemuck::bytes_of(&header), &payload].concat()
         };
-        // Request types come in groups of four: new, delete, get and set.
+        // rtnetlink message types come in groups of four (new, delete, get, set), so this matches
+        // every `RTM_GET*`.
         if header.kind % 4 == 2 && flags & libc::NLM_F_DUMP != 0 {
             let mut messages = dump(stack.address(), header.kind, payload);
             messages.push((libc::NLMSG_DONE as u16, vec![0; 4]));
@@ -70,7 +71,8 @@ pub(super) fn answer(stack: &Stack, port: u32, mut requests: &[u8]) -> Answer {
     answer
 }
 
-/// Every other table, such as that of neighbours, is empty.
+/// Returns the messages for an `NLM_F_DUMP` request. All tables other than links, addresses and
+/// routes are empty.
 fn dump(address: Ipv4Addr, kind: u16, payload: &[u8]) -> Vec<Message> {
     let interfaces = Interface::all(address);
     let includes_ipv4 = matches!(payload.first(), None | Some(&(0 | INET)));
@@ -144,7 +146,7 @@ fn interface_address(interface: &Interface) -> Message {
     (libc::RTM_NEWADDR, with_attributes(header.concat(), &attributes))
 }
 
-/// `kind` holds the route's protocol, scope and type.
+/// Builds an `RTM_NEWROUTE` message. `kind` holds the route's protocol, scope and type.
 fn route(to: Ipv4Addr, prefix: u8, kind: [u8; 3], source: Ipv4Addr, interface: u32) -> Message {
     let header = [&[INET, prefix, 0, 0, libc::RT_TABLE_MAIN][..], &kind, &[0; 4]].concat();
     let attributes: [(u16, &[u8]); 4] = [
@@ -159,8 +161,8 @@ fn route(to: Ipv4Addr, prefix: u8, kind: [u8; 3], source: Ipv4Addr, interface: u
 fn get_link(address: Ipv4Addr, payload: &[u8]) -> Result<Message, i32> {
     let index = payload.get(4..8).ok_or(libc::EINVAL)?;
     let name = find_attribute(payload, LINK_HEADER, libc::IFLA_IFNAME).unwrap_or_default();
-    let is_meant = |it: &&Interface| index == it.index.to_ne_bytes() || it.has_name(name);
-    Interface::all(address).iter().find(is_meant).map(link).ok_or(libc::ENODEV)
+    let is_requested = |it: &&Interface| index == it.index.to_ne_bytes() || it.has_name(name);
+    Interface::all(address).iter().find(is_requested).map(link).ok_or(libc::ENODEV)
 }
 
 fn get_route(stack: &Stack, payload: &[u8]) -> Result<Message, i32> {

@@ -1,6 +1,6 @@
 //! Moves bytes between the buffers of a program and an emulated socket.
 
-use super::address::{self, Role};
+use super::address::{self, AddressRole};
 use super::{Emulated, Inet, control, netlink};
 use crate::net::{ERR, NetError, Protocol, RDHUP, SocketId};
 use crate::node::DescriptionId;
@@ -8,10 +8,12 @@ use crate::ptrace::{Buffers, Failure};
 use crate::syscall::{Context, Handled, fail, ok};
 use rustix::io::Errno;
 
-/// No datagram is longer, so a longer buffer need not be read to be rejected.
+/// The maximum number of bytes that are read from the program for one datagram. A message of this
+/// length is already too long, and fails with `EMSGSIZE`.
 const DATAGRAM_LIMIT: usize = 1 << 16;
 
-/// A message to send. `name` and `control` are empty if they are absent.
+/// A message to send. `name` is the destination address and `control` the control data; each is
+/// empty if absent.
 #[derive(Debug)]
 pub(super) struct Outgoing<'a> {
     pub(super) buffers: &'a Buffers,
@@ -20,10 +22,11 @@ pub(super) struct Outgoing<'a> {
     pub(super) flags: i32,
 }
 
-/// The description of a message that has been received.
+/// The length, source address and control messages of a received message.
 #[derive(Debug, Default)]
 pub(super) struct Received {
-    /// The result of the syscall.
+    /// The length that the syscall returns. With `MSG_TRUNC`, it can exceed the number of bytes
+    /// copied.
     pub(super) length: usize,
     pub(super) is_truncated: bool,
     pub(super) name: Vec<u8>,
@@ -34,8 +37,8 @@ pub(super) fn has_error(cx: &Context<'_>, socket: Emulated) -> bool {
     socket.inet.is_some_and(|inet| cx.node.network.readiness(inet.id) & ERR != 0)
 }
 
-/// Sends what fits of a message, of which `sent` bytes have been sent before. Returns false if the
-/// rest has to wait for room.
+/// Sends as much of a message as fits into the socket's buffer. `sent` counts the bytes sent so
+/// far. Returns false if the rest must wait for buffer space.
 pub(super) fn send_some(
     cx: &mut Context<'_>,
     socket: Emulated,
@@ -70,7 +73,8 @@ fn send_to_stream(
     sent: &mut usize,
 ) -> Result<bool, Failure> {
     loop {
-        // After a partial transfer, an error is left for the next syscall.
+        // After a partial transfer, the syscall returns its byte count, and the next syscall
+        // reports the socket's error.
         if *sent > 0 && cx.node.network.readiness(id) & ERR != 0 {
             return Ok(true);
         }
@@ -111,13 +115,13 @@ fn send_datagram(
     }
     let to = match message.name {
         [] => None,
-        name => Some(address::decode(cx, socket, name, Role::Peer)?),
+        name => Some(address::decode(cx, socket, name, AddressRole::Peer)?),
     };
     let from = control::source_address(cx, message.control)?;
     Ok(cx.node.network.send_datagram(socket.id, payload, from, to)?)
 }
 
-/// Sends one message, and blocks as the socket and the flags require.
+/// Sends one message on an emulated socket. Blocks unless the socket or the flags are non-blocking.
 pub(super) fn send(cx: &mut Context<'_>, socket: Emulated, message: &Outgoing<'_>) -> Handled {
     let mut sent = cx.progress.transferred;
     if send_some(cx, socket, message, &mut sent)? {
@@ -127,8 +131,8 @@ pub(super) fn send(cx: &mut Context<'_>, socket: Emulated, message: &Outgoing<'_
     socket.blocking(cx, message.flags, libc::SO_SNDTIMEO)?.wait(cx)
 }
 
-/// Receives into buffers that hold `filled` bytes already. Returns `None` if it has to wait for
-/// data. Unless `may_wait`, any data at all completes the message.
+/// Receives data into `buffers`, whose first `filled` bytes are already in use. Returns `None` if
+/// the thread must wait for data. If `may_wait` is false, any amount of data completes the call.
 pub(super) fn receive_some(
     cx: &mut Context<'_>,
     socket: Emulated,
@@ -149,7 +153,7 @@ pub(super) fn receive_some(
         Some(inet) => match cx.node.network.read_datagram(inet.id, peek) {
             Ok(Some(datagram)) => {
                 let name = address::encode(datagram.source, inet.ipv6);
-                let control = control::describe(cx.node.network.options(inet.id), &datagram);
+                let control = control::for_datagram(cx.node.network.options(inet.id), &datagram);
                 (datagram.payload, name, control)
             }
             Ok(None) if may_wait => return Ok(Some(Received::default())),
@@ -187,7 +191,8 @@ fn receive_from_stream(
     loop {
         let network = &mut cx.node.network;
         let is_ending = network.readiness(id) & (ERR | RDHUP) != 0;
-        // After a partial transfer, an error is left for the next syscall.
+        // After a partial transfer, the syscall returns its byte count, and the next syscall
+        // reports the socket's error.
         if *filled > 0 && is_ending && network.status(id).readable == 0 {
             return Ok(Some(*filled));
         }
@@ -218,8 +223,8 @@ fn receive_from_stream(
     }
 }
 
-/// Receives one message, and blocks as the socket and the flags require. `report` stores the
-/// message's address and control data.
+/// Receives one message from an emulated socket, and blocks unless the socket or the flags are
+/// non-blocking. `report` writes the source address and control data to the program.
 pub(super) fn receive(
     cx: &mut Context<'_>,
     socket: Emulated,
@@ -258,7 +263,8 @@ pub(in crate::syscall) fn write(
     send(cx, socket, &Outgoing { buffers: from, name: &[], control: &[], flags: 0 })
 }
 
-/// Sends as many of the bytes as fit, for `sendfile` and `splice`.
+/// Sends as many bytes as fit into the socket's buffer, without blocking. `sendfile` and `splice`
+/// use this function.
 pub(in crate::syscall) fn try_send(
     cx: &mut Context<'_>,
     id: DescriptionId,
@@ -275,7 +281,7 @@ pub(in crate::syscall) fn try_send(
     Ok(count)
 }
 
-/// Receives at most `limit` bytes of a stream, for `splice`.
+/// Receives at most `limit` bytes from a TCP socket, without blocking. `splice` uses this function.
 pub(in crate::syscall) fn try_receive(
     cx: &mut Context<'_>,
     id: DescriptionId,

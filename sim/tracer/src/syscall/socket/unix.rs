@@ -17,11 +17,12 @@ fn path(name: &[u8]) -> Option<&[u8]> {
     name[2..].split(|byte| *byte == 0).next().filter(|path| !path.is_empty())
 }
 
-/// Fails for a socket file of the host, as if nothing were listening on it.
+/// Fails with `ECONNREFUSED` if `name` is the path of a file outside the node's volumes, so that
+/// the host's sockets are unreachable.
 pub(super) fn check_destination(cx: &mut Context<'_>, name: &[u8]) -> Result<(), Failure> {
     let Some(path) = path(name) else { return Ok(()) };
     let stat = fs::stat_path(cx, Fd(libc::AT_FDCWD), path)?;
-    if cx.node.storage.owns(stat.st_dev) { Ok(()) } else { fail(Errno::CONNREFUSED) }
+    if cx.node.storage.is_node_volume(stat.st_dev) { Ok(()) } else { fail(Errno::CONNREFUSED) }
 }
 
 pub(super) fn bind(cx: &mut Context<'_>, name: &[u8]) -> Handled {
@@ -34,7 +35,8 @@ pub(super) fn bind(cx: &mut Context<'_>, name: &[u8]) -> Handled {
     ok(0)
 }
 
-/// Binds to an abstract name of five hex digits. The kernel would choose it at random.
+/// Autobinds a socket to an abstract name of five hexadecimal digits; see unix(7). The node's seed
+/// chooses the name, because the kernel's choice is not deterministic.
 fn autobind(cx: &mut Context<'_>, family: &[u8]) -> Handled {
     loop {
         let name = [family, format!("\0{:05x}", cx.node.random.below(1 << 20)).as_bytes()].concat();
@@ -74,7 +76,8 @@ pub(super) fn accept(cx: &mut Context<'_>, fd: Fd, nonblocking: bool) -> Handled
 pub(super) fn connect(cx: &mut Context<'_>, fd: Fd, name: &[u8], nonblocking: bool) -> Handled {
     check_destination(cx, name)?;
     let copy = cx.copy(fd)?;
-    // No other thread runs before the flag is restored.
+    // No other thread can observe the temporary `O_NONBLOCK`, because none runs before the flag is
+    // restored.
     ioctl_fionbio(&copy, true)?;
     let result = cx.execute_original();
     ioctl_fionbio(&copy, nonblocking)?;
@@ -85,7 +88,8 @@ pub(super) fn connect(cx: &mut Context<'_>, fd: Fd, name: &[u8], nonblocking: bo
     if nonblocking || cx.has_expired(deadline) {
         return cx.would_block();
     }
-    // The kernel has no event for room in the listener's backlog.
+    // The kernel reports no poll event when a listener's backlog has room again, so retry after any
+    // activity.
     Ok(Action::Block(wait_until(deadline).on(WaitKey::Activity)))
 }
 
