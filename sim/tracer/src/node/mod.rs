@@ -30,7 +30,7 @@ use crate::arch::{ClockPage, Vdso};
 use crate::cpus::CpuSet;
 use crate::error::Error;
 use crate::ipc::{Boot, Clock, Input, JobId, Preemption, Request, Response, Settings, Warning};
-use crate::net::Stack;
+use crate::net::{SECOND, Stack};
 use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
@@ -151,6 +151,7 @@ impl Node {
         if clock.monotonic != self.clock.monotonic {
             self.work = 0;
         }
+        let is_new_second = run_time / SECOND != self.run_time / SECOND;
         (self.clock, self.run_time) = (clock, run_time);
         interrupts::set_memory_limit(self.boot.limits.memory);
         self.storage.advance(clock);
@@ -165,6 +166,10 @@ impl Node {
             page.set(clock);
             self.set_disk_full(disk_full)?;
             self.run_until_idle()?;
+            // Memory is also checked at each SIGALRM tick, but a short run may end before one.
+            if is_new_second {
+                self.check_memory_limit()?;
+            }
         } else {
             self.notify_sockets();
         }

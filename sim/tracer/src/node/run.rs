@@ -212,6 +212,11 @@ impl Node {
     /// Returns an error if the run was cancelled, or if the node exceeds its memory limit.
     fn check_host_limits(&self, running: Tid) -> Result<(), Error> {
         interrupts::poll(self.threads[&running].tracee.host_tid)?;
+        self.check_memory_limit()
+    }
+
+    /// Returns an error if the node's processes together exceed its memory limit.
+    pub(super) fn check_memory_limit(&self) -> Result<(), Error> {
         let pids = self.processes.values().map(|process| process.host_pid);
         let limit = self.boot.limits.memory;
         if pids.map(interrupts::resident_memory).sum::<u64>() > limit {
