@@ -112,7 +112,8 @@ pub(crate) struct FailureArgs {
     #[arg(long, value_name = "N", allow_hyphen_values = true, help_heading = heading::SELECTION)]
     pub(crate) seed: Option<String>,
     /// Override a scenario key, such as network.loss=5%.
-    #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed", help_heading = heading::SELECTION)]
+    #[arg(long = "set", value_name = "KEY=VALUE", requires = "seed")]
+    #[arg(help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
 }
 

@@ -32,7 +32,8 @@ fn seed_range_is_checked_up_to_first_difference() {
     ] {
         let set = format!("config.leak={leak}");
         let run = ["run", "leaky/talk", "--seeds", "3", "--check-determinism", "--set", &set];
-        let output = Command::new(leaky_binary()).args(run).output().expect("process starts");
+        let output = Command::new(leaky_binary()).args(run).args(["--jobs", "3"]).output();
+        let output = output.expect("process starts");
         let stdout = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(code), "{leak}: {stdout}");
         assert!(stdout.contains(expected) && !stdout.contains("rdrand"), "{leak}: {stdout}");
@@ -69,7 +70,7 @@ fn determinism_check_compares_node_views() {
 
 #[test]
 fn watchdog_reports_hung_handler_and_exits() {
-    let run = ["run", "leaky/talk", "--seeds", "7..9", "--patience", "200ms"];
+    let run = ["run", "leaky/talk", "--seeds", "7..11", "--jobs", "4", "--patience", "200ms"];
     let set = ["--set", "config.leak=endless"];
     let output = Command::new(leaky_binary()).args(run).args(set).output().expect("process starts");
     let stderr = String::from_utf8_lossy(&output.stderr);
@@ -107,7 +108,7 @@ fn aborted_process_leaves_file_with_current_seed() {
     let dir = std::env::temp_dir().join(format!("squall-{}-abort", std::process::id()));
     std::fs::create_dir_all(&dir).expect("temp directory is writable");
     let seeds = |leak: &str| {
-        let run = ["run", "leaky/talk", "--seeds", "7..9", "--set", leak];
+        let run = ["run", "leaky/talk", "--seeds", "7..9", "--jobs", "1", "--set", leak];
         let output = Command::new(leaky_binary()).args(run).env("TMPDIR", &dir).output();
         assert!(output.is_ok());
         let leftovers = std::fs::read_dir(&dir).expect("path is readable").filter_map(Result::ok);
@@ -142,7 +143,7 @@ fn run_isolated(leak: &str, seeds: &[&str]) -> (Vec<String>, Option<i32>) {
 #[test]
 fn isolated_runs_share_no_static_state() {
     let seed = ["--seed", "1", "--json"];
-    let many = ["--seeds", "1..3", "--json"];
+    let many = ["--seeds", "1..3", "--jobs", "1", "--json"];
     let digest = |line: &str| line.split("\"digest\":").nth(1).map(|rest| rest[..18].to_string());
     let runs = |isolate: &[&str], seeds: &[&str]| {
         let run = ["run", "leaky/talk", "--set", "config.leak=static-counter"];

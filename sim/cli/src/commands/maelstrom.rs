@@ -28,7 +28,8 @@ pub(crate) struct MaelstromArgs {
     #[arg(value_name = "test", value_parser = parse_action)]
     action: MaelstromAction,
     /// The Maelstrom workload to run.
-    #[arg(short, long, value_name = "NAME", default_value = "lin-kv", help_heading = heading::WORKLOAD)]
+    #[arg(short, long, value_name = "NAME", default_value = "lin-kv")]
+    #[arg(help_heading = heading::WORKLOAD)]
     workload: String,
     /// The program that runs on every node.
     #[arg(long, value_name = "FILE", help_heading = heading::CLUSTER)]
@@ -40,7 +41,8 @@ pub(crate) struct MaelstromArgs {
     #[arg(long, value_name = "N", help_heading = heading::CLUSTER)]
     node_count: Option<u32>,
     /// The names of the nodes, such as n1,n2,n3; --node-count overrides them.
-    #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',', help_heading = heading::CLUSTER)]
+    #[arg(short, long, alias = "node", value_name = "NAMES", value_delimiter = ',')]
+    #[arg(help_heading = heading::CLUSTER)]
     nodes: Vec<String>,
     /// The number of clients, each with one request in flight; 4n means four per node.
     #[arg(long, value_name = "N|Nn", default_value = "1n", help_heading = heading::WORKLOAD)]
@@ -67,16 +69,19 @@ pub(crate) struct MaelstromArgs {
     #[arg(long, value_name = "SPEC", default_value = "grid", help_heading = heading::CLUSTER)]
     topology: String,
     /// The isolation level to check transactions against.
-    #[arg(long, value_name = "MODEL", default_value = "strict-serializable", help_heading = heading::CHECKS)]
+    #[arg(long, value_name = "MODEL", default_value = "strict-serializable")]
+    #[arg(help_heading = heading::CHECKS)]
     consistency_models: String,
     /// The number of keys in use at any one time.
     #[arg(long, value_name = "N", help_heading = heading::WORKLOAD)]
     key_count: Option<u32>,
     /// The maximum number of steps in a transaction; 4 by default.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = heading::WORKLOAD)]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(help_heading = heading::WORKLOAD)]
     max_txn_length: Option<u32>,
     /// The maximum number of writes to a key before transactions move to a new key; 16 by default.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000), help_heading = heading::WORKLOAD)]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1000))]
+    #[arg(help_heading = heading::WORKLOAD)]
     max_writes_per_key: Option<u32>,
     /// The fraction of operations that must succeed: total, or a number from 0 to 1.
     #[arg(long, value_name = "total|SHARE", help_heading = heading::CHECKS)]
@@ -91,7 +96,8 @@ pub(crate) struct MaelstromArgs {
     #[arg(long, value_name = "N", conflicts_with = "seeds", help_heading = heading::SELECTION)]
     seed: Option<String>,
     /// Run several seeds: 100 means 0..100, and 5..=9 includes 9.
-    #[arg(long, alias = "test-count", value_name = "N|A..B|A..=B", help_heading = heading::SELECTION)]
+    #[arg(long, alias = "test-count", value_name = "N|A..B|A..=B")]
+    #[arg(help_heading = heading::SELECTION)]
     seeds: Option<String>,
     /// The number of parallel runs; by default one per core. Does not affect the result.
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
@@ -103,7 +109,8 @@ pub(crate) struct MaelstromArgs {
     #[arg(long, value_name = "DIR", help_heading = heading::OUTPUT)]
     keep: Option<String>,
     /// Print every event as it happens.
-    #[arg(long, alias = "log-net-send", alias = "log-net-recv", alias = "log-stderr", help_heading = heading::OUTPUT)]
+    #[arg(long, alias = "log-net-send", alias = "log-net-recv", alias = "log-stderr")]
+    #[arg(help_heading = heading::OUTPUT)]
     events: bool,
     /// Repeat the run in a second process and compare the two event by event.
     #[arg(long, help_heading = heading::CHECKS)]

@@ -23,13 +23,15 @@ pub(crate) struct ReplayArgs {
     #[arg(long, value_name = "N", help_heading = heading::DISPLAY)]
     at: Option<u64>,
     /// Send these keystrokes at startup, such as `]]<Enter>` or `<C-d>`.
-    #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true, help_heading = heading::DISPLAY)]
+    #[arg(long, value_name = "KEYS", default_value = "", hide_default_value = true)]
+    #[arg(help_heading = heading::DISPLAY)]
     keys: String,
     /// Print one screen as text and exit.
     #[arg(long, help_heading = heading::DISPLAY)]
     headless: bool,
     /// The size of the screen that --headless prints.
-    #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x36", requires = "headless", help_heading = heading::DISPLAY)]
+    #[arg(long, value_name = "COLUMNSxROWS", default_value = "120x36", requires = "headless")]
+    #[arg(help_heading = heading::DISPLAY)]
     size: String,
     /// Draw with ASCII characters only.
     #[arg(long, help_heading = heading::DISPLAY)]

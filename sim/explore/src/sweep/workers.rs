@@ -60,6 +60,10 @@ pub trait SweepEnvironment: Sync {
         Executor::new(subject, &|| self.clock(), watchdog).run_without_history(plan, reader)
     }
 
+    /// Called by [`sweep`] when a worker thread takes a task, and with `None` when the thread has
+    /// finished or abandoned that task.
+    fn set_current_task(&self, _thread: usize, _: Option<Task>) {}
+
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
 
@@ -279,7 +283,10 @@ impl SharedState<'_> {
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
     while let Some(task) = shared.next_task(end) {
-        match catch_internal(|| shared.run_task(worker, strategy, task)) {
+        shared.host.set_current_task(thread, Some(task));
+        let result = catch_internal(|| shared.run_task(worker, strategy, task));
+        shared.host.set_current_task(thread, None);
+        match result {
             Ok(Ok(())) => {}
             Ok(Err(error)) => shared.abort_with_error(task.number, error),
             Err(error) => {

@@ -45,13 +45,15 @@ pub(super) struct SearchArgs {
     campaigns: Option<u64>,
     /// The maximum number of runs per campaign [default: 2000 in a bug's own scenario, 20000 in the
     /// general one].
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::SEARCH)]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = heading::SEARCH)]
     cap: Option<u64>,
     /// The number of parallel runs; by default one per core.
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     jobs: Option<usize>,
     /// Run nothing, and summarise the --json output of earlier measurements.
-    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = MEASUREMENT_OPTIONS, help_heading = heading::OUTPUT)]
+    #[arg(long, value_name = "FILE", num_args = 1.., conflicts_with_all = MEASUREMENT_OPTIONS)]
+    #[arg(help_heading = heading::OUTPUT)]
     merge: Vec<PathBuf>,
     /// Print JSON: one object per line.
     #[arg(long, help_heading = heading::OUTPUT)]

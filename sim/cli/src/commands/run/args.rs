@@ -15,10 +15,12 @@ pub(crate) struct RunArgs {
     #[arg(value_name = "NAME|GLOB|FILE", required = true)]
     pub(super) scenarios: Vec<String>,
     /// The seed, in decimal or hex (0x…); by default a random seed is chosen and printed.
-    #[arg(long, value_name = "N", conflicts_with = "seeds", allow_hyphen_values = true, help_heading = heading::SELECTION)]
+    #[arg(long, value_name = "N", conflicts_with = "seeds", allow_hyphen_values = true)]
+    #[arg(help_heading = heading::SELECTION)]
     pub(super) seed: Option<String>,
     /// Run several seeds: 100 means 0..100, and 5..=9 includes 9.
-    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true, help_heading = heading::SELECTION)]
+    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
+    #[arg(help_heading = heading::SELECTION)]
     pub(super) seeds: Option<String>,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
@@ -50,11 +52,13 @@ pub(crate) struct RunArgs {
     #[arg(long, conflicts_with = "json", help_heading = heading::DEBUGGING)]
     pub(super) check_determinism: bool,
     /// Execute the run exactly once, so that the protocol's own output appears once.
-    #[arg(long, conflicts_with_all = ["check_determinism", "seeds"], help_heading = heading::DEBUGGING)]
+    #[arg(long, conflicts_with_all = ["check_determinism", "seeds"])]
+    #[arg(help_heading = heading::DEBUGGING)]
     pub(super) once: bool,
     /// Stop in the attached debugger before the handler of this event. Implies --once.
     #[arg(long = "break", value_name = "EVENT", value_parser = parse_event)]
-    #[arg(conflicts_with_all = ["check_determinism", "seeds", "isolate"], help_heading = heading::DEBUGGING)]
+    #[arg(conflicts_with_all = ["check_determinism", "seeds", "isolate"])]
+    #[arg(help_heading = heading::DEBUGGING)]
     pub(super) break_at: Option<EventId>,
     /// The number of parallel runs; by default one per core. Does not affect the result.
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]

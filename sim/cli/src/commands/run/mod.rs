@@ -3,6 +3,7 @@
 //! The seed is always printed before the run starts.
 
 mod args;
+mod hangs;
 mod multi_run;
 mod output_paths;
 mod replayable;

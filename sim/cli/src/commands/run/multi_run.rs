@@ -1,13 +1,14 @@
 //! `squall run` with several seeds, scenarios or repros: prints a line for each notable run and a
 //! summary. Seeds and scenarios run in parallel, and their lines are printed in order.
 
+use super::hangs::Hangs;
 use super::output_paths::prepare_output_paths;
 use super::seed_checks::SeedChecks;
 use super::stale_repro::StaleRepro;
 use super::suggestions::{format_repro_command, format_rerun_command, format_rerun_range_command};
 use super::{RunArgs, print_heading};
 use crate::catalogue::Catalogue;
-use crate::host::console::{Console, OutputStyle, create_hang_watchdog};
+use crate::host::console::{Console, OutputStyle, exit_on_stuck_handler};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
@@ -28,7 +29,7 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The maximum number of non-passing seeds that are listed individually.
@@ -196,6 +197,7 @@ fn run_in_parallel(
         closed: AtomicBool::new(false),
         err_is_terminal: console.err_is_terminal,
         run_status: Mutex::default(),
+        hangs: Arc::default(),
         checks: options.check_determinism.then(SeedChecks::default),
     };
     let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
@@ -206,7 +208,7 @@ fn run_in_parallel(
     let sweep_all = Sweep { lanes: variants, space, jobs, sets, stop_after: None, findings };
     let mut printer = ResultPrinter { lines, max_lines, received: 0, error: None };
     let result = sweep(&sweep_all, &mut *strategy, &host, &mut |progress| {
-        printer.print_pending(console);
+        print_results(&mut printer, &host, console);
         host.closed.store(printer.error.is_some() || console.is_closed(), Ordering::Relaxed);
         if console.err_is_terminal {
             let progress = progress();
@@ -220,7 +222,7 @@ fn run_in_parallel(
             console.eprint_line(&run_status);
         }
     });
-    printer.print_pending(console);
+    print_results(&mut printer, &host, console);
     if let Some(error) = printer.error {
         return Err(error);
     }
@@ -228,6 +230,16 @@ fn run_in_parallel(
         console.print_line(&format!("  and {} more", printer.received - max_lines))?;
     }
     Ok((result?.tallies, host.checks))
+}
+
+/// Prints the lines that are ready. If the next run has hung, reports that and ends the process.
+fn print_results(printer: &mut ResultPrinter, host: &RunHost<'_>, console: &mut Console<'_>) {
+    // The hang is read first, so that the lines of all earlier runs have been sent.
+    let hang = lock(&host.hangs).settled_report();
+    printer.print_pending(console);
+    if let Some(report) = hang {
+        exit_on_stuck_handler(report);
+    }
 }
 
 /// A panic on a thread of the sweep is reported by the sweep, so poisoning is ignored.
@@ -291,6 +303,8 @@ struct RunHost<'a> {
     err_is_terminal: bool,
     /// The latest progress of any run, for the thread that owns the console.
     run_status: Mutex<Option<String>>,
+    /// Shared with the watchdogs, which leave it to the printing thread to end the process.
+    hangs: Arc<Mutex<Hangs>>,
     /// Present with `--check-determinism`.
     checks: Option<SeedChecks>,
 }
@@ -301,11 +315,16 @@ impl SweepEnvironment for RunHost<'_> {
     }
 
     fn enough(&self) -> bool {
-        self.closed.load(Ordering::Relaxed)
+        self.closed.load(Ordering::Relaxed) || lock(&self.hangs).first_task().is_some()
     }
 
-    fn watchdog(&self, _: usize) -> Watchdog {
-        create_hang_watchdog(self.handler_timeout)
+    fn watchdog(&self, thread: usize) -> Watchdog {
+        let hangs = self.hangs.clone();
+        Watchdog::new(self.handler_timeout, move |report| lock(&hangs).record(thread, report))
+    }
+
+    fn set_current_task(&self, thread: usize, task: Option<Task>) {
+        lock(&self.hangs).set_current_task(thread, task.map(|task| task.number));
     }
 
     fn run(
@@ -337,6 +356,10 @@ impl SweepEnvironment for RunHost<'_> {
     }
 
     fn ended(&self, task: Task, run: &FinishedRun) {
+        // A handler may return after its timeout. The output still ends before that run.
+        if lock(&self.hangs).first_task().is_some_and(|first| first <= task.number) {
+            return;
+        }
         let line = (self.line)(task, run);
         lock(&self.lines).add(task.number, line);
     }

@@ -177,7 +177,7 @@ fn run_plan(
     Ok(exit)
 }
 
-/// Executes the run that the user asked for. Unlike reruns, it prints its events and shows progress.
+/// Executes the requested run. Unlike reruns, it prints its events and shows progress.
 fn execute_first_run(
     executor: &mut Executor<'_>,
     plan: Plan,

@@ -18,7 +18,8 @@ pub(crate) struct SweepArgs {
     pub(super) scenarios: Vec<String>,
     /// The seeds to run: 100 means 0..100, and 5..=9 includes 9; by default 0..1000, or unlimited
     /// with --for, or only seed 0 with --strategy exhaustive.
-    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true, help_heading = heading::SELECTION)]
+    #[arg(long, value_name = "N|A..B|A..=B", allow_hyphen_values = true)]
+    #[arg(help_heading = heading::SELECTION)]
     pub(super) seeds: Option<String>,
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
@@ -32,16 +33,19 @@ pub(crate) struct SweepArgs {
     #[arg(long, help_heading = heading::SELECTION)]
     pub(super) grid: bool,
     /// The search strategy; see below.
-    #[arg(long, value_name = "NAME", default_value = "uniform", hide_possible_values = true, help_heading = heading::SEARCH)]
+    #[arg(long, value_name = "NAME", default_value = "uniform", hide_possible_values = true)]
+    #[arg(help_heading = heading::SEARCH)]
     pub(super) strategy: SweepStrategy,
     /// With --strategy exhaustive: the largest number of deviations in a run. A deviation is a
     /// dropped, duplicated or delayed message, a partition or a crash.
     #[arg(long, value_name = "K", conflicts_with = "crash_points")]
-    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)), help_heading = heading::SEARCH)]
+    #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)))]
+    #[arg(help_heading = heading::SEARCH)]
     pub(super) bound: Option<u32>,
     /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
     /// with one run per crash point.
-    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"], help_heading = heading::SEARCH)]
+    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"])]
+    #[arg(help_heading = heading::SEARCH)]
     pub(super) crash_points: Option<String>,
     /// A file of known failures, which are reported but do not fail the sweep.
     #[arg(long, value_name = "FILE", help_heading = heading::FAILURES)]
@@ -58,12 +62,14 @@ pub(crate) struct SweepArgs {
     #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
     pub(super) jobs: Option<usize>,
     /// Stop starting runs after finding this many groups of failures.
-    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..), help_heading = heading::EXECUTION)]
+    #[arg(long, value_name = "K", value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = heading::EXECUTION)]
     pub(super) stop_after: Option<u64>,
     #[command(flatten)]
     pub(crate) limit: LimitArgs,
     /// The output directory.
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR, help_heading = heading::OUTPUT)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
+    #[arg(help_heading = heading::OUTPUT)]
     pub(super) out: String,
     /// Print JSON: one object per line for each group of failures, and a summary.
     #[arg(long, help_heading = heading::OUTPUT)]
@@ -205,7 +211,8 @@ pub(crate) struct MergeArgs {
     #[arg(value_name = "DIR", required = true)]
     pub(super) dirs: Vec<String>,
     /// The output directory for the merged results.
-    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR, help_heading = heading::OUTPUT)]
+    #[arg(long, value_name = "DIR", default_value = DEFAULT_OUT_DIR)]
+    #[arg(help_heading = heading::OUTPUT)]
     pub(super) out: String,
     #[command(flatten)]
     pub(super) shrinking: ShrinkingArgs,

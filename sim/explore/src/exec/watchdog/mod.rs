@@ -243,9 +243,10 @@ struct CurrentRunFile {
 
 impl CurrentRunFile {
     fn new() -> CurrentRunFile {
-        let thread = format!("{:?}", std::thread::current().id());
-        let thread: String = thread.chars().filter(char::is_ascii_digit).collect();
-        let name = format!("squall-{}-{thread}.seed", std::process::id());
+        // One thread may create the watchdogs of all workers, so its id would not be unique.
+        static NEXT_ID: AtomicU64 = AtomicU64::new(0);
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        let name = format!("squall-{}-{id}.seed", std::process::id());
         let path = std::env::temp_dir().join(name);
         let mut current = CurrentRunFile::with_path(path.clone());
         current._cleanup = Some(cleanup::defer(move || drop(fs::remove_file(path))));
