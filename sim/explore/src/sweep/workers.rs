@@ -4,7 +4,7 @@
 //! completed even if the sweep is stopped.
 
 use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, run_for_strategy};
-use crate::exec::panics::catch_internal;
+use crate::exec::panics::{InternalError, catch_internal};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
 use crate::store::repro::Repro;
@@ -161,7 +161,8 @@ pub fn sweep(
     }
     let progress = shared.progress();
     match lock(&shared.error_slot).take() {
-        Some((_, error)) => Err(error),
+        Some((_, Abort::Error(error))) => Err(error),
+        Some((_, Abort::Internal(error))) => error.raise(),
         None => Ok(progress),
     }
 }
@@ -185,7 +186,13 @@ struct SharedState<'a> {
     stop: AtomicBool,
     /// The error that aborted the sweep and the index of its run. If several runs return errors,
     /// the one with the lowest index is stored.
-    error_slot: Mutex<Option<(u64, SweepError)>>,
+    error_slot: Mutex<Option<(u64, Abort)>>,
+}
+
+/// The reason why a run aborted the sweep.
+enum Abort {
+    Error(SweepError),
+    Internal(InternalError),
 }
 
 impl SharedState<'_> {
@@ -270,7 +277,7 @@ impl SharedState<'_> {
         Ok(())
     }
 
-    fn abort_with_error(&self, number: u64, error: SweepError) {
+    fn abort_with_error(&self, number: u64, error: Abort) {
         self.stop.store(true, Ordering::Relaxed);
         let mut error_slot = lock(&self.error_slot);
         if error_slot.as_ref().is_none_or(|(other, _)| number < *other) {
@@ -288,11 +295,8 @@ fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, 
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}
-            Ok(Err(error)) => shared.abort_with_error(task.number, error),
-            Err(error) => {
-                shared.stop.store(true, Ordering::Relaxed);
-                error.raise();
-            }
+            Ok(Err(error)) => shared.abort_with_error(task.number, Abort::Error(error)),
+            Err(error) => shared.abort_with_error(task.number, Abort::Internal(error)),
         }
     }
 }

@@ -51,9 +51,9 @@ fn unknown_name_suggests_closest_match() {
     assert_usage_error("list ofice", "squall: no scenario named `ofice`; see `squall list`");
     assert_usage_error(
         "man rn",
-        "squall: no command named `rn`; the commands are \
-         list, describe, run, sweep, merge, replay, report, export, bench, check, new, shrink, \
-         explain, maelstrom, doctor, schema, completions, man, help",
+        "squall: no command named `rn`; the commands are new, run, shrink, explain, replay, \
+         sweep, merge, report, export, list, describe, check, maelstrom, doctor, bench, schema, \
+         completions, man, help",
     );
     assert_usage_error(
         "lits",

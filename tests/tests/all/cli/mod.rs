@@ -25,6 +25,7 @@ mod mirror_protocol;
 mod multiple_runs;
 mod mutator;
 mod new;
+mod old_file_names;
 mod once;
 mod phases;
 mod pin;
