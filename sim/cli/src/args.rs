@@ -40,8 +40,10 @@ struct Cli {
     /// The subcommand to run.
     #[command(subcommand)]
     command: Command,
-    /// When to use colors.
+    /// When to use colors: always, never, or auto (on a terminal, unless NO_COLOR is set).
+    // A list of described values would switch every command's `--help` to clap's long layout.
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
+    #[arg(hide_possible_values = true)]
     color: Color,
 }
 
