@@ -49,8 +49,8 @@ pub(crate) struct Machine {
     /// The packet arrivals and sync completions that were pending at time 0. They go into the next
     /// tracer request.
     deferred: Vec<Input>,
-    /// The tracer responses that accumulated while the program was paused, without their packets,
-    /// which were sent immediately.
+    /// The tracer responses received while the program was paused, merged into one. Packets are not
+    /// kept here, because they are sent immediately.
     backlog: Option<Response>,
     pub(crate) is_disk_full: bool,
 }

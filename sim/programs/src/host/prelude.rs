@@ -23,8 +23,8 @@ struct Prelude<'r> {
     run: &'r Run,
     tracker: Option<&'r dyn HandlerTracker>,
     elapsed: Span,
-    /// The wall time at the start of the prelude. It uses the plan's lowest clock offset, so that
-    /// no node's clock jumps back at time 0.
+    /// The wall time at which the nodes boot, in Unix nanoseconds: [`WALL_EPOCH`] plus the plan's
+    /// lowest clock offset, so that no node's clock jumps back at time 0.
     wall_start: u64,
     supervisors: BTreeMap<NodeId, Supervisor>,
     wakes: BTreeMap<NodeId, Span>,

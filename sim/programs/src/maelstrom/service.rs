@@ -111,7 +111,8 @@ impl Services {
         number
     }
 
-    /// Returns the response to a request, or `None` if the request has not arrived yet.
+    /// Returns the response to request `number`, or `None` if that request has not reached its
+    /// service by `now`.
     pub(super) fn take_response(&mut self, number: u64, now: u64) -> Option<String> {
         while let Some(entry) = self.in_flight.first_entry().filter(|entry| entry.key().0 <= now) {
             let Request { number, service, from, body } = entry.remove();

@@ -134,7 +134,8 @@ struct Stream {
     next: u64,
     /// The bytes received so far of an incomplete frame.
     buffer: Vec<u8>,
-    /// How many bytes remain to be skipped of a frame that is longer than [`MAX_FRAME_PREFIX`].
+    /// The number of bytes still to skip in the current frame, if the frame is longer than
+    /// [`MAX_FRAME_PREFIX`].
     skip: usize,
     recent: VecDeque<(Range<u64>, Rc<str>)>,
     last_used: u64,

@@ -7,7 +7,7 @@ use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
 
-/// The names of the view fields that show the last log lines, newest first.
+/// The labels under which a node's displayed state lists its last log lines, newest first.
 const TAIL_FIELDS: [&str; 3] = ["printed last", "printed before", "printed earlier"];
 /// The separator between log lines that are joined into a single line.
 const SEPARATOR: &str = " / ";
@@ -46,8 +46,8 @@ impl Log {
         }
     }
 
-    /// Appends a line to the current event's output, without affecting the tail, the role or crash
-    /// detection.
+    /// Appends a line to the text that the fault trigger `when.prints` matches. Unlike
+    /// [`Log::push`], it does not update `self.tail`, `self.role` or `self.crash`.
     pub(super) fn push_current(&mut self, line: &str) {
         if !self.current.is_empty() {
             self.current += SEPARATOR;

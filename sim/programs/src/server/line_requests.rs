@@ -9,8 +9,8 @@ use crate::workloads::WorkloadModel;
 use squall::prelude::{Context, Request};
 use std::collections::BTreeMap;
 
-/// The pending requests for each of the two models. A run uses `workload` if it sets
-/// `config.workload`, and `service` otherwise.
+/// The client requests that await a response. A run uses the field `workload` if `config.workload`
+/// is set, and the field `service` otherwise.
 #[derive(Default)]
 pub(super) struct LineRequests {
     pub(super) service: PendingRequests<Service>,

@@ -224,8 +224,8 @@ impl Operation {
         }
     }
 
-    /// Returns an operation of the same class, which `client` sends in the recovery check. `value`
-    /// must be unique within the run.
+    /// Returns an operation with the same [`Operation::class`] as `self`, which `client` sends to
+    /// check that the cluster has recovered from the faults. `value` must be unique within the run.
     pub(crate) fn probe(&self, client: u32, value: u64) -> Operation {
         match *self {
             Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => *self,

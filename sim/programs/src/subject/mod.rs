@@ -25,7 +25,7 @@ use std::path::Path;
 use std::rc::Rc;
 use unused_properties::omit_unused_properties;
 
-/// The approximate host time needed to start a run's programs, expressed as a number of events.
+/// Starting a run's programs takes about as much host time as simulating this many events.
 const STARTUP_EVENTS: u64 = 400;
 /// How many times longer an event of a real program takes on the host than an event of a Rust node.
 const EVENT_COST: u64 = 25;

@@ -23,9 +23,8 @@ impl Generate for WorkloadModel {
     const READS: &'static [&'static str] = &["read"];
     const FINAL_READS: bool = true;
 
-    /// Returns a draft operation, which [`Generator::complete`] later turns into one of the
-    /// configured workload. The draft is a single transaction step whose key serves as a random
-    /// seed.
+    /// Returns a placeholder transaction with a single read or write. [`Generator::complete`] later
+    /// converts it to an operation of `config.workload`, using its key as a random seed.
     fn generate(kind: usize, source: &mut OperationSource<'_>) -> Operation {
         let key = Key(source.below(u32::MAX));
         let step = match kind {
@@ -135,8 +134,8 @@ impl Operation {
         if self.writes() { "write" } else { "read" }
     }
 
-    /// Returns an operation of the same class for the recovery check. `value` must be unique within
-    /// the run.
+    /// Returns a read if `self` is a read, and a write otherwise, to check that the cluster has
+    /// recovered from the faults. `value` must be unique within the run.
     pub(super) fn probe(&self, _client: u32, value: u64) -> Operation {
         let rewrite = |steps: &TransactOp| match first_write(steps) {
             Some(key) => TransactOp(vec![TransactStep::Write { key, value }]),

@@ -18,7 +18,8 @@ use std::fmt;
 const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
-/// With `shuffle_threads`, a thread is preempted before one in this many syscalls.
+/// With `shuffle_threads`, a thread is preempted before a syscall with probability
+/// `1 / PREEMPTION_ODDS`.
 const PREEMPTION_ODDS: u64 = 4;
 
 /// The kernel's internal restart codes. `ERESTARTSYS` restarts a syscall after a signal handler

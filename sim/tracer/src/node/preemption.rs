@@ -7,8 +7,8 @@ use crate::random::Random;
 const MILLION: u64 = 1_000_000;
 /// Mixed into the seed, so that preemption does not change the random numbers that programs read.
 const STREAM: u64 = u64::from_be_bytes(*b"preempts");
-/// A stall's upper bound is `max_stall` halved 0 to `STALL_SCALES - 1` times, so that each
-/// power-of-two range of durations is equally likely.
+/// The number of ranges for a stall's duration, all equally likely. The first range is from
+/// `max_stall / 2` to `max_stall`, and each further range halves both bounds.
 const STALL_SCALES: u64 = 6;
 
 /// A delay that is injected immediately before or after a thread's syscall.

@@ -112,8 +112,8 @@ impl Launcher<'_> {
         seccompiler::apply_filter(self.filter)
             .map_err(|error| forbidden("install the seccomp filter", &error))?;
         let error = process.exec();
-        // The name is truncated so that the error fits into the socket buffer. A blocking write
-        // would deadlock, because the tracer is in `waitpid`.
+        // Truncate the program name so that `Error::Exec` fits into the buffer of the socket to the
+        // tracer. A blocking write would deadlock, because the tracer is in `waitpid`.
         let program = program.chars().take(libc::PATH_MAX as usize).collect();
         Err(Error::Exec { program, reason: error.to_string() })
     }

@@ -15,7 +15,8 @@ use std::rc::Rc;
 
 /// The size limit for copying a referenced file, and for the sum of the files in a small tree.
 const MAX_COPY_BYTES: u64 = 1 << 20;
-/// The size limit for copying a neighbour. Up to this size, a copy is about as fast as a mount.
+/// The size limit for copying a file that is imported only because it is in the same tree as a path
+/// that a command names. Up to this size, a copy is about as fast as a bind mount.
 const MAX_NEIGHBOUR_COPY_BYTES: u64 = 64 << 10;
 /// The maximum number of entries in a small tree, whose directories are copied rather than mounted.
 const MAX_SMALL_TREE_ENTRIES: usize = 64;

@@ -8,8 +8,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The maximum number of entries in a skeleton, since each is created for every node. The scan is
-/// breadth-first, so the deepest entries are omitted.
+/// The maximum number of directories and symlinks in a [`Skeleton`], since each is recreated for
+/// every node. [`Skeleton::scan`] is breadth-first, so it omits the deepest ones.
 const MAX_ENTRIES: usize = 2048;
 
 /// A directory at depth 2 or more stays empty if it has more subdirectories and symlinks than this,

@@ -95,8 +95,8 @@ impl User {
         Some(User { name: Some(name.to_owned()), uid, gid, groups, id_mapping })
     }
 
-    /// Returns the ids in the tracer's namespace that a file needs in order to belong to this user
-    /// inside the node.
+    /// Returns this user's uid and gid as seen from the tracer's user namespace. A file with these
+    /// ids belongs to this user inside the node.
     pub(super) fn owner(&self) -> Owner {
         match self.id_mapping {
             IdMapping::Full => Owner { uid: self.uid, gid: self.gid },

@@ -114,8 +114,8 @@ fn transfer(cx: &mut Context<'_>, transfer: Transfer) -> Handled {
     }
 }
 
-/// Blocks a transfer until its source is readable or its target is writable. Does not block if the
-/// descriptor that is not ready is non-blocking.
+/// Blocks a transfer until its source is readable or, if the source already is, until its target is
+/// writable. Returns without waiting if the descriptor to wait for is non-blocking.
 fn block(cx: &mut Context<'_>, transfer: Transfer, source: File, target: File) -> Handled {
     let has_input = match source {
         File::Emulated(id) => cx.node.readiness(id, &cx.tracee) & READABLE != 0,

@@ -125,8 +125,8 @@ pub(in crate::syscall) fn copy_into(
         return handled;
     }
     if cx.node.sdk_files.contains(key_of(file)) {
-        // After `EINVAL`, programs fall back to `write`, where the tracer captures the SDK's
-        // output.
+        // The tracer captures Antithesis SDK output in `write`. Fail with `EINVAL`, which makes
+        // programs fall back to `write`.
         return fail(Errno::INVAL);
     }
     let count = cx.execute_original()?;
