@@ -3,11 +3,7 @@
 
 use super::{Codec, encode};
 use crate::format::{CheckSettings, Datum, Recording};
-use crate::history::{Completion, History, Operation};
-use crate::models::{
-    Bank, CasRegisterAnswer, CasRegisterOp, Counter, GrowingList, GrowingSet, Lease, Lock, Log,
-    MultiRegister, Queue, Set, TextKv, TextKvAnswer, TextKvOp, UniqueIds,
-};
+use crate::{Completion, History, Operation, Bank, CasRegisterAnswer, CasRegisterOp, Counter, GrowingList, GrowingSet, Lease, Lock, Log, MultiRegister, Queue, Set, TextKv, TextKvAnswer, TextKvOp, UniqueIds};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -78,11 +74,9 @@ pub fn encode_json(model: &str, history: &History<Value, Value>) -> Option<Encod
     let equivalent = TARGETS.iter().find(|target| target.equivalent.contains(&model));
     equivalent.into_iter().chain(&TARGETS).find_map(|target| {
         let recording = (target.encode)(history)?;
-        let settings = CheckSettings {
-            model: Some(target.name.to_owned()),
-            initial: target.initial.map(Datum::from),
-            ..CheckSettings::default()
-        };
+        let mut settings = CheckSettings::default();
+        settings.model = Some(target.name.to_owned());
+        settings.initial = target.initial.map(Datum::from);
         Some(Encoded { recording, settings, is_equivalent: target.equivalent.contains(&model) })
     })
 }

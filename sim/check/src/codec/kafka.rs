@@ -5,7 +5,7 @@ use super::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, field_error,
     unknown_operation,
 };
-use crate::checkers::kafka::{Kafka, KafkaAnswer, KafkaOp, KafkaStep, KafkaStepResult};
+use crate::{Kafka, KafkaAnswer, KafkaOp, KafkaStep, KafkaStepResult};
 use crate::format::{Call, Datum};
 
 type DecodedStepResult = Result<KafkaStepResult, CodecError>;

@@ -5,9 +5,9 @@ use super::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, field_error,
     unknown_operation,
 };
-use crate::format::{Call, Datum, Outcome, Recording, Transcript};
-use crate::hashing::FixedMap;
-use crate::models::{TextKv, TextKvAnswer, TextKvOp};
+use crate::format::{Call, Datum, Outcome, Recording};
+use crate::{TextKv, TextKvAnswer, TextKvOp};
+use crate::internal::{Transcript, FixedMap};
 use std::sync::Arc;
 
 impl Codec for TextKv {

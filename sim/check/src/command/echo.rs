@@ -4,7 +4,7 @@ use crate::codec::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
 };
 use crate::format::{Call, Datum};
-use crate::model::Model;
+use crate::{Model};
 use std::fmt;
 
 /// Model of a service that returns each request unchanged.

@@ -3,7 +3,7 @@
 use super::CheckError;
 use crate::codec::is_delete;
 use crate::format::{Call, Datum, Outcome, Recording};
-use crate::history::Process;
+use crate::{Process};
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
 /// a single value for all keys.

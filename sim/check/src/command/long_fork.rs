@@ -3,8 +3,8 @@
 
 use super::reporter::Reporter;
 use super::{CheckError, CheckOptions, CheckResult, CheckVerdict};
-use crate::format::{Call, ClientNames, Datum, FormatError, Outcome, Recording};
-use crate::hashing::FixedMap;
+use crate::format::{Call, Datum, FormatError, Outcome, Recording};
+use crate::internal::{ClientNames, FixedMap};
 use crate::markup::escape_for_terminal;
 use serde_json::json;
 

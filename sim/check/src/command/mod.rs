@@ -34,7 +34,7 @@ use crate::codec::FailMeans;
 use crate::format::{Datum, Format, FormatError, Outcome, Recording};
 use crate::page::render_text_page;
 use crate::txn::{Assumptions, Level};
-use crate::verdict::{Budget, Verdict};
+use crate::{Budget, Verdict};
 use operations::{CheckInput, Findings};
 use reporter::{OutputStreams, Reporter};
 use select::read_and_check;

@@ -10,14 +10,11 @@ use super::operations::{
 };
 use super::reporter::Reporter;
 use super::{CheckError, ConsistencyModel, drain};
-use crate::checkers::kafka::Kafka;
+use crate::{Kafka, Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Lease, Lifo, Lock, Log, MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole};
+use crate::internal::{Transcript};
 use crate::codec::value_names::{InternMode, ValueNames};
 use crate::codec::{Codec, independent, remove_unknown_reads};
-use crate::format::{Call, Datum, FormatError, Outcome, Recording, Transcript};
-use crate::models::{
-    Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Lease, Lifo, Lock, Log,
-    MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,
-};
+use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 
 /// A built-in model that history files can be checked against.
 #[derive(Clone, Copy)]

@@ -4,8 +4,7 @@ use crate::codec::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
 };
 use crate::format::{Call, Datum};
-use crate::model::Model;
-use crate::models::{Lock, LockAnswer, LockOp};
+use crate::{Model, Lock, LockAnswer, LockOp};
 use std::fmt;
 
 pub(super) struct Mutex;

@@ -9,30 +9,13 @@ use super::{
     CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
     format_thousands,
 };
-use crate::checkers::bank_total::check_total_balance;
-use crate::checkers::delivery::Delivery;
-use crate::checkers::final_read::check_final_read;
-use crate::checkers::kafka::{Kafka, check_kafka_history};
-use crate::checkers::linear::{Explanation, Linearizability};
-use crate::checkers::sequential::sequential;
-use crate::checkers::survival::{ElementOutcome, check_survival};
-use crate::checkers::weaker::{
-    check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee,
-};
+use crate::{check_total_balance, Delivery, Kafka, check_kafka_history, Explanation, Linearizability, sequential, ElementOutcome, check_survival, check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee, History, HistoryPoint, Growth, Model, Bank, GrowingSet, Queue, Budget, Evidence, OperationIndex, Verdict, ProofFlaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential, verify_sequential_window, verify_weak_consistency, verify_window};
+use crate::internal::{check_final_read, ClientNames, SourceLocation, Transcript};
 use crate::codec::value_names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
-use crate::format::{Call, ClientNames, FormatError, Recording, SourceLocation, Transcript};
-use crate::history::History;
+use crate::format::{Call, FormatError, Recording};
 use crate::markup::escape_for_terminal;
-use crate::message::HistoryPoint;
-use crate::model::{Growth, Model};
-use crate::models::{Bank, GrowingSet, Queue};
 use crate::page::{PageFormatter, render_page_with};
-use crate::verdict::{Budget, Evidence, OperationIndex, Verdict};
-use crate::verify::{
-    Flaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential,
-    verify_sequential_window, verify_weak_consistency, verify_window,
-};
 use serde_json::{Value, json};
 
 /// A history of operations, with the model and options to check it against.
@@ -703,10 +686,10 @@ fn format_rows(window: &[OperationRow]) -> Vec<String> {
 /// The proof status reported when the verifier has nothing to check.
 pub(super) const NO_PROOF: &str = "nothing to verify";
 
-fn format_verifier_result(result: Result<(), Flaw>) -> String {
+fn format_verifier_result(result: Result<(), ProofFlaw>) -> String {
     match result {
         Ok(()) => String::from("accepted"),
-        Err(Flaw::Unknown) => String::from("undecided: verification exceeded the budget"),
+        Err(ProofFlaw::Unknown) => String::from("undecided: verification exceeded the budget"),
         Err(flaw) => format!("rejected: {flaw}"),
     }
 }

@@ -9,11 +9,10 @@ use super::{
     format_count, format_thousands, initial, transactions,
 };
 use crate::codec::is_delete;
-use crate::format::{
-    Call, CheckSettings, ClientNames, Entry, Format, FormatError, PairingMode, Transcript, read,
-};
+use crate::format::{Call, CheckSettings, Entry, Format, FormatError, read};
 use crate::txn::Level;
-use crate::verdict::Budget;
+use crate::{Budget};
+use crate::internal::{ClientNames, PairingMode, Transcript};
 use std::io::Read;
 
 /// Metadata about a history file.
@@ -40,8 +39,7 @@ pub(super) fn read_and_check(
     let by_level =
         has_transactions && (is_transactional || matches!(model, None | Some("multi-register")));
     let pairing = if by_level { PairingMode::Lenient } else { PairingMode::Strict };
-    let events = std::iter::from_fn(|| entries.next_event());
-    let transcript = Transcript::new(events, pairing, options.clock_error);
+    let transcript = Transcript::read(&mut entries, pairing, options.clock_error);
     let metadata = FileMetadata {
         format: entries.format(),
         clients: entries.client_names(),

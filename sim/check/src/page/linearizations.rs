@@ -2,10 +2,8 @@
 //! operations that has no complete linearization.
 
 use super::PartialLinearization;
-use crate::hashing::FixedMap;
-use crate::history::{Completion, History};
-use crate::model::Model;
-use crate::verdict::OperationIndex;
+use crate::{Completion, History, Model, OperationIndex};
+use crate::internal::{FixedMap};
 use std::cmp::Reverse;
 
 /// Maximum number of operations in a window for which partial linearizations are listed.

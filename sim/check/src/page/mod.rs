@@ -11,10 +11,7 @@ mod transactions;
 pub(crate) use render::render_text_page;
 pub(crate) use transactions::{format_micro_ops, render_transactions_page};
 
-use crate::checkers::linear::Explanation;
-use crate::history::{Completion, History};
-use crate::model::Model;
-use crate::verdict::{OperationIndex, Verdict};
+use crate::{Explanation, Completion, History, Model, OperationIndex, Verdict};
 
 /// Maximum number of bars on a page. Longer histories are cropped around the violation window.
 const MAX_BARS: usize = 400;

@@ -69,7 +69,7 @@ type Source<'s> = Box<dyn BufRead + 's>;
 
 /// Decodes `source` to UTF-8: decompresses gzip, strips a byte order mark and transcodes UTF-16.
 /// Returns the first bytes and a reader for the whole text.
-pub(crate) fn decode_to_utf8<'s>(
+pub fn decode_to_utf8<'s>(
     source: Box<dyn Read + 's>,
 ) -> Result<(Vec<u8>, Source<'s>), FormatError> {
     let (mut head, mut source) = peek_head(source)?;
@@ -128,12 +128,14 @@ impl Entries<'_> {
     }
 
     /// Returns the check settings found in the entries read so far.
-    pub(crate) fn settings(&self) -> Option<&CheckSettings> {
+#[doc(hidden)]
+    pub fn settings(&self) -> Option<&CheckSettings> {
         self.settings.as_ref()
     }
 
     /// Returns the client names found in the entries read so far.
-    pub(crate) fn client_names(&self) -> &ClientNames {
+#[doc(hidden)]
+    pub fn client_names(&self) -> &ClientNames {
         &self.processes.names
     }
 

@@ -110,6 +110,7 @@ impl Level {
     /// Looks up a level by name. Also accepts Elle's aliases, such as `PL-SI`.
     ///
     /// ```
+    /// # use squall_checkers as squall_check;
     /// use squall_check::txn::Level;
     /// assert_eq!(Level::from_name("PL-SI"), Level::from_name("snapshot-isolation"));
     /// ```

@@ -12,6 +12,7 @@ use std::marker::PhantomData;
 /// states. Wrap operations and results in [`Plain`], which implements `Display` using `Debug`.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{AnyOf, Budget, History, NondeterministicModel, Plain, is_linearizable};
 ///
 /// /// A cache that may evict its value at any time.

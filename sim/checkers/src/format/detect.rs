@@ -63,7 +63,8 @@ impl Format {
     }
 
     /// Returns true if this is one of Jepsen's formats, to which Knossos' conventions apply.
-    pub(crate) fn is_jepsen(self) -> bool {
+#[doc(hidden)]
+    pub fn is_jepsen(self) -> bool {
         matches!(self, Format::Edn | Format::JepsenLog)
     }
 

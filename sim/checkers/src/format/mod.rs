@@ -5,26 +5,24 @@
 //! entries.
 
 mod awdit;
-mod clients;
+pub(crate) mod clients;
 mod datum;
 mod detect;
 mod edn;
-mod entries;
+pub(crate) mod entries;
 mod event;
 mod instant;
 mod jepsen_log;
-mod pair;
+pub(crate) mod pair;
 mod settings;
 mod timestamp;
 mod write;
 
-pub(crate) use clients::ClientNames;
+use clients::ClientNames;
 pub use datum::Datum;
 pub use detect::Format;
-pub(crate) use entries::decode_to_utf8;
 pub use entries::{Entries, read};
 pub use pair::{Call, Outcome, Recording, pair};
-pub(crate) use pair::{PairingMode, SourceLocation, Transcript};
 pub use settings::CheckSettings;
 pub use write::{write_edn, write_edn_with_settings, write_json_lines};
 
@@ -85,7 +83,8 @@ pub enum FormatError {
 }
 
 impl FormatError {
-    pub(crate) fn at_line(line: u64, problem: impl AsRef<str>) -> FormatError {
+#[doc(hidden)]
+    pub fn at_line(line: u64, problem: impl AsRef<str>) -> FormatError {
         FormatError::Line {
             line,
             field: None,
@@ -93,7 +92,8 @@ impl FormatError {
         }
     }
 
-    pub(crate) fn in_field(
+#[doc(hidden)]
+    pub fn in_field(
         line: u64,
         field: &'static str,
         problem: impl AsRef<str>,

@@ -14,7 +14,7 @@ const FIRST_NAMED_ID: u32 = 4_123_456_000;
 
 /// The names of a file's clients, in order of first appearance.
 #[derive(Default)]
-pub(crate) struct ClientNames(Interner<String>);
+pub struct ClientNames(Interner<String>);
 
 impl ClientNames {
     /// Resolves a client field to a process. The field may be a number, `c1`, `c1.2` (the second
@@ -50,13 +50,14 @@ impl ClientNames {
         Process::for_client(FIRST_NAMED_ID + self.0.intern(name.to_owned()))
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    /// Returns true if the file gave no client a name.
+    pub fn is_empty(&self) -> bool {
         self.0.len() == 0
     }
 
     /// Replaces the ids of named clients in `message`, with or without the `c` prefix, with their
     /// names.
-    pub(crate) fn restore(&self, message: &str) -> String {
+    pub fn restore(&self, message: &str) -> String {
         let mut restored = String::with_capacity(message.len());
         let mut rest = message;
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {

@@ -34,6 +34,7 @@ use values::ValueTable;
 /// suitable.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{History, Linearizability, Register, RegisterAnswer, RegisterOp};
 ///
 /// let mut history = History::default();
@@ -137,6 +138,7 @@ impl<M: Model> Linearizability<M> {
 /// evidence has a separate budget.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{Budget, History, Register, RegisterAnswer, RegisterOp, Verdict,
 /// linearizable};
 ///
@@ -170,6 +172,7 @@ pub fn linearizable_with_quantum<M: Model>(
 /// short non-linearizable histories, collecting evidence takes as long as the search itself.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{Budget, History, Register, RegisterAnswer, RegisterOp, is_linearizable};
 ///
 /// let mut history = History::default();

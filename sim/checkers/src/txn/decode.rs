@@ -228,6 +228,7 @@ impl Transactions {
     /// for a key must include the final write of every committed transaction to that key.
     ///
     /// ```
+    /// # use squall_checkers as squall_check;
     /// use squall_check::format::{Datum, Format, pair, read};
     /// use squall_check::txn::transactions;
     ///

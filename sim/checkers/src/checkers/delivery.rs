@@ -12,6 +12,7 @@ use std::fmt;
 /// The delivery status of every element of a queue history.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{ContainerAnswer, ContainerOp, Delivery, History, Verdict};
 ///
 /// let mut history = History::default();

@@ -7,13 +7,13 @@ use hashbrown::HashTable;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
 /// A hash map that uses the deterministic [`FixedHasher`].
-pub(crate) type FixedMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<FixedHasher>>;
+pub type FixedMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<FixedHasher>>;
 
 const FACTOR: u64 = 0xf135_7aea_2e62_a9c5;
 
 /// An unseeded multiply-and-rotate hasher that processes 64 bits at a time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct FixedHasher(u64);
+pub struct FixedHasher(u64);
 
 impl FixedHasher {
     #[inline]
@@ -99,7 +99,7 @@ pub(crate) fn sort_by_u64_key<T: Copy>(items: &mut [T], key: &dyn Fn(&T) -> u64)
 }
 
 /// Maps each distinct value to a small integer id, assigned in order of first appearance.
-pub(crate) struct Interner<T> {
+pub struct Interner<T> {
     /// The interned values and their cached hashes, indexed by id.
     values: Vec<(T, u64)>,
     table: HashTable<u32>,
@@ -119,7 +119,7 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the id of `value`, assigning a new id if the value has not been seen before.
-    pub(crate) fn intern(&mut self, value: T) -> u32 {
+    pub fn intern(&mut self, value: T) -> u32 {
         let hash = hash_value(&value);
         let values = &self.values;
         let same = |&id: &u32| values[id as usize].1 == hash && values[id as usize].0 == value;
@@ -134,12 +134,12 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the number of distinct values.
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.values.len()
     }
 
     /// Returns the value with the given id.
-    pub(crate) fn get(&self, id: u32) -> &T {
+    pub fn get(&self, id: u32) -> &T {
         &self.values[id as usize].0
     }
 }

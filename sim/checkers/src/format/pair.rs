@@ -1,5 +1,6 @@
 //! Pairs each invocation in a history file with its completion to form a call.
 
+use super::entries::Entries;
 use super::event::Event;
 use super::instant::Instant;
 use super::{Datum, Entry, EntryKind, FormatError};
@@ -29,7 +30,8 @@ pub enum Outcome {
 }
 
 impl Outcome {
-    pub(crate) fn completion_position_mut(&mut self) -> Option<&mut u64> {
+#[doc(hidden)]
+    pub fn completion_position_mut(&mut self) -> Option<&mut u64> {
         match self {
             Outcome::Ok { at, .. } | Outcome::Fail { at, .. } => Some(at),
             Outcome::Unknown => None,
@@ -86,7 +88,7 @@ pub fn pair(
 
 /// How completions are matched with invocations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum PairingMode {
+pub enum PairingMode {
     /// Every completion must match an invocation, and a process has at most one pending operation.
     Strict,
     /// Follows Elle: a completion without an invocation counts as both. If a process invokes an
@@ -96,23 +98,24 @@ pub(crate) enum PairingMode {
 
 /// The calls in a history file, with their source locations.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Transcript {
+pub struct Transcript {
     /// The calls. Positions number the entries in chronological order, starting at 1.
-    pub(crate) recording: Recording,
+    pub recording: Recording,
     /// The source locations of each call's invocation and completion.
     locations: Vec<[SourceLocation; 2]>,
     /// The name of the timestamp field that orders the entries, or `None` if line order is used.
-    pub(crate) clock: Option<&'static str>,
+    pub clock: Option<&'static str>,
     /// Whether some reads are marked as final reads, which must observe every write.
-    pub(crate) has_final_reads: bool,
+    pub has_final_reads: bool,
 }
 
 /// The location of an entry in a history file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct SourceLocation {
-    pub(crate) line: u64,
+pub struct SourceLocation {
+    /// The line number, starting at 1.
+    pub line: u64,
     /// The value of the entry's `index` field, if present.
-    pub(crate) index: Option<i64>,
+    pub index: Option<i64>,
 }
 
 /// Formats the location as `line 4, index 3`.
@@ -148,7 +151,15 @@ struct TranscriptBuilder {
 impl Transcript {
     /// Pairs the entries into calls. Each timestamp may be off by up to `clock_error`, so
     /// operations that might have overlapped are treated as concurrent.
-    pub(crate) fn new(
+    pub fn read(
+        entries: &mut Entries<'_>,
+        pairing: PairingMode,
+        clock_error: f64,
+    ) -> Result<Transcript, FormatError> {
+        Transcript::new(std::iter::from_fn(|| entries.next_event()), pairing, clock_error)
+    }
+
+    fn new(
         events: impl Iterator<Item = Result<Event, FormatError>>,
         pairing: PairingMode,
         clock_error: f64,
@@ -170,13 +181,15 @@ impl Transcript {
     }
 
     /// Returns the source locations of a call's invocation and completion.
-    pub(crate) fn locations(&self, call: usize) -> [SourceLocation; 2] {
+#[doc(hidden)]
+    pub fn locations(&self, call: usize) -> [SourceLocation; 2] {
         self.locations[call]
     }
 
     /// Returns the position of the first call whose `index` field is at least `index`, or
     /// `u64::MAX` if there is no such call.
-    pub(crate) fn position_of_index(&self, index: u64) -> u64 {
+#[doc(hidden)]
+    pub fn position_of_index(&self, index: u64) -> u64 {
         let is_reached = |location: &SourceLocation| {
             location.index.is_some_and(|own| own.unsigned_abs() >= index)
         };
@@ -186,7 +199,8 @@ impl Transcript {
 
     /// Groups the calls by key, in order of each key's first appearance. Calls without a key are
     /// omitted.
-    pub(crate) fn group_by_key(&self) -> Vec<(String, Transcript)> {
+#[doc(hidden)]
+    pub fn group_by_key(&self) -> Vec<(String, Transcript)> {
         let mut numbers: FixedMap<&Datum, usize> = FixedMap::default();
         let mut parts: Vec<(String, Transcript)> = Vec::new();
         for (call, locations) in self.recording.calls.iter().zip(&self.locations) {
@@ -203,7 +217,8 @@ impl Transcript {
     }
 
     /// Retains only the calls for which `keep` returns true.
-    pub(crate) fn retain(&mut self, mut keep: impl FnMut(&Call) -> bool) {
+#[doc(hidden)]
+    pub fn retain(&mut self, mut keep: impl FnMut(&Call) -> bool) {
         let wanted: Vec<bool> = self.recording.calls.iter().map(&mut keep).collect();
         let mut calls = wanted.iter();
         self.recording.calls.retain(|_| calls.next() == Some(&true));
@@ -212,7 +227,8 @@ impl Transcript {
     }
 
     /// Replaces each call with the calls that `change` returns for it.
-    pub(crate) fn flat_map(&mut self, mut change: impl FnMut(Call) -> Vec<Call>) {
+#[doc(hidden)]
+    pub fn flat_map(&mut self, mut change: impl FnMut(Call) -> Vec<Call>) {
         let calls = std::mem::take(&mut self.recording.calls);
         let locations = std::mem::take(&mut self.locations);
         for (call, locations) in calls.into_iter().zip(locations) {

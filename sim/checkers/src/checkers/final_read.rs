@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 /// The verdict is undecided if no read completed, or if the only missing elements were acknowledged
 /// after the read began. Jepsen assumes that all additions have finished by then, and would count
 /// those elements as lost.
-pub(crate) fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>) -> Verdict {
+pub fn check_final_read(history: &History<GrowingSetOp, GrowingSetAnswer>) -> Verdict {
     let operations = || (0..).map(OperationIndex).zip(&history.operations);
     let reads = operations().filter_map(|(index, read)| match read.answer()? {
         GrowingSetAnswer::Members(members) => Some((index, read, members)),

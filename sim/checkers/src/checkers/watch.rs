@@ -10,6 +10,7 @@ use std::fmt;
 /// store itself, or from a watch that has run from the start and is known to be complete.
 ///
 /// ```
+/// # use squall_checkers as squall_check;
 /// use squall_check::{WatchChecker, WatchFlaw};
 /// use std::collections::BTreeMap;
 ///

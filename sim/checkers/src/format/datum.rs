@@ -36,6 +36,7 @@ impl Datum {
     /// Parses a value from EDN or JSON.
     ///
     /// ```
+    /// # use squall_checkers as squall_check;
     /// use squall_check::format::Datum;
     ///
     /// assert_eq!(Datum::parse("{:a 1}").unwrap().get("a"), Some(&Datum::Number(1)));
@@ -78,7 +79,8 @@ impl Datum {
 
     /// Returns the name of the first micro-operation if this is a transaction: `r`, `w` or
     /// `append`, or `send` or `poll` for Kafka.
-    pub(crate) fn first_step(&self) -> Option<&str> {
+#[doc(hidden)]
+    pub fn first_step(&self) -> Option<&str> {
         self.list()?.first()?.list()?.first()?.text()
     }
 
