@@ -5,7 +5,7 @@ use squall_tests::workspace::read;
 
 #[test]
 fn rename_table_lists_every_old_name() {
-    let page = read("docs/renamed-items.md");
+    let page = read("sim/squall/docs/renamed-items.md");
     check_files("/compat.rs", |path, text| {
         let code =
             text.lines().filter(|line| !line.starts_with("//")).collect::<Vec<_>>().join(" ");
@@ -16,7 +16,7 @@ fn rename_table_lists_every_old_name() {
             .map(|pair| pair[1])
             .filter(|name| !name.is_empty() && *name != "fn")
             .filter(|name| !page.contains(&format!("`{name}` →")))
-            .map(|name| format!("{path}: `{name}` is not in docs/renamed-items.md"))
+            .map(|name| format!("{path}: `{name}` is not in sim/squall/docs/renamed-items.md"))
             .collect()
     });
 }
