@@ -1,0 +1,180 @@
+#!/usr/bin/env python3
+"""Compares the build times and the speed of the working tree with those of release b5eac9a.
+
+Usage: build_time.py DIR [PART...]. The parts are install, new, workspace and speed; the last three
+run install first if they need its binaries. Every figure is CPU time of all processes, and both
+versions are measured back to back in fresh copies below DIR. Keep the machine otherwise idle.
+"""
+
+import json
+import os
+import random
+import resource
+import shutil
+import statistics
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+RELEASE = "b5eac9a"
+ROOT = Path(__file__).resolve().parent.parent
+VERSIONS = ("release", "current")
+
+# The highest build time relative to the release: the figures in ARCHITECTURE.md, plus a quarter.
+BUILD_LIMITS = {"install": 0.5, "first test": 0.625, "test after an edit": 0.5, "workspace": 0.75}
+# The lowest speed relative to the release.
+SPEED_LIMIT = 0.95
+SPEED_ROUNDS = 9
+
+work = Path()
+failures: list[str] = []
+
+
+def run(command: list[str | Path], directory: Path) -> tuple[float, str]:
+    """Returns the CPU seconds and the output of a command, which must succeed."""
+    unset = ("CARGO_TARGET_DIR", "CARGO_INCREMENTAL", "RUSTC_WRAPPER", "RUSTFLAGS")
+    environment = {name: value for name, value in os.environ.items() if name not in unset}
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    result = subprocess.run(
+        command, cwd=directory, env=environment, capture_output=True, text=True, check=False
+    )
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    if result.returncode != 0:
+        sys.exit(f"{result.stdout}{result.stderr}{command} failed in {directory}")
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, result.stdout
+
+
+def export_sources(version: str) -> Path:
+    """Returns a fresh copy of a version's sources, whose dependencies are downloaded."""
+    source = work / version / "source"
+    shutil.rmtree(source, ignore_errors=True)
+    source.mkdir(parents=True)
+    if version == "release":
+        archive = f"git archive {RELEASE}"
+    else:
+        listed = "git ls-files -z --cached --others --exclude-standard"
+        archive = f"{listed} | tar --create --null --ignore-failed-read --files-from -"
+    run(["bash", "-o", "pipefail", "-c", f'{archive} | tar -xC "$0"', source], ROOT)
+    run(["cargo", "fetch", "--locked"], source)
+    return source
+
+
+def binary(version: str) -> Path:
+    if not (work / "current/bin/squall").exists():
+        install()
+    return work / version / "bin/squall"
+
+
+def report_build(name: str, release: float, current: float) -> None:
+    ratio, limit = current / release, BUILD_LIMITS.get(name)
+    bound = f" (at most {limit})" if limit else ""
+    print(f"{name:<22} {release:8.1f} s {current:8.1f} s {ratio:6.2f}{bound}", flush=True)
+    if limit and ratio > limit:
+        failures.append(name)
+
+
+def report_speed(name: str, measure: Callable[[Path], float]) -> None:
+    """Compares the medians of a rate, measuring the two binaries in turns."""
+    rounds = [[measure(binary(version)) for version in VERSIONS] for _ in range(SPEED_ROUNDS)]
+    release, current = (statistics.median(rates) for rates in zip(*rounds, strict=True))
+    ratio = current / release
+    print(f"{name:<22} {release:10.3f} {current:10.3f} {ratio:6.2f} (at least {SPEED_LIMIT})")
+    if ratio < SPEED_LIMIT:
+        failures.append(name)
+
+
+def install() -> None:
+    seconds = []
+    for version in VERSIONS:
+        command = "cargo install --force --locked --path scenarios --root".split()
+        seconds.append(run([*command, work / version], export_sources(version))[0])
+    report_build("install", *seconds)
+
+
+def new() -> None:
+    first, edited = [], []
+    for version in VERSIONS:
+        squall, crate = binary(version), work / version / "register"
+        source = export_sources(version)
+        shutil.rmtree(crate, ignore_errors=True)
+        run([squall, "new", crate], work)
+        shutil.copy(source / "Cargo.lock", crate)
+        run(["cargo", "fetch"], crate)
+        first.append(run(["cargo", "test"], crate)[0])
+        protocol, seconds = crate / "src/lib.rs", []
+        # Each edit changes a handler, which is inlined into the kernel's generic code.
+        for index in range(3):
+            text, statement = protocol.read_text(), "self.value = value;"
+            assert statement in text, f"the template no longer contains `{statement}`"
+            edit = f"{statement}\nassert_ne!(value, u64::MAX - {index});"
+            protocol.write_text(text.replace(statement, edit))
+            seconds.append(run(["cargo", "test"], crate)[0])
+        edited.append(statistics.median(seconds))
+    report_build("first test", *first)
+    report_build("test after an edit", *edited)
+
+
+def workspace() -> None:
+    built, total = [], []
+    for version in VERSIONS:
+        source = export_sources(version)
+        built.append(run(["cargo", "test", "--workspace", "--no-run"], source)[0])
+        total.append(built[-1] + run(["cargo", "test", "--workspace"], source)[0])
+        shutil.rmtree(source / "target")
+    report_build("workspace, build only", *built)
+    report_build("workspace", *total)
+
+
+def write_history(path: Path, operations: int) -> None:
+    """Writes a linearizable history of ten concurrent clients and five registers."""
+    generator, values = random.Random(1), ["nil"] * 5
+    pending: dict[int, str] = {}
+    with path.open("w") as file:
+        for index in range(2 * operations):
+            client, key = generator.randrange(10), generator.randrange(5)
+            if client in pending:
+                file.write(f"{{:process {client}, :type :ok, {pending.pop(client)}}}\n")
+                continue
+            function, argument = "read", "nil"
+            if generator.random() < 0.5:
+                function = "write"
+                argument = values[key] = str(index)
+            call = f":f :{function}, :key {key}, :value"
+            file.write(f"{{:process {client}, :type :invoke, {call} {argument}}}\n")
+            pending[client] = f"{call} {values[key]}"
+
+
+def speed() -> None:
+    def kernel_ratio(workload: str) -> Callable[[Path], float]:
+        def measure(squall: Path) -> float:
+            command: list[str | Path] = [squall, "bench", "kernel", "--json", "--turns=1", workload]
+            rates = json.loads(run(command, work)[1])
+            return float(rates["deliveries_per_second"] / rates["bare_deliveries_per_second"])
+
+        return measure
+
+    def rate(count: float, *arguments: str | Path) -> Callable[[Path], float]:
+        return lambda squall: count / run([squall, *arguments], work)[0]
+
+    for workload in ("pingpong", "flood-5", "flood-100", "flood-1000", "timers-1000"):
+        report_speed(f"kernel {workload}", kernel_ratio(workload))
+    # Both versions run the same events for these seeds, as the golden digests check.
+    report_speed("raft, seeds/s", rate(100, "run", "raft/partition", "--seeds", "100"))
+    history = work / "history.edn"
+    write_history(history, 1_000_000)
+    report_speed("check, million ops/s", rate(1, "check", history))
+
+
+PARTS = {"install": install, "new": new, "workspace": workspace, "speed": speed}
+
+if __name__ == "__main__":
+    if len(sys.argv) < 2 or not set(sys.argv[2:]) <= PARTS.keys():
+        print(__doc__, file=sys.stderr)
+        sys.exit(2)
+    work = Path(sys.argv[1]).resolve()
+    print(f"{'':<22} {RELEASE:>10} {'current':>10} {'ratio':>6}", flush=True)
+    for part in sys.argv[2:] or PARTS:
+        PARTS[part]()
+    if failures:
+        sys.exit(f"beyond the limit: {', '.join(failures)}")
