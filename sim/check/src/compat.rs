@@ -22,4 +22,3 @@ impl ConsistencyModel {
         Self::from_name(name)
     }
 }
-

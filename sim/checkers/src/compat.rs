@@ -14,17 +14,16 @@ pub(crate) mod root {
     #[doc(hidden)]
     pub use crate::{
         BUILTIN_MODELS as READY, BuiltinModel as Ready, ElementOutcome as Outcome,
-        ElementStatus as Fate, HistoryGenerator as Recipe,
-        HistoryPoint as Moment, InjectedBug as Flaw, KafkaStepResult as KafkaTold,
-        LockState as Held, OperationSource as Draws, OrderReason as Why,
-        PartitionOrder as PartOrder, RemovalOrder as Shelf, SplitMix64 as Words,
-        SurvivalReport as Survival, ValueDistribution as Values, WatchChecker as Watched,
-        WeakConsistency as Weaker, check_causal as causal, check_convergence as converged,
+        ElementStatus as Fate, HistoryGenerator as Recipe, HistoryPoint as Moment,
+        InjectedBug as Flaw, KafkaStepResult as KafkaTold, LockState as Held,
+        OperationSource as Draws, OrderReason as Why, PartitionOrder as PartOrder,
+        RemovalOrder as Shelf, SplitMix64 as Words, SurvivalReport as Survival,
+        ValueDistribution as Values, WatchChecker as Watched, WeakConsistency as Weaker,
+        check_causal as causal, check_convergence as converged,
         check_convergence_since as converged_since, check_kafka_history as kafka,
         check_pram as pram, check_session_guarantee as keeps, check_survival as survival,
         check_total_balance as same_total, linearizable_with_quantum as linearizable_in_turns,
-        verify_convergence as verify_converged,
-        verify_weak_consistency as verify_weaker,
+        verify_convergence as verify_converged, verify_weak_consistency as verify_weaker,
     };
 }
 

@@ -134,6 +134,7 @@ impl<T: Hash + Eq> Interner<T> {
     }
 
     /// Returns the number of distinct values.
+    #[expect(clippy::len_without_is_empty, reason = "the length is the next id")]
     pub fn len(&self) -> usize {
         self.values.len()
     }

@@ -5,8 +5,8 @@
 
 use crate::preview;
 use squall::prelude::NodeId;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{JobId, Output, Stream};
-use std::collections::BTreeMap;
 
 const HEADER: &str = "WARNING: DATA RACE\n";
 const FOOTER: &str = "==================\n";
@@ -19,8 +19,8 @@ const MAX_FRAME_CHARS: usize = 200;
 pub(crate) struct RaceReports {
     /// The last bytes of each stream that has no report yet, kept to detect a header that is split
     /// across writes.
-    tails: BTreeMap<(JobId, Stream), Vec<u8>>,
-    reports: BTreeMap<(JobId, Stream), Report>,
+    tails: VecMap<(JobId, Stream), Vec<u8>>,
+    reports: VecMap<(JobId, Stream), Report>,
 }
 
 pub(crate) struct Report {

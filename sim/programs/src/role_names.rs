@@ -1,14 +1,14 @@
 //! The role names that a configuration defines.
 
 use crate::config::{Config, ROLES};
-use std::collections::BTreeSet;
+use squall::sorted::VecSet;
 use std::sync::{Mutex, PoisonError};
 
 /// Interns a role name, because views need a `&'static str`. Each distinct name is leaked once.
 pub(crate) fn intern(name: &str) -> &'static str {
-    static NAMES: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
+    static NAMES: Mutex<VecSet<&str>> = Mutex::new(VecSet::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some(known) = names.get(name).copied() {
+    if let Some(known) = names.iter().copied().find(|known| *known == name) {
         return known;
     }
     let name: &'static str = name.to_string().leak();
@@ -19,6 +19,6 @@ pub(crate) fn intern(name: &str) -> &'static str {
 /// Returns the configured roles that are not among the conventional [`ROLES`].
 pub(crate) fn configured(config: &Config) -> Vec<&'static str> {
     let names = config.programs.values().flat_map(|program| program.roles.keys());
-    let names: BTreeSet<&str> = names.map(String::as_str).collect();
+    let names: VecSet<&str> = names.map(String::as_str).collect();
     names.into_iter().filter(|name| !ROLES.contains(name)).map(intern).collect()
 }

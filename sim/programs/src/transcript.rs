@@ -6,8 +6,8 @@ use crate::process::StdoutUse;
 use serde::Serialize;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
+use squall::sorted::VecSet;
 use squall_tracer::ipc::{ClientEvent, Packet, Response, Stream};
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -28,7 +28,7 @@ pub(crate) struct Transcript {
     logs: Vec<File>,
     stdout: StdoutUse,
     /// The ports on which nodes have listened, which identify the server's end of a connection.
-    listening: BTreeSet<(NodeId, u16)>,
+    listening: VecSet<(NodeId, u16)>,
 }
 
 /// A line of the transcript: consecutive bytes that a node sent to one receiver.
@@ -56,7 +56,7 @@ impl Transcript {
         fs::create_dir(&log_directory)?;
         let logs = roster.nodes().map(|id| File::create(log_directory.join(roster.name(id))));
         let logs = logs.collect::<io::Result<_>>()?;
-        Ok(Transcript { file, logs, stdout, listening: BTreeSet::new() })
+        Ok(Transcript { file, logs, stdout, listening: VecSet::new() })
     }
 
     pub(crate) fn record(&mut self, node: NodeId, at_ns: u64, sent: &Response, roster: &Roster) {

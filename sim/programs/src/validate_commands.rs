@@ -5,14 +5,14 @@ use crate::config::{Config, Program, Restart, kind_of, select_nodes};
 use crate::placeholders;
 use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::{Roster, Scenario};
-use std::collections::BTreeSet;
+use squall::sorted::VecSet;
 
 pub(crate) fn validate(
     scenario: &Scenario,
     config: &Config,
     roster: &Roster,
 ) -> Result<(), InvalidSetting> {
-    let mut used_kinds = BTreeSet::new();
+    let mut used_kinds = VecSet::new();
     for (key, index, on, words) in config.cluster_commands() {
         let invalid = |problem| {
             invalid(&["config", key], format!("`[[config.{key}]]` entry {}: {problem}", index + 1))
@@ -39,7 +39,7 @@ pub(crate) fn validate(
             return invalid(&["config", "programs", kind], message);
         }
         validate_startup(kind, program, roster)?;
-        validate_order(&mut vec![kind], config, &mut BTreeSet::new())?;
+        validate_order(&mut vec![kind], config, &mut VecSet::new())?;
     }
     Ok(())
 }
@@ -58,7 +58,7 @@ fn validate_names<'c>(
     key: &str,
     names: impl Iterator<Item = &'c String>,
 ) -> Result<(), InvalidSetting> {
-    let mut seen = BTreeSet::new();
+    let mut seen = VecSet::new();
     for name in names {
         if name.is_empty() {
             return invalid(&["config", key], "a `name` is empty");
@@ -95,7 +95,7 @@ fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<()
 fn validate_order<'c>(
     path: &mut Vec<&'c str>,
     config: &'c Config,
-    visited: &mut BTreeSet<&'c str>,
+    visited: &mut VecSet<&'c str>,
 ) -> Result<(), InvalidSetting> {
     let kind = path[path.len() - 1];
     let key = ["config", "programs", kind, "after"];

@@ -3,7 +3,11 @@
 
 use super::{Codec, encode};
 use crate::format::{CheckSettings, Datum, Recording};
-use crate::{Completion, History, Operation, Bank, CasRegisterAnswer, CasRegisterOp, Counter, GrowingList, GrowingSet, Lease, Lock, Log, MultiRegister, Queue, Set, TextKv, TextKvAnswer, TextKvOp, UniqueIds};
+use crate::{
+    Bank, CasRegisterAnswer, CasRegisterOp, Completion, Counter, GrowingList, GrowingSet, History,
+    Lease, Lock, Log, MultiRegister, Operation, Queue, Set, TextKv, TextKvAnswer, TextKvOp,
+    UniqueIds,
+};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;

@@ -5,8 +5,8 @@ use super::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, field_error,
     unknown_operation,
 };
-use crate::{Kafka, KafkaAnswer, KafkaOp, KafkaStep, KafkaStepResult};
 use crate::format::{Call, Datum};
+use crate::{Kafka, KafkaAnswer, KafkaOp, KafkaStep, KafkaStepResult};
 
 type DecodedStepResult = Result<KafkaStepResult, CodecError>;
 

@@ -6,8 +6,8 @@ use super::{
     unknown_operation,
 };
 use crate::format::{Call, Datum, Outcome, Recording};
+use crate::internal::{FixedMap, Transcript};
 use crate::{TextKv, TextKvAnswer, TextKvOp};
-use crate::internal::{Transcript, FixedMap};
 use std::sync::Arc;
 
 impl Codec for TextKv {

@@ -14,7 +14,7 @@ pub use json::{Encoded, encode_json};
 pub(crate) use kv::{is_delete, remove_unknown_reads};
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
-use crate::{Completion, History, Operation, Model};
+use crate::{Completion, History, Model, Operation};
 
 /// How to interpret an operation that completed with `fail`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

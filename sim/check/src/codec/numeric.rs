@@ -5,7 +5,13 @@ use super::{
     unknown_operation,
 };
 use crate::format::{Call, Datum};
-use crate::{Bank, BankAnswer, BankOp, Container, ContainerAnswer, ContainerOp, Counter, CounterAnswer, CounterOp, Discipline, GrowingList, GrowingListAnswer, GrowingListOp, GrowingSet, GrowingSetAnswer, GrowingSetOp, Id, Key, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp, Log, LogAnswer, LogOp, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, Semaphore, Set, SetAnswer, SetOp, UniqueIds};
+use crate::{
+    Bank, BankAnswer, BankOp, Container, ContainerAnswer, ContainerOp, Counter, CounterAnswer,
+    CounterOp, Discipline, GrowingList, GrowingListAnswer, GrowingListOp, GrowingSet,
+    GrowingSetAnswer, GrowingSetOp, Id, Key, Lease, LeaseAnswer, LeaseOp, Lock, LockAnswer, LockOp,
+    Log, LogAnswer, LogOp, MultiRegister, MultiRegisterAnswer, MultiRegisterOp, NextId, Semaphore,
+    Set, SetAnswer, SetOp, UniqueIds,
+};
 use std::collections::BTreeSet;
 
 fn decode_number(datum: &Datum) -> Result<u64, CodecError> {

@@ -2,7 +2,7 @@
 //! the original values in output.
 
 use crate::format::{Call, Datum, Outcome};
-use crate::internal::{Interner};
+use crate::internal::Interner;
 
 /// The first integer reserved for interned values.
 const FIRST_ID: u64 = 1 << 62;

@@ -2,11 +2,11 @@
 //!
 //! No file is skipped: each is either checked or reported as unreadable.
 
-use crate::internal::{decode_to_utf8};
 use super::screen::{Detail, RankedLine, Screen};
 use super::{CheckError, CheckOptions, CheckResult, CheckVerdict, NilMeans, check_file};
 use crate::codec::FailMeans;
-use crate::format::{FormatError};
+use crate::format::FormatError;
+use crate::internal::decode_to_utf8;
 use crate::txn::Level;
 use serde_json::json;
 use std::io::{Read, Write};

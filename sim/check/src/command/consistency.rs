@@ -1,6 +1,6 @@
 //! The consistency models that `--level` accepts for non-transactional histories.
 
-use crate::{Guarantee};
+use crate::Guarantee;
 
 /// A consistency model for non-transactional histories.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! Normalises the dequeues in Jepsen's queue tests. A `drain` expands to one dequeue per remaining
 //! element plus one that finds the queue empty, and the keywords for an empty queue become nil.
 
-use crate::internal::{Transcript};
 use crate::format::{Call, Datum, FormatError, Outcome};
+use crate::internal::Transcript;
 
 /// Positions are multiplied by this factor to leave gaps for the dequeues of a drain.
 const POSITION_SCALE: u64 = 1 << 24;

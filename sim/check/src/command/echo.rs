@@ -1,10 +1,10 @@
 //! Maelstrom's `echo` workload, in which every response must equal its request.
 
+use crate::Model;
 use crate::codec::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
 };
 use crate::format::{Call, Datum};
-use crate::{Model};
 use std::fmt;
 
 /// Model of a service that returns each request unchanged.

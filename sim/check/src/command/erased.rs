@@ -1,7 +1,7 @@
 //! A type-erased model. Checkers that are not performance-critical use it so that they are compiled
 //! once instead of once per model.
 
-use crate::{Completion, History, Operation, Access, Growth, Model};
+use crate::{Access, Completion, Growth, History, Model, Operation};
 use std::any::Any;
 use std::fmt::{self, Debug, Display};
 use std::hash::{Hash, Hasher};

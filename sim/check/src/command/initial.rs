@@ -1,9 +1,9 @@
 //! Implements `--initial` by generating operations that establish the initial state.
 
 use super::CheckError;
+use crate::Process;
 use crate::codec::is_delete;
 use crate::format::{Call, Datum, Outcome, Recording};
-use crate::{Process};
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
 /// a single value for all keys.

@@ -10,11 +10,14 @@ use super::operations::{
 };
 use super::reporter::Reporter;
 use super::{CheckError, ConsistencyModel, drain};
-use crate::{Kafka, Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Lease, Lifo, Lock, Log, MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole};
-use crate::internal::{Transcript};
 use crate::codec::value_names::{InternMode, ValueNames};
 use crate::codec::{Codec, independent, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
+use crate::internal::Transcript;
+use crate::{
+    Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Kafka, Lease, Lifo, Lock,
+    Log, MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,
+};
 
 /// A built-in model that history files can be checked against.
 #[derive(Clone, Copy)]

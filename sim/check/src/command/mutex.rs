@@ -4,7 +4,7 @@ use crate::codec::{
     Codec, CodecError, Decoded, EncodedOperation, FailMeans, decode_completion, unknown_operation,
 };
 use crate::format::{Call, Datum};
-use crate::{Model, Lock, LockAnswer, LockOp};
+use crate::{Lock, LockAnswer, LockOp, Model};
 use std::fmt;
 
 pub(super) struct Mutex;

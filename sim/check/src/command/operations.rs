@@ -9,13 +9,20 @@ use super::{
     CheckError, CheckOptions, CheckVerdict, ConsistencyModel, check_with_model, format_count,
     format_thousands,
 };
-use crate::{check_total_balance, Delivery, Kafka, check_kafka_history, Explanation, Linearizability, sequential, ElementOutcome, check_survival, check_causal, check_convergence, check_convergence_since, check_pram, check_session_guarantee, History, HistoryPoint, Growth, Model, Bank, GrowingSet, Queue, Budget, Evidence, OperationIndex, Verdict, ProofFlaw, WeakConsistency, verify_convergence, verify_links, verify_order, verify_sequential, verify_sequential_window, verify_weak_consistency, verify_window};
-use crate::internal::{check_final_read, ClientNames, SourceLocation, Transcript};
 use crate::codec::value_names::ValueNames;
 use crate::codec::{Codec, FailMeans, decode};
 use crate::format::{Call, FormatError, Recording};
+use crate::internal::{ClientNames, SourceLocation, Transcript, check_final_read};
 use crate::markup::escape_for_terminal;
 use crate::page::{PageFormatter, render_page_with};
+use crate::{
+    Bank, Budget, Delivery, ElementOutcome, Evidence, Explanation, GrowingSet, Growth, History,
+    HistoryPoint, Kafka, Linearizability, Model, OperationIndex, ProofFlaw, Queue, Verdict,
+    WeakConsistency, check_causal, check_convergence, check_convergence_since, check_kafka_history,
+    check_pram, check_session_guarantee, check_survival, check_total_balance, sequential,
+    verify_convergence, verify_links, verify_order, verify_sequential, verify_sequential_window,
+    verify_weak_consistency, verify_window,
+};
 use serde_json::{Value, json};
 
 /// A history of operations, with the model and options to check it against.

@@ -8,11 +8,11 @@ use super::{
     CheckError, CheckOptions, CheckResult, ConsistencyModel, NilMeans, check_with_model,
     format_count, format_thousands, initial, transactions,
 };
+use crate::Budget;
 use crate::codec::is_delete;
 use crate::format::{Call, CheckSettings, Entry, Format, FormatError, read};
-use crate::txn::Level;
-use crate::{Budget};
 use crate::internal::{ClientNames, PairingMode, Transcript};
+use crate::txn::Level;
 use std::io::Read;
 
 /// Metadata about a history file.

@@ -1,6 +1,5 @@
 //! Checks a transactional history against isolation levels, and formats the report.
 
-use crate::internal::{ClientNames, SourceLocation, Transcript};
 use super::isolation::RequiredLevel;
 use super::reporter::Reporter;
 use super::screen::RankedLine;
@@ -8,6 +7,7 @@ use super::{
     CheckError, CheckOptions, CheckResult, CheckVerdict, format_thousands, initial, long_fork,
 };
 use crate::format::{Call, Datum, Format, FormatError, Outcome};
+use crate::internal::{ClientNames, SourceLocation, Transcript};
 use crate::txn::{
     Anomaly, AnomalyFlaw, AnomalyKind, Assumptions, Level, LevelVerdict, OrderFlaw, Report,
     Transactions, TxnName, TxnOutcome, Versions, analyze_with_versions, describe_ambiguity,

@@ -2,8 +2,8 @@
 //! operations that has no complete linearization.
 
 use super::PartialLinearization;
+use crate::internal::FixedMap;
 use crate::{Completion, History, Model, OperationIndex};
-use crate::internal::{FixedMap};
 use std::cmp::Reverse;
 
 /// Maximum number of operations in a window for which partial linearizations are listed.

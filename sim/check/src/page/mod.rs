@@ -11,7 +11,7 @@ mod transactions;
 pub(crate) use render::render_text_page;
 pub(crate) use transactions::{format_micro_ops, render_transactions_page};
 
-use crate::{Explanation, Completion, History, Model, OperationIndex, Verdict};
+use crate::{Completion, Explanation, History, Model, OperationIndex, Verdict};
 
 /// Maximum number of bars on a page. Longer histories are cropped around the violation window.
 const MAX_BARS: usize = 400;

@@ -1,8 +1,8 @@
 //! Renders a transaction history as an HTML page. Transactions involved in the first anomaly that
 //! violates the isolation level are shown in red.
 
-use crate::internal::{ClientNames, SourceLocation};
 use super::{Bar, BarStatus, PageContent, select_visible_indices};
+use crate::internal::{ClientNames, SourceLocation};
 use crate::txn::{Level, LevelVerdict, Report, Transactions, Txn, TxnOp, TxnOutcome};
 
 /// Renders a transaction history and its report. `level` is the isolation level that the user

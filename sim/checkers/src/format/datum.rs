@@ -79,7 +79,7 @@ impl Datum {
 
     /// Returns the name of the first micro-operation if this is a transaction: `r`, `w` or
     /// `append`, or `send` or `poll` for Kafka.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn first_step(&self) -> Option<&str> {
         self.list()?.first()?.list()?.first()?.text()
     }

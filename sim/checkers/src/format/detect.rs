@@ -63,7 +63,7 @@ impl Format {
     }
 
     /// Returns true if this is one of Jepsen's formats, to which Knossos' conventions apply.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn is_jepsen(self) -> bool {
         matches!(self, Format::Edn | Format::JepsenLog)
     }

@@ -128,13 +128,13 @@ impl Entries<'_> {
     }
 
     /// Returns the check settings found in the entries read so far.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn settings(&self) -> Option<&CheckSettings> {
         self.settings.as_ref()
     }
 
     /// Returns the client names found in the entries read so far.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn client_names(&self) -> &ClientNames {
         &self.processes.names
     }

@@ -83,7 +83,7 @@ pub enum FormatError {
 }
 
 impl FormatError {
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn at_line(line: u64, problem: impl AsRef<str>) -> FormatError {
         FormatError::Line {
             line,
@@ -92,12 +92,8 @@ impl FormatError {
         }
     }
 
-#[doc(hidden)]
-    pub fn in_field(
-        line: u64,
-        field: &'static str,
-        problem: impl AsRef<str>,
-    ) -> FormatError {
+    #[doc(hidden)]
+    pub fn in_field(line: u64, field: &'static str, problem: impl AsRef<str>) -> FormatError {
         let problem = escape_for_terminal(problem.as_ref()).into_owned();
         FormatError::Line { line, field: Some(field), problem }
     }

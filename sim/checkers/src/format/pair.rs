@@ -30,7 +30,7 @@ pub enum Outcome {
 }
 
 impl Outcome {
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn completion_position_mut(&mut self) -> Option<&mut u64> {
         match self {
             Outcome::Ok { at, .. } | Outcome::Fail { at, .. } => Some(at),
@@ -181,14 +181,14 @@ impl Transcript {
     }
 
     /// Returns the source locations of a call's invocation and completion.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn locations(&self, call: usize) -> [SourceLocation; 2] {
         self.locations[call]
     }
 
     /// Returns the position of the first call whose `index` field is at least `index`, or
     /// `u64::MAX` if there is no such call.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn position_of_index(&self, index: u64) -> u64 {
         let is_reached = |location: &SourceLocation| {
             location.index.is_some_and(|own| own.unsigned_abs() >= index)
@@ -199,7 +199,7 @@ impl Transcript {
 
     /// Groups the calls by key, in order of each key's first appearance. Calls without a key are
     /// omitted.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn group_by_key(&self) -> Vec<(String, Transcript)> {
         let mut numbers: FixedMap<&Datum, usize> = FixedMap::default();
         let mut parts: Vec<(String, Transcript)> = Vec::new();
@@ -217,7 +217,7 @@ impl Transcript {
     }
 
     /// Retains only the calls for which `keep` returns true.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn retain(&mut self, mut keep: impl FnMut(&Call) -> bool) {
         let wanted: Vec<bool> = self.recording.calls.iter().map(&mut keep).collect();
         let mut calls = wanted.iter();
@@ -227,7 +227,7 @@ impl Transcript {
     }
 
     /// Replaces each call with the calls that `change` returns for it.
-#[doc(hidden)]
+    #[doc(hidden)]
     pub fn flat_map(&mut self, mut change: impl FnMut(Call) -> Vec<Call>) {
         let calls = std::mem::take(&mut self.recording.calls);
         let locations = std::mem::take(&mut self.locations);

@@ -10,6 +10,7 @@ use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::fault_points::{EnabledPoint, FaultPoints};
 use crate::base::ids::{NodeId, Time};
 use crate::base::readable::Names;
+use crate::base::sorted::VecSet;
 use crate::base::stream::{Stream, StreamKind};
 use crate::base::units::{Span, SpanRange};
 use crate::config::scenario::roster::Roster;
@@ -18,7 +19,6 @@ use crate::env::clock::Clock;
 use crate::env::disk::Disk;
 use crate::env::send_buffers::SendBuffers;
 use crate::env::slowness::{Slowness, slowed_duration};
-use std::collections::BTreeSet;
 use std::rc::Rc;
 
 /// The nodes of the cluster, grouped by kind.
@@ -124,7 +124,7 @@ pub struct NodeEnv {
     /// Slowdowns that apply to the node's CPU and disk.
     pub(crate) slowness: Vec<Slowness>,
     /// Peers with which the current process has had a session.
-    pub(crate) session_peers: BTreeSet<NodeId>,
+    pub(crate) session_peers: VecSet<NodeId>,
     pub(crate) fault_clock: FaultClock,
     /// The first assertion that failed and whose effect has not been performed yet.
     pub(crate) failed_assertion: Option<Box<FailedAssertion>>,
@@ -159,7 +159,7 @@ impl NodeEnv {
             points: points.clone(),
             armed: Vec::new(),
             slowness: Vec::new(),
-            session_peers: BTreeSet::new(),
+            session_peers: VecSet::new(),
             fault_clock: FaultClock::default(),
             failed_assertion: None,
             send_buffers: None,

@@ -4,7 +4,7 @@
 //! and is not lost in a crash. A remark never changes the digest.
 
 use crate::base::ids::NodeId;
-use std::collections::BTreeMap;
+use crate::base::sorted::VecMap;
 
 /// The requests of one handler that are not effects.
 #[derive(Debug, Default)]
@@ -27,6 +27,6 @@ pub(crate) struct Remark {
 #[derive(Debug, Default)]
 pub(crate) struct SendCounts {
     pub(crate) counted_effects: usize,
-    pub(crate) by_peer: BTreeMap<NodeId, usize>,
+    pub(crate) by_peer: VecMap<NodeId, usize>,
     pub(crate) broadcasts: usize,
 }

@@ -3,8 +3,8 @@
 //! Memory use does not grow with the number of samples. A reported quantile is at most 1/64 above
 //! the true value, and the maximum is exact.
 
+use crate::base::sorted::VecMap;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 const BUCKETS_PER_OCTAVE: u64 = 64;
 
@@ -15,7 +15,7 @@ pub struct Distribution {
     sum: u128,
     min: u64,
     max: u64,
-    buckets: BTreeMap<u32, u64>,
+    buckets: VecMap<u32, u64>,
 }
 
 impl Distribution {

@@ -3,10 +3,10 @@
 //! Sampling uses only integer arithmetic, so the same random bits give the same latency on every
 //! machine. The tables are computed with a pinned version of `libm`.
 
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::scenario::tables::Latency;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 #[doc(hidden)]
@@ -165,7 +165,7 @@ const CACHE_CAPACITY: usize = 64;
 
 thread_local! {
     /// This thread's log-normal tables, keyed by median and 99th percentile.
-    static TABLE_CACHE: RefCell<BTreeMap<(Span, Span), Arc<LogNormal>>> = RefCell::default();
+    static TABLE_CACHE: RefCell<VecMap<(Span, Span), Arc<LogNormal>>> = RefCell::default();
 }
 
 impl LogNormal {
@@ -245,6 +245,6 @@ mod tests {
             let uncached = LogNormal::new(Span::millis(median), Span::millis(p99));
             assert_eq!(table(median, p99).body, uncached.body);
         }
-        assert!(TABLE_CACHE.with_borrow(BTreeMap::len) <= CACHE_CAPACITY);
+        assert!(TABLE_CACHE.with_borrow(VecMap::len) <= CACHE_CAPACITY);
     }
 }

@@ -25,12 +25,12 @@ use crate::base::digest::{Digest, FixedHasher};
 use crate::base::handler_tracker::{Callback, HandlerTracker};
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::readable;
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::Wipe;
 use crate::config::scenario::roster::Roster;
 use crate::env::network::Network;
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
@@ -85,7 +85,7 @@ pub(super) struct Core {
     pub(super) ledger: StatsAggregator,
     pub(super) warnings: Warnings,
     /// The server to which each client program last sent a message.
-    pub(super) last_server: BTreeMap<NodeId, NodeId>,
+    pub(super) last_server: VecMap<NodeId, NodeId>,
 }
 
 impl Core {
@@ -131,7 +131,7 @@ impl Core {
             ledger: StatsAggregator::new(&plan, &roster, &stats, &declared),
             stats,
             warnings: Warnings::default(),
-            last_server: BTreeMap::new(),
+            last_server: VecMap::new(),
             context: RunContext::new(&roster),
             role_names: declared.roles.to_vec(),
             declared,

@@ -143,7 +143,7 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
             check(&document.config_with_overrides(&steps)?, &steps)?;
         }
         let config = config_value(&config);
-        check_shrinkable(document, self, &config)?;
+        check_shrinkable(document, P::SHRINKABLE, schema::config_key_docs::<P::Config>, &config)?;
         Ok((scenario, config))
     }
 

@@ -1,10 +1,11 @@
 //! Checks the parts of a scenario or plan whose types belong to the protocol: its configuration and
 //! its operations.
 
-use super::{PlanError, Subject};
+use super::PlanError;
 use crate::api::protocol::{ConfigError, Protocol};
 use crate::config::plan::{Override, Plan};
 use crate::config::scenario::roster::Roster;
+use crate::config::scenario::schema::TableDoc;
 use crate::config::scenario::tables::Scenario;
 use crate::config::scenario::tree::{PathSegment, steps};
 use crate::config::scenario::{Document, ScenarioError, ranges};
@@ -15,15 +16,16 @@ use squall_check::Model;
 /// Checks that the protocol's configuration contains every key that is declared as shrinkable.
 pub(super) fn check_shrinkable(
     document: &Document,
-    subject: &dyn Subject,
+    shrinkable: &[&str],
+    config_keys: fn() -> TableDoc,
     config: &Value,
 ) -> Result<(), ScenarioError> {
     // Building the schema is slow, so consult it only for keys that are missing from the serialised
     // configuration.
     let exists = |key: &str| {
-        config.get(key).is_some() || subject.config_keys().keys.iter().any(|doc| doc.name == key)
+        config.get(key).is_some() || config_keys().keys.iter().any(|doc| doc.name == key)
     };
-    let Some(key) = subject.shrinkable_keys().iter().find(|key| !exists(key)) else {
+    let Some(key) = shrinkable.iter().find(|key| !exists(key)) else {
         return Ok(());
     };
     let message = format!("the protocol lists `{key}` in SHRINKABLE, but [config] has no such key");

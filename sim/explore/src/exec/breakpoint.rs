@@ -9,10 +9,10 @@ use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
+use squall_engine::sorted::VecMap;
 use squall_engine::subject::Subject;
 use squall_engine::trace::{Reader, RunState};
 use std::cell::RefCell;
-use std::collections::BTreeMap;
 use std::fmt;
 use std::io::Write;
 use std::rc::Rc;
@@ -39,9 +39,9 @@ struct State {
     /// Whether a debugger handled the stop, or `None` before the event is reached.
     was_handled: Option<bool>,
     /// The event of each node's most recent handler.
-    latest_handlers: BTreeMap<NodeId, EventId>,
+    latest_handlers: VecMap<NodeId, EventId>,
     /// The event of the handler that each event ran, or whose effect it performed.
-    handlers: BTreeMap<EventId, EventId>,
+    handlers: VecMap<EventId, EventId>,
 }
 
 /// The reason why a run did not stop at its [`Breakpoint`].

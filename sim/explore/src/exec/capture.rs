@@ -7,9 +7,9 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{LogRecord, LogStore};
 use squall_engine::scenario::Roster;
+use squall_engine::sorted::VecMap;
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
-use std::collections::BTreeMap;
 
 /// A reader that records every event, along with any changes to node views and partition sides.
 #[derive(Debug, Serialize, Deserialize)]
@@ -17,7 +17,7 @@ pub struct Capture {
     frames: Vec<Frame>,
     logs: LogStore,
     #[serde(skip)]
-    latest: BTreeMap<NodeId, NodeState>,
+    latest: VecMap<NodeId, NodeState>,
     #[serde(skip)]
     omits_text: bool,
 }
@@ -43,7 +43,7 @@ impl Capture {
     #[must_use]
     pub fn new() -> Capture {
         let logs = LogStore::default();
-        Capture { frames: Vec::new(), logs, latest: BTreeMap::new(), omits_text: false }
+        Capture { frames: Vec::new(), logs, latest: VecMap::new(), omits_text: false }
     }
 
     /// Creates an empty capture for a reader whose [`Reader::wants_text`] returns `wants_text`.
@@ -56,7 +56,7 @@ impl Capture {
         let mut state = CapturedRunState {
             roster,
             logs: &self.logs,
-            nodes: BTreeMap::new(),
+            nodes: VecMap::new(),
             digest: Digest::default(),
             plain_text: None,
         };
@@ -130,7 +130,7 @@ impl Reader for Capture {
 struct CapturedRunState<'a> {
     logs: &'a LogStore,
     roster: Roster,
-    nodes: BTreeMap<NodeId, NodeState>,
+    nodes: VecMap<NodeId, NodeState>,
     digest: Digest,
     plain_text: Option<String>,
 }

@@ -67,7 +67,9 @@ pub fn call_worker<T: DeserializeOwned>(
 pub fn read_request<T: DeserializeOwned>() -> Result<T, String> {
     #[cfg(unix)]
     exit_with_parent();
-    serde_json::from_reader(io::stdin().lock()).map_err(|error| error.to_string())
+    // `from_reader` would compile every deserializer a second time.
+    let text = io::read_to_string(io::stdin()).map_err(|error| error.to_string())?;
+    serde_json::from_str(&text).map_err(|error| error.to_string())
 }
 
 /// Spawns a thread that exits this worker shortly after its parent process exits.

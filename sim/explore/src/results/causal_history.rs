@@ -10,9 +10,9 @@ use squall_engine::event::{Event, EventKind};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::network::Loss;
 use squall_engine::sim::Violation;
+use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::trace::{Reader, RunState};
 use squall_engine::view::View;
-use std::collections::{BTreeMap, BTreeSet};
 
 #[doc(hidden)]
 pub use crate::compat::causal_history::*;
@@ -95,9 +95,9 @@ pub struct Step {
 #[derive(Debug, Default)]
 pub struct CausalHistoryReader {
     records: Vec<EventRecord>,
-    latest: BTreeMap<NodeId, usize>,
-    views: BTreeMap<NodeId, View>,
-    names: BTreeMap<NodeId, String>,
+    latest: VecMap<NodeId, usize>,
+    views: VecMap<NodeId, View>,
+    names: VecMap<NodeId, String>,
     pub(crate) first_words: crate::results::fingerprint::FirstWords,
 }
 
@@ -162,7 +162,7 @@ pub(crate) fn is_program(view: &View) -> bool {
 }
 
 pub(crate) fn diff_views(old: &View, new: &View) -> Vec<ViewChange> {
-    let before: BTreeMap<&str, &str> = old.fields().collect();
+    let before: VecMap<&str, &str> = old.fields().collect();
     // Skip fields that hold program output, since the event's own text already includes it.
     let is_program = is_program(old) || is_program(new);
     let is_output = |name: &str| {
@@ -195,7 +195,7 @@ impl CausalHistoryReader {
     /// Like [`CausalHistoryReader::causal_history`], but always includes `events` among the steps.
     #[must_use]
     pub fn causal_history_with(&self, violation: &Violation, events: &[EventId]) -> Vec<Step> {
-        let required: BTreeSet<usize> = std::iter::once(violation.event)
+        let required: VecSet<usize> = std::iter::once(violation.event)
             .chain(violation.witnesses.iter().copied())
             .chain(events.iter().copied())
             .filter_map(|id| self.event_index(id))
@@ -222,7 +222,7 @@ impl CausalHistoryReader {
         let build = |index: &usize| {
             (self.records[*index].event.id, self.build_step(*index, &nearest[*index]))
         };
-        let mut steps: BTreeMap<EventId, Step> = indices.iter().map(build).collect();
+        let mut steps: VecMap<EventId, Step> = indices.iter().map(build).collect();
         for (index, EventRecord { event, .. }) in self.records.iter().enumerate() {
             let handler = steps.get_mut(&event.cause).filter(|_| is_deferred_effect(event.kind));
             let Some(handler) = handler else { continue };
@@ -248,7 +248,7 @@ impl CausalHistoryReader {
     /// For each node named in the violation message, returns the index of the last event that
     /// changed its view, up to the violation.
     fn last_changes_of_named_nodes(&self, violation: &Violation) -> Vec<usize> {
-        let named: BTreeSet<&str> =
+        let named: VecSet<&str> =
             violation.sentence.split(|c: char| !c.is_alphanumeric()).collect();
         let nodes =
             self.names.iter().filter(|(id, name)| !id.is_client() && named.contains(name.as_str()));
@@ -312,7 +312,7 @@ impl CausalHistoryReader {
 
     /// Marks the `required` events and all events that happened before them, following causes and
     /// the order of events at each participant (Lamport, CACM 1978).
-    fn mark_causal_ancestors(&self, required: &BTreeSet<usize>) -> Vec<bool> {
+    fn mark_causal_ancestors(&self, required: &VecSet<usize>) -> Vec<bool> {
         let mut is_ancestor = vec![false; self.records.len()];
         required.iter().for_each(|index| is_ancestor[*index] = true);
         for index in (0..self.records.len()).rev() {
@@ -357,7 +357,7 @@ impl CausalHistoryReader {
     fn nearest_kept_ancestors(&self, kept: &[bool]) -> Vec<Vec<usize>> {
         let mut nearest: Vec<Vec<usize>> = Vec::with_capacity(kept.len());
         for index in 0..kept.len() {
-            let mut found = BTreeSet::new();
+            let mut found = VecSet::new();
             for parent in self.causal_parents(index) {
                 match kept[parent] {
                     true => {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_engine::plan::Plan;
-use std::collections::BTreeSet;
+use squall_engine::sorted::VecSet;
 use std::fmt;
 
 /// A setting that shrinking changed.
@@ -71,7 +71,7 @@ fn collect_changes(key: &str, before: &Value, after: &Value, changes: &mut Vec<S
     if let (Value::Object(old), Value::Object(new)) = (before, after)
         && (old.is_empty() || new.is_empty() || old.keys().any(|name| new.contains_key(name)))
     {
-        let names: BTreeSet<&String> = old.keys().chain(new.keys()).collect();
+        let names: VecSet<&String> = old.keys().chain(new.keys()).collect();
         for name in names {
             let inner = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
             collect_changes(&inner, &before[name], &after[name], changes);

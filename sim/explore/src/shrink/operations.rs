@@ -6,8 +6,8 @@ use super::Shrinker;
 use squall_engine::ids::EventId;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::sim::Violation;
+use squall_engine::sorted::VecSet;
 use squall_engine::units::Span;
-use std::collections::BTreeSet;
 
 /// Numbers of preceding operations to keep with each witness operation, tried in order.
 const PRECEDING_COUNTS: [usize; 4] = [0, 2, 8, 32];
@@ -30,7 +30,7 @@ impl Shrinker<'_, '_> {
             return;
         }
         for before in PRECEDING_COUNTS {
-            let kept: BTreeSet<(usize, usize)> = witnesses
+            let kept: VecSet<(usize, usize)> = witnesses
                 .iter()
                 .flat_map(|index| index.saturating_sub(before)..=*index)
                 .map(|index| positions[index])
@@ -73,9 +73,9 @@ impl Shrinker<'_, '_> {
 
     /// Returns the violation's event and its witnesses. The witnesses of a violated bound are left
     /// out: they are only examples of the many events that make up the measure.
-    fn witness_events(&self, violation: &Violation) -> BTreeSet<EventId> {
+    fn witness_events(&self, violation: &Violation) -> VecSet<EventId> {
         if self.report.outcome.bound_series.is_some() {
-            return BTreeSet::from([violation.event]);
+            return VecSet::from([violation.event]);
         }
         violation.witnesses.iter().copied().chain([violation.event]).collect()
     }
@@ -105,7 +105,7 @@ impl Shrinker<'_, '_> {
 
 /// Extracts the numbers with three or more digits, which are likely to be values written by a
 /// single operation.
-fn extract_long_numbers(text: &str) -> BTreeSet<&str> {
+fn extract_long_numbers(text: &str) -> VecSet<&str> {
     let tokens = text.split(|ch: char| !ch.is_alphanumeric());
     let is_long_number =
         |token: &&str| token.len() > 2 && token.bytes().all(|byte| byte.is_ascii_digit());

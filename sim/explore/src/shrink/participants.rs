@@ -11,11 +11,11 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use squall_engine::scenario::fault::{Fault, Target};
 use squall_engine::scenario::tables::Nodes;
+use squall_engine::sorted::VecMap;
 use squall_engine::violation_class::ViolationClass;
-use std::collections::BTreeMap;
 
 /// Maps old participant names to new names. Participants missing from the map are removed.
-type NameMap = BTreeMap<String, String>;
+type NameMap = VecMap<String, String>;
 
 impl Shrinker<'_, '_> {
     /// Removes clients without operations and nodes that the violation does not need.

@@ -8,10 +8,10 @@ use super::operations::{earliest_start, flatten_operations, set_operations};
 use squall_engine::ids::Time;
 use squall_engine::plan::{Plan, PlannedOperation};
 use squall_engine::scenario::tables::Network;
+use squall_engine::sorted::VecSet;
 use squall_engine::stream::{Stream, StreamKind};
 use squall_engine::units::{Ratio, Span};
 use squall_engine::violation_class::ViolationClass;
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// Number of seeds that candidates choose from.
@@ -102,8 +102,8 @@ impl OperationPool {
 
     /// Samples `count` operation indices. Most trials include the witness operations. The remaining
     /// indices come from the end of the run, from around a fault, or from the whole run.
-    fn sample_indices(&self, count: usize, trial: u64, stream: &mut Stream) -> BTreeSet<usize> {
-        let mut kept = BTreeSet::new();
+    fn sample_indices(&self, count: usize, trial: u64, stream: &mut Stream) -> VecSet<usize> {
+        let mut kept = VecSet::new();
         if trial % 3 != 2 {
             kept.extend(self.witness_indices.iter().rev().take(count));
         }

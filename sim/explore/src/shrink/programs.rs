@@ -12,9 +12,9 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::Consistency;
+use squall_engine::sorted::VecSet;
 use squall_engine::units::{Span, SpanRange};
 use squall_engine::violation_class::ViolationClass;
-use std::collections::BTreeSet;
 
 /// Maximum number of runs in a search.
 const RUNS_MAX: u64 = 200;
@@ -217,7 +217,7 @@ fn without_chunk(plan: &Plan, first: usize, size: usize) -> Plan {
         all.extend(list.iter().enumerate().map(|(at, it)| (earliest_start(it), (client, at))));
     }
     all.sort_unstable();
-    let removed: BTreeSet<(usize, usize)> =
+    let removed: VecSet<(usize, usize)> =
         all.into_iter().skip(first).take(size).map(|(_, position)| position).collect();
     let mut candidate = plan.clone();
     retain_by_position(&mut candidate, |client, at| !removed.contains(&(client, at)));

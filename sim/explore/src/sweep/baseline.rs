@@ -4,7 +4,7 @@ use super::Finding;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::symptom::{is_same_cause, strip_line_and_column};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use squall_engine::sorted::VecSet;
 
 /// A known failure group in a baseline.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct KnownGroup {
 /// The set of known failure groups.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct KnownFailures(BTreeSet<KnownGroup>);
+pub struct KnownFailures(VecSet<KnownGroup>);
 
 impl KnownFailures {
     /// Returns true if the baseline contains the group. A group that has not been shrunk matches
@@ -41,7 +41,7 @@ impl KnownFailures {
     }
 
     /// Returns the baseline's fingerprints for the group's scenario, signature and cause.
-    pub(super) fn fingerprints(&self, finding: &Finding) -> BTreeSet<Fingerprint> {
+    pub(super) fn fingerprints(&self, finding: &Finding) -> VecSet<Fingerprint> {
         self.entries_matching_symptom(finding).filter_map(|known| known.fingerprint).collect()
     }
 

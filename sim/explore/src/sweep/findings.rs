@@ -12,8 +12,8 @@ use crate::store::repro::Repro;
 use crate::{FinishedRun, RunVerdict, Symptom};
 use serde::{Deserialize, Serialize};
 use squall_engine::run::Ending;
+use squall_engine::sorted::VecMap;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Maximum number of runs stored per group.
@@ -151,10 +151,10 @@ pub struct Sample {
 /// All failure groups of a sweep.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Findings {
-    groups: BTreeMap<GroupKey, GroupSamples>,
+    groups: VecMap<GroupKey, GroupSamples>,
     baseline: KnownFailures,
     /// The failure that each file stem, in lower case, belongs to.
-    stem_owners: BTreeMap<String, GroupKey>,
+    stem_owners: VecMap<String, GroupKey>,
 }
 
 /// Scenario, signature, cause and fingerprint.

@@ -8,9 +8,9 @@ use crate::results::fingerprint::legacy::LegacyCandidates;
 use crate::shrink::{Obstacle, Run, ShrinkLimits, ShrinkResult, shrink_with_obstacles};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
+use squall_engine::sorted::VecSet;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
-use std::collections::BTreeSet;
 
 /// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
@@ -25,7 +25,7 @@ pub(super) struct ShrunkSample {
 pub(super) fn shrink_sample(
     subject: &dyn Subject,
     Sample { finding, repro }: &Sample,
-    known: &BTreeSet<Fingerprint>,
+    known: &VecSet<Fingerprint>,
     limits: ShrinkLimits<'_>,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {

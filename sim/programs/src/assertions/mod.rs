@@ -16,9 +16,9 @@ use squall::engine::scenario::Roster;
 use squall::engine::scenario::protocol_info::{ASSERTIONS, PropertyKind};
 use squall::engine::sim::{Progress, PropertyStatus};
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ExitStatus, Input, Output, Request, Response, Stream};
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 /// The maximum number of distinct assertion ids. A program that builds ids from data would
@@ -43,7 +43,7 @@ pub(crate) fn properties<P: Protocol>(
 /// The assertion results that the programs of a run have reported.
 #[derive(Default)]
 pub(crate) struct Assertions {
-    nodes: RefCell<BTreeMap<NodeId, NodeReports>>,
+    nodes: RefCell<VecMap<NodeId, NodeReports>>,
     coverage: RefCell<Coverage>,
     failure: FirstFailure,
 }
@@ -54,9 +54,9 @@ struct NodeReports {
     is_setup_complete: bool,
     /// The ids of the assertions that the node reached in its latest event. The node's first event
     /// also includes those reached before time 0.
-    reached: BTreeSet<String>,
+    reached: VecSet<String>,
     /// The ids of the assertions that the node violated in its latest event.
-    violated: BTreeSet<String>,
+    violated: VecSet<String>,
     has_had_event: bool,
     has_hits: bool,
     has_catalog: bool,
@@ -66,7 +66,7 @@ struct NodeReports {
 struct Coverage {
     /// Maps the id of each declared or reached assertion to the event that first reached it, if
     /// any.
-    ids: BTreeMap<String, Option<EventId>>,
+    ids: VecMap<String, Option<EventId>>,
     /// The ids of the assertions that were reached since the monitors last ran.
     new: Vec<String>,
 }

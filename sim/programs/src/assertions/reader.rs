@@ -4,8 +4,8 @@ use super::record::{Record, parse_line};
 use crate::preview;
 use serde::de::IgnoredAny;
 use serde_json::Deserializer;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::JobId;
-use std::collections::BTreeMap;
 
 const MAX_LINE_BYTES: usize = 4 << 20;
 
@@ -13,7 +13,7 @@ const MAX_LINE_BYTES: usize = 4 << 20;
 #[derive(Default)]
 pub(super) struct Reader {
     /// The bytes of each command's incomplete record.
-    partial: BTreeMap<JobId, Vec<u8>>,
+    partial: VecMap<JobId, Vec<u8>>,
     complete_lines: u64,
 }
 

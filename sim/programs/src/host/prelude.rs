@@ -11,8 +11,8 @@ use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::stream::StreamKind;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::Input;
-use std::collections::BTreeMap;
 
 const PACKET_LATENCY: Span = Span::micros(500);
 const SYNC_LATENCY: Span = Span::millis(1);
@@ -26,10 +26,10 @@ struct Prelude<'r> {
     /// The wall time at which the nodes boot, in Unix nanoseconds: [`WALL_EPOCH`] plus the plan's
     /// lowest clock offset, so that no node's clock jumps back at time 0.
     wall_start: u64,
-    supervisors: BTreeMap<NodeId, Supervisor>,
-    wakes: BTreeMap<NodeId, Span>,
+    supervisors: VecMap<NodeId, Supervisor>,
+    wakes: VecMap<NodeId, Span>,
     /// Packets in flight and syncs in progress, keyed by completion time and receiving node.
-    pending: BTreeMap<(Span, NodeId), Vec<Input>>,
+    pending: VecMap<(Span, NodeId), Vec<Input>>,
 }
 
 /// Runs the prelude. It ends early if a program fails or [`Run::error`] is set.
@@ -39,9 +39,9 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn 
         tracker,
         elapsed: Span::ZERO,
         wall_start: WALL_EPOCH.saturating_add_signed(plan.clocks.offset.low),
-        supervisors: BTreeMap::new(),
-        wakes: BTreeMap::new(),
-        pending: BTreeMap::new(),
+        supervisors: VecMap::new(),
+        wakes: VecMap::new(),
+        pending: VecMap::new(),
     };
     for node in run.roster.nodes().filter(|node| !run.roster.is_spare(*node)) {
         let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();

@@ -15,10 +15,10 @@ use squall::engine::scenario::Roster;
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{JobId, Packet, Request, Response, Warning};
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -33,19 +33,19 @@ pub(crate) struct Run {
     /// same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
     /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
-    pub(crate) failed_commands: RefCell<BTreeMap<&'static str, String>>,
+    pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
     /// The supervisors that the prelude created. Each node takes its own at its first event.
-    pub(crate) supervisors: RefCell<BTreeMap<NodeId, Supervisor>>,
+    pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
     cluster: RefCell<ClusterProgress>,
     last_job: Cell<u32>,
     /// The plan's name and seed, which prefix error messages.
     label: String,
     machines: Vec<RefCell<Machine>>,
     transcript: Option<RefCell<Transcript>>,
-    warnings: RefCell<BTreeSet<(NodeId, Warning)>>,
+    warnings: RefCell<VecSet<(NodeId, Warning)>>,
     /// The first error, which ends the run without a verdict.
     error: OnceCell<PlanError>,
     hang_info: Arc<HangInfo>,

@@ -10,9 +10,10 @@ use crate::preview;
 use crate::process::{Process, StdoutUse, Timer};
 use serde_json::{Value, json};
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{Input, Stream};
 use std::borrow::Cow;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::fmt::{self, Debug};
 use std::rc::Rc;
 
@@ -81,7 +82,7 @@ pub struct Node {
     stdin: VecDeque<String>,
     last_rpc_id: u64,
     /// The unanswered RPCs by message id, with their request bodies.
-    pending: BTreeMap<u64, (Rpc, Value)>,
+    pending: VecMap<u64, (Rpc, Value)>,
     lines_printed: u64,
 }
 
@@ -103,7 +104,7 @@ impl Node {
             deferred: Vec::new(),
             stdin: VecDeque::new(),
             last_rpc_id: 0,
-            pending: BTreeMap::new(),
+            pending: VecMap::new(),
             lines_printed: 0,
         }
     }

@@ -6,7 +6,8 @@
 use serde_json::{Value, json};
 use squall::engine::stream::{StreamKind, name_id};
 use squall::prelude::*;
-use std::collections::{BTreeMap, VecDeque};
+use squall::sorted::VecMap;
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 /// The number of past states that `seq-kv` keeps.
@@ -16,7 +17,7 @@ const REPLICAS: u64 = 2;
 
 /// A response body, and the key and value to store, if any.
 type Response = (Value, Option<(String, Value)>);
-type Map = BTreeMap<String, Value>;
+type Map = VecMap<String, Value>;
 
 /// A built-in service.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,8 +75,8 @@ pub(crate) struct Services {
     random: Stream,
     last_request: u64,
     /// Keyed by arrival time and request number.
-    in_flight: BTreeMap<(u64, u64), Request>,
-    answers: BTreeMap<u64, String>,
+    in_flight: VecMap<(u64, u64), Request>,
+    answers: VecMap<u64, String>,
     linearizable: Map,
     sequential: Sequential,
     replicas: Vec<Replica>,
@@ -87,8 +88,8 @@ impl Services {
         Services {
             random: Stream::new(seed, StreamKind::Node, name_id("services")),
             last_request: 0,
-            in_flight: BTreeMap::new(),
-            answers: BTreeMap::new(),
+            in_flight: VecMap::new(),
+            answers: VecMap::new(),
             linearizable: Map::new(),
             sequential: Sequential::default(),
             replicas: vec![Replica::default(); REPLICAS as usize],
@@ -114,8 +115,9 @@ impl Services {
     /// Returns the response to request `number`, or `None` if that request has not reached its
     /// service by `now`.
     pub(super) fn take_response(&mut self, number: u64, now: u64) -> Option<String> {
-        while let Some(entry) = self.in_flight.first_entry().filter(|entry| entry.key().0 <= now) {
-            let Request { number, service, from, body } = entry.remove();
+        while self.in_flight.first_key_value().is_some_and(|((due, _), _)| *due <= now)
+            && let Some((_, Request { number, service, from, body })) = self.in_flight.pop_first()
+        {
             let mut answer = self.serve(service, &from, &body);
             if let Some(id) = body.get("msg_id") {
                 answer["in_reply_to"] = id.clone();
@@ -193,12 +195,12 @@ struct Sequential {
     /// The version number of the newest state.
     last: u64,
     /// The version that each client saw last.
-    seen: BTreeMap<String, u64>,
+    seen: VecMap<String, u64>,
 }
 
 impl Default for Sequential {
     fn default() -> Sequential {
-        Sequential { states: VecDeque::from([Rc::default()]), last: 0, seen: BTreeMap::new() }
+        Sequential { states: VecDeque::from([Rc::default()]), last: 0, seen: VecMap::new() }
     }
 }
 
@@ -233,7 +235,7 @@ impl Sequential {
 #[derive(Clone, Debug, Default)]
 struct Replica {
     clock: u64,
-    values: BTreeMap<String, (u64, Value)>,
+    values: VecMap<String, (u64, Value)>,
 }
 
 impl Replica {

@@ -7,8 +7,8 @@ use crate::workloads::KeyPool;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 pub(crate) struct Shared {
@@ -16,7 +16,7 @@ pub(crate) struct Shared {
     /// The latency of a message to or from a service.
     pub(super) latency: LatencyTable,
     /// The position of each consumer of the `kafka` workload.
-    pub(super) consumers: RefCell<BTreeMap<Process, Offsets>>,
+    pub(super) consumers: RefCell<VecMap<Process, Offsets>>,
     /// The number of logs in the `kafka` workload.
     pub(super) keys: u32,
     pub(super) pool: RefCell<KeyPool>,

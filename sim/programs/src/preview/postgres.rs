@@ -1,7 +1,7 @@
 //! Describes the messages of PostgreSQL's protocol: queries, rows, command tags and errors.
 
 use super::streams::{Decoder, Frame};
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// How many prepared statements of a connection are remembered.
 const MAX_STATEMENTS: usize = 1024;
@@ -16,7 +16,7 @@ const UNDECODABLE_SIZE: usize = usize::MAX;
 pub(super) struct Postgres {
     state: State,
     /// The queries of prepared statements, by name.
-    statements: BTreeMap<String, String>,
+    statements: VecMap<String, String>,
     /// Whether a row of the current result has been shown.
     has_shown_row: bool,
 }
@@ -46,7 +46,7 @@ impl Postgres {
             }
             _ => return None,
         };
-        Some(Postgres { state, statements: BTreeMap::new(), has_shown_row: false })
+        Some(Postgres { state, statements: VecMap::new(), has_shown_row: false })
     }
 
     fn decode_request(&mut self, kind: u8, mut body: &[u8]) -> Frame {

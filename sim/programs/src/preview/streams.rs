@@ -5,8 +5,9 @@
 
 use super::http2::Http2;
 use super::postgres::Postgres;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{Packet, SegmentKind};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::hash::{Hash, Hasher};
 use std::net::SocketAddrV4;
 use std::ops::Range;
@@ -77,7 +78,7 @@ impl Hash for Labels {
 /// The HTTP/2 and PostgreSQL streams that one node sends, keyed by source and destination address.
 #[derive(Default)]
 pub(crate) struct Streams {
-    streams: BTreeMap<(SocketAddrV4, SocketAddrV4), Stream>,
+    streams: VecMap<(SocketAddrV4, SocketAddrV4), Stream>,
     segments: u64,
 }
 

@@ -23,8 +23,8 @@ use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{Input, Response, SyncId};
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
@@ -79,7 +79,7 @@ pub(crate) struct Process {
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
-    syncs: BTreeMap<Ticket, SyncId>,
+    syncs: VecMap<Ticket, SyncId>,
 }
 
 impl Process {
@@ -97,7 +97,7 @@ impl Process {
             handshake: None,
             failed_commands: Vec::new(),
             wake: None,
-            syncs: BTreeMap::new(),
+            syncs: VecMap::new(),
         }
     }
 

@@ -9,8 +9,8 @@ use crate::config::{Program, Ready};
 use crate::host::Run;
 use crate::preview;
 use squall::prelude::{NodeId, Span};
+use squall::sorted::VecSet;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
-use std::collections::BTreeSet;
 
 /// The time between the end of a probe and the next one.
 const PROBE_INTERVAL: Span = Span::millis(250);
@@ -40,7 +40,7 @@ pub(super) struct Readiness {
     /// Why the last probe failed.
     last_failure: Option<String>,
     /// The TCP ports on which the node has begun to listen.
-    ports: BTreeSet<u16>,
+    ports: VecSet<u16>,
 }
 
 impl Readiness {
@@ -48,7 +48,7 @@ impl Readiness {
         let is_probed = condition.command.is_some();
         let probe = if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None };
         let deadline = Deadline::new(now, timeout);
-        Readiness { node, condition, deadline, probe, last_failure: None, ports: BTreeSet::new() }
+        Readiness { node, condition, deadline, probe, last_failure: None, ports: VecSet::new() }
     }
 
     /// Starts a probe if one is due.

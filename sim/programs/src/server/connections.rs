@@ -7,15 +7,16 @@ use crate::client::{BuiltInClient, Outcome};
 use crate::preview;
 use crate::process::Process;
 use squall::prelude::{Context, NodeId, Process as ClientProcess, Request};
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 pub(super) struct Connections {
     client: &'static dyn BuiltInClient,
     port: u16,
     /// The open connection of each client process.
-    ids: BTreeMap<ClientProcess, ClientId>,
-    open: BTreeMap<ClientId, Connection>,
+    ids: VecMap<ClientProcess, ClientId>,
+    open: VecMap<ClientId, Connection>,
 }
 
 #[derive(Default)]
@@ -30,7 +31,7 @@ struct Connection {
 impl Connections {
     pub(super) fn new(client: &'static dyn BuiltInClient, port: Option<u16>) -> Connections {
         let port = port.unwrap_or(client.port());
-        Connections { client, port, ids: BTreeMap::new(), open: BTreeMap::new() }
+        Connections { client, port, ids: VecMap::new(), open: VecMap::new() }
     }
 
     pub(super) fn count(&self) -> usize {

@@ -7,7 +7,7 @@ use crate::preview;
 use crate::process::{OutputLine, Process};
 use crate::workloads::WorkloadModel;
 use squall::prelude::{Context, Request};
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The client requests that await a response. A run uses the field `workload` if `config.workload`
 /// is set, and the field `service` otherwise.
@@ -33,13 +33,13 @@ impl LineRequests {
 
 pub(super) struct PendingRequests<M: LineModel> {
     /// Requests without a response, by id. A client may have several.
-    pending: BTreeMap<u64, Request<M>>,
+    pending: VecMap<u64, Request<M>>,
     last_id: u64,
 }
 
 impl<M: LineModel> Default for PendingRequests<M> {
     fn default() -> Self {
-        PendingRequests { pending: BTreeMap::new(), last_id: 0 }
+        PendingRequests { pending: VecMap::new(), last_id: 0 }
     }
 }
 

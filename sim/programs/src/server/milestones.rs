@@ -3,7 +3,7 @@
 
 use super::Program;
 use squall::prelude::*;
-use std::collections::BTreeMap;
+use squall::sorted::VecMap;
 
 /// The role names that mark a node as the leader or primary.
 const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
@@ -35,9 +35,9 @@ pub(super) fn with_milestones<P: Protocol<Node = Program>>(
 #[derive(Default)]
 struct Roles {
     /// The last role that each node announced.
-    last: BTreeMap<NodeId, &'static str>,
+    last: VecMap<NodeId, &'static str>,
     /// Maps each leader role to the node that most recently took it.
-    holders: BTreeMap<&'static str, NodeId>,
+    holders: VecMap<&'static str, NodeId>,
 }
 
 impl Roles {

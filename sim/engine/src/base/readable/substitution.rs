@@ -5,8 +5,8 @@
 
 use super::value::{DEFAULT_DIGITS, round_nanos};
 use super::{Names, Value, logged_values};
+use crate::base::sorted::{VecMap, VecSet};
 use crate::base::units::Span;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 /// Number of significant digits at which no duration is rounded.
@@ -35,7 +35,7 @@ pub(super) fn substitute_in_mixed(names: &dyn Names, text: String, has_names: bo
 
 /// Returns the positions of the logged values in `text`, in order.
 fn find_values(names: &dyn Names, text: &str, has_names: bool) -> Vec<(Range<usize>, Value)> {
-    let mut counts: BTreeMap<Value, usize> = BTreeMap::new();
+    let mut counts: VecMap<Value, usize> = VecMap::new();
     for value in logged_values() {
         *counts.entry(value).or_default() += 1;
     }
@@ -98,10 +98,10 @@ fn replace_values(
 /// Returns the number of significant digits at which different durations still look different, so
 /// that a message never says "ended after 2s, but should last 2s".
 fn distinguishing_digits(spans: impl Iterator<Item = Span>) -> u32 {
-    let spans: BTreeSet<Span> = spans.collect();
+    let spans: VecSet<Span> = spans.collect();
     let distinguishes = |digits: &u32| {
         let round = |span: &Span| round_nanos(span.as_nanos(), *digits);
-        spans.iter().map(round).collect::<BTreeSet<_>>().len() == spans.len()
+        spans.iter().map(round).collect::<VecSet<_>>().len() == spans.len()
     };
     (DEFAULT_DIGITS..EXACT_DIGITS).find(distinguishes).unwrap_or(EXACT_DIGITS)
 }

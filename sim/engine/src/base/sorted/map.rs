@@ -175,13 +175,18 @@ pub struct Entry<'a, K, V> {
 
 impl<'a, K: Ord, V> Entry<'a, K, V> {
     pub fn or_insert(self, value: V) -> &'a mut V {
-        self.or_insert_with(|| value)
+        self.or_insert_with_key(|_| value)
     }
 
     pub fn or_insert_with(self, create: impl FnOnce() -> V) -> &'a mut V {
+        self.or_insert_with_key(|_| create())
+    }
+
+    pub fn or_insert_with_key(self, create: impl FnOnce(&K) -> V) -> &'a mut V {
         let (Ok(index) | Err(index)) = self.position;
         if self.position.is_err() {
-            self.map.insert_at(index, self.key, create());
+            let value = create(&self.key);
+            self.map.insert_at(index, self.key, value);
         }
         &mut self.map.entries[index].1
     }
@@ -190,7 +195,7 @@ impl<'a, K: Ord, V> Entry<'a, K, V> {
     where
         V: Default,
     {
-        self.or_insert_with(V::default)
+        self.or_insert_with_key(|_| V::default())
     }
 
     #[must_use]

@@ -102,11 +102,15 @@ mod tests {
                 match step {
                     0..=2 => assert_same!(ours, tree, |map| map.insert(a, b)),
                     3 => assert_same!(ours, tree, |map| map.remove(&a)),
-                    4 => assert_same!(ours, tree, |map| map.entry(a).and_modify(|v| *v /= 2).or_insert(b)),
+                    4 => assert_same!(ours, tree, |map| {
+                        map.entry(a).and_modify(|v| *v /= 2).or_insert(b)
+                    }),
                     5 => assert_same!(ours, tree, |map| (map.pop_first(), map.pop_last())),
                     6 => assert_same!(ours, tree, |map| map.split_off(&(a + b))),
                     7 => assert_same!(ours, tree, |map| map.retain(|k, v| *k != a && *v != b)),
-                    8 => assert_same!(ours, tree, |map| map.range_mut(a..).map(|(_, v)| *v = b).count()),
+                    8 => assert_same!(ours, tree, |map| {
+                        map.range_mut(a..).map(|(_, v)| *v = b).count()
+                    }),
                     _ => assert_same!(ours, tree, |map| map.extend([(a, b), (b, a), (a, a)])),
                 }
                 assert_same!(ours, tree, |map| (&map, map.get(&a), map.last_key_value()));
@@ -141,7 +145,8 @@ mod tests {
             assert_same!(ours, tree, |sets| sets[0].difference(&sets[1]).collect::<Vec<_>>());
             assert_same!(ours, tree, |sets| sets[0].intersection(&sets[1]).collect::<Vec<_>>());
             assert_same!(ours, tree, |sets| sets[0].union(&sets[1]).collect::<Vec<_>>());
-            assert_same!(ours, tree, |sets| (sets[1].is_subset(&sets[0]), sets[0].is_disjoint(&sets[1])));
+            assert_same!(ours, tree, |sets| sets[1].is_subset(&sets[0]));
+            assert_same!(ours, tree, |sets| sets[0].is_disjoint(&sets[1]));
             assert_same!(ours, tree, |sets| sets[0].range(value..).collect::<Vec<_>>());
             assert_same!(ours, tree, |sets| postcard::to_allocvec(&sets));
             let json = serde_json::to_string(&tree[0]).unwrap();

@@ -6,6 +6,7 @@
 
 use super::PlannedOperation;
 use crate::base::ids::NodeId;
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use schemars::JsonSchema;
 use serde::de::value::{MapAccessDeserializer, SeqAccessDeserializer};
@@ -50,7 +51,7 @@ pub(super) fn serialize<S: Serializer>(
         all.extend(list.iter().map(with_client));
     }
     // Sort by time, but preserve the order of each client's operations.
-    let mut latest: std::collections::BTreeMap<String, Span> = Default::default();
+    let mut latest: VecMap<String, Span> = Default::default();
     all.sort_by_cached_key(|entry| {
         let latest = latest.entry(entry.client.clone()).or_default();
         *latest = entry.at.or(entry.not_before).unwrap_or_default().max(*latest);

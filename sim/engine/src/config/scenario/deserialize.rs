@@ -14,12 +14,17 @@ use serde::de::{
 use std::fmt;
 
 /// An error from deserializing a TOML value into the expected type.
+///
+/// The details are boxed because every derived `Deserialize` moves and drops this type many times.
 #[derive(Debug)]
-pub(crate) struct DeserializeError {
+pub(crate) struct DeserializeError(Box<ErrorDetails>);
+
+#[derive(Debug)]
+struct ErrorDetails {
     /// The source location, or `None` until an enclosing value fills it in.
-    pub(crate) location: Option<SourceLocation>,
+    location: Option<SourceLocation>,
     /// The path between the root value and the invalid value, innermost step first.
-    pub(crate) steps: Vec<PathSegment>,
+    steps: Vec<PathSegment>,
     kind: ErrorKind,
 }
 
@@ -33,7 +38,11 @@ enum ErrorKind {
 
 impl DeserializeError {
     fn new(kind: ErrorKind) -> DeserializeError {
-        DeserializeError { location: None, steps: Vec::new(), kind }
+        DeserializeError(Box::new(ErrorDetails { location: None, steps: Vec::new(), kind }))
+    }
+
+    pub(crate) fn location(&self) -> Option<SourceLocation> {
+        self.0.location
     }
 
     fn with_context(
@@ -41,9 +50,21 @@ impl DeserializeError {
         location: SourceLocation,
         step: Option<PathSegment>,
     ) -> DeserializeError {
-        self.location.get_or_insert(location);
-        self.steps.extend(step);
+        self.0.location.get_or_insert(location);
+        self.0.steps.extend(step);
         self
+    }
+
+    fn at(self, location: SourceLocation) -> DeserializeError {
+        self.with_context(location, None)
+    }
+
+    fn in_item(self, item: &Value, index: usize) -> DeserializeError {
+        self.with_context(item.location, Some(PathSegment::Index(index)))
+    }
+
+    fn in_key(self, key: &str, value: &Value) -> DeserializeError {
+        self.with_context(value.location, Some(PathSegment::from(key)))
     }
 
     /// Returns the message and suggestion for an error in the value at `base`. `extra_keys` lists
@@ -54,8 +75,8 @@ impl DeserializeError {
         extra_keys: &[&str],
     ) -> (String, Option<String>) {
         let mut path = base.to_vec();
-        path.extend(self.steps.iter().rev().cloned());
-        match &self.kind {
+        path.extend(self.0.steps.iter().rev().cloned());
+        match &self.0.kind {
             ErrorKind::UnknownKey { key, known } => {
                 let mut known: Vec<&str> = known.clone();
                 if path.is_empty() {
@@ -96,7 +117,7 @@ impl DeserializeError {
     fn suggest_double_brackets(&self, path: &[PathSegment]) -> Option<String> {
         let is_table_array = *path == steps!["faults"] || *path == steps!["workload", "phases"];
         let has_single_brackets =
-            matches!(&self.kind, ErrorKind::Message(text) if text == LIST_NOT_TABLE);
+            matches!(&self.0.kind, ErrorKind::Message(text) if text == LIST_NOT_TABLE);
         (is_table_array && has_single_brackets)
             .then(|| format!("write [[{}]] above each entry", path_keys(path).join(".")))
     }
@@ -280,7 +301,7 @@ impl<'a> ValueDeserializer<'a> {
             ValueKind::Integer(number) => match (u64::try_from(*number), i64::try_from(*number)) {
                 (Ok(number), _) => visitor.visit_u64(number),
                 (_, Ok(number)) => visitor.visit_i64(number),
-                _ => Err(de::Error::custom(format!("the integer {number} is out of range"))),
+                _ => Err(out_of_range(*number)),
             },
             ValueKind::List(items) => {
                 visitor.visit_seq(ListAccess { items: items.iter(), index: 0 })
@@ -293,11 +314,35 @@ impl<'a> ValueDeserializer<'a> {
     }
 }
 
+fn out_of_range(number: i128) -> DeserializeError {
+    de::Error::custom(format!("the integer {number} is out of range"))
+}
+
+/// Returns the enum variant that `value` selects among `known`.
+fn select_variant<'a>(
+    value: &'a Value,
+    known: &[&str],
+) -> Result<EnumVariant<'a>, DeserializeError> {
+    let message = match &value.node {
+        ValueKind::Text(name) => {
+            return Ok(EnumVariant { name, location: value.location, value: None });
+        }
+        ValueKind::Table(table) => match table.entries.as_slice() {
+            [Entry { key, value, location }] => {
+                return Ok(EnumVariant { name: key, location: *location, value: Some(value) });
+            }
+            _ => format!("expected exactly one of {}", format_alternatives(known)),
+        },
+        _ => format!("expected {}, found {}", format_alternatives(known), value.describe()),
+    };
+    Err(<DeserializeError as de::Error>::custom(message).at(value.location))
+}
+
 impl<'de> de::Deserializer<'de> for ValueDeserializer<'de> {
     type Error = DeserializeError;
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DeserializeError> {
-        self.visit_value(visitor).map_err(|error| error.with_context(self.value.location, None))
+        self.visit_value(visitor).map_err(|error| error.at(self.value.location))
     }
 
     fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, DeserializeError> {
@@ -318,31 +363,8 @@ impl<'de> de::Deserializer<'de> for ValueDeserializer<'de> {
         known: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, DeserializeError> {
-        let location = self.value.location;
-        let result = match &self.value.node {
-            ValueKind::Text(name) => {
-                visitor.visit_enum(EnumVariant { name, location, value: None })
-            }
-            ValueKind::Table(table) => match table.entries.as_slice() {
-                [Entry { key, value, location }] => visitor.visit_enum(EnumVariant {
-                    name: key,
-                    location: *location,
-                    value: Some(value),
-                }),
-                _ => Err(de::Error::custom(format!(
-                    "expected exactly one of {}",
-                    format_alternatives(known)
-                ))),
-            },
-            _ => {
-                let found = self.value.describe();
-                Err(de::Error::custom(format!(
-                    "expected {}, found {found}",
-                    format_alternatives(known)
-                )))
-            }
-        };
-        result.map_err(|error| error.with_context(location, None))
+        let variant = select_variant(self.value, known)?;
+        visitor.visit_enum(variant).map_err(|error| error.at(self.value.location))
     }
 
     serde::forward_to_deserialize_any! {
@@ -364,10 +386,11 @@ impl<'de> SeqAccess<'de> for ListAccess<'de> {
         seed: T,
     ) -> Result<Option<T::Value>, DeserializeError> {
         let Some(item) = self.items.next() else { return Ok(None) };
-        let step = PathSegment::Index(self.index);
         self.index += 1;
-        let result = seed.deserialize(ValueDeserializer::for_child(item));
-        result.map(Some).map_err(|error| error.with_context(item.location, Some(step)))
+        match seed.deserialize(ValueDeserializer::for_child(item)) {
+            Ok(value) => Ok(Some(value)),
+            Err(error) => Err(error.in_item(item, self.index - 1)),
+        }
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -381,6 +404,18 @@ struct TableAccess<'a> {
     value: Option<&'a Entry>,
 }
 
+impl<'a> TableAccess<'a> {
+    fn next_entry(&mut self) -> Option<&'a Entry> {
+        let skipped = self.skipped;
+        self.value = self.entries.find(|entry| !skipped.contains(&entry.key.as_str()));
+        self.value
+    }
+
+    fn take_entry(&mut self) -> &'a Entry {
+        self.value.take().expect("serde requests a key before its value")
+    }
+}
+
 impl<'de> MapAccess<'de> for TableAccess<'de> {
     type Error = DeserializeError;
 
@@ -388,24 +423,20 @@ impl<'de> MapAccess<'de> for TableAccess<'de> {
         &mut self,
         seed: K,
     ) -> Result<Option<K::Value>, DeserializeError> {
-        let skipped = self.skipped;
-        let next = self.entries.find(|entry| !skipped.contains(&entry.key.as_str()));
-        let Some(entry) = next else { return Ok(None) };
-        self.value = Some(entry);
-        let key = entry.key.as_str().into_deserializer();
-        seed.deserialize(key)
-            .map(Some)
-            .map_err(|error: DeserializeError| error.with_context(entry.location, None))
+        let Some(entry) = self.next_entry() else { return Ok(None) };
+        match seed.deserialize(entry.key.as_str().into_deserializer()) {
+            Ok(key) => Ok(Some(key)),
+            Err(error) => Err(DeserializeError::at(error, entry.location)),
+        }
     }
 
     fn next_value_seed<V: DeserializeSeed<'de>>(
         &mut self,
         seed: V,
     ) -> Result<V::Value, DeserializeError> {
-        let entry = self.value.take().expect("serde requests a key before its value");
-        let step = PathSegment::Key(entry.key.clone());
+        let entry = self.take_entry();
         let result = seed.deserialize(ValueDeserializer::for_child(&entry.value));
-        result.map_err(|error| error.with_context(entry.value.location, Some(step)))
+        result.map_err(|error| error.in_key(&entry.key, &entry.value))
     }
 }
 
@@ -425,7 +456,7 @@ impl<'de> EnumAccess<'de> for EnumVariant<'de> {
         seed: V,
     ) -> Result<(V::Value, EnumVariant<'de>), DeserializeError> {
         let result = seed.deserialize(self.name.into_deserializer());
-        match result.map_err(|error: DeserializeError| error.with_context(self.location, None)) {
+        match result.map_err(|error: DeserializeError| error.at(self.location)) {
             Ok(variant) => Ok((variant, self)),
             Err(error) => Err(error),
         }
@@ -445,9 +476,8 @@ impl<'de> EnumVariant<'de> {
         deserialize_value: impl FnOnce(ValueDeserializer<'de>) -> Result<T, DeserializeError>,
     ) -> Result<T, DeserializeError> {
         let value = self.required_value()?;
-        let step = PathSegment::from(self.name);
         deserialize_value(ValueDeserializer::for_child(value))
-            .map_err(|error| error.with_context(value.location, Some(step)))
+            .map_err(|error| error.in_key(self.name, value))
     }
 }
 
@@ -460,7 +490,7 @@ impl<'de> VariantAccess<'de> for EnumVariant<'de> {
             Some(value) => {
                 let name = self.name;
                 let error: DeserializeError = de::Error::custom(format!("`{name}` takes no value"));
-                Err(error.with_context(value.location, None))
+                Err(error.at(value.location))
             }
         }
     }

@@ -374,7 +374,7 @@ impl Document {
     ) -> ScenarioError {
         let (message, help) = error.message_and_help(base, &EXTRA_TABLES);
         self.locate_error(LocatedError {
-            location: error.location.unwrap_or_default(),
+            location: error.location().unwrap_or_default(),
             message,
             help,
         })

@@ -28,13 +28,14 @@ pub(crate) use faults::ActiveDiskFault;
 pub(crate) use names::matches_file_pattern;
 
 use crate::base::ids::{EventId, Time};
+use crate::base::sorted::VecMap;
 use crate::base::stream::Stream;
 use crate::base::units::{Span, SpanRange};
 use crate::config::scenario::fault::Unsynced;
 use backup::DiskHistory;
 use image::{Bytes, DiskImage, FileName};
 use names::WholeSlots;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The sector size in bytes. A write within one sector is atomic and never torn.
 pub const SECTOR: u64 = 512;
@@ -230,7 +231,7 @@ impl Change {
 /// Pairs each change with the original name of its file, so that changes after a rename stay
 /// ordered after the changes made under the old name.
 fn pair_with_original_names(changes: Vec<Change>) -> Vec<(FileName, Change)> {
-    let mut renamed: BTreeMap<FileName, FileName> = BTreeMap::new();
+    let mut renamed: VecMap<FileName, FileName> = VecMap::new();
     let slots = WholeSlots::from_changes(changes.iter());
     let mut with_original_name = |change: Change| {
         let name = slots.resolve(change.file());
@@ -533,7 +534,7 @@ impl Disk {
             self.changes.iter().is_sorted_by(|(earlier, _), (later, _)| earlier < later),
             "the unsynced changes are out of order"
         );
-        let mut kept: BTreeMap<FileName, u64> = BTreeMap::new();
+        let mut kept: VecMap<FileName, u64> = VecMap::new();
         let mut lost = 0;
         let has_false_sync =
             self.changes.front().is_some_and(|(number, _)| *number < self.falsely_synced);
@@ -544,7 +545,7 @@ impl Disk {
             *kept.entry(file.clone()).or_default() += 1;
         }
         let last = performed.last().map(|(file, _)| file.clone());
-        let mut tear = BTreeMap::new();
+        let mut tear = VecMap::new();
         for (file, count) in &mut kept {
             let total = *count;
             *count = match choice {

@@ -6,9 +6,9 @@
 
 use super::image::MAX_INLINE_LEN;
 use super::{Bytes, Change, Disk, DiskAccess, DiskError, DiskImage, FileName, frame};
+use crate::base::sorted::VecSet;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 /// The metadata of slots whose files are gone is discarded each time this many more are cached.
@@ -260,7 +260,7 @@ pub(super) fn slot_name(copy: &str) -> Option<&str> {
 
 /// Returns the names of the slots in `image`, in sorted order.
 pub(super) fn slot_names(image: &DiskImage) -> impl Iterator<Item = &str> {
-    image.names().filter_map(|name| slot_name(name)).collect::<BTreeSet<&str>>().into_iter()
+    image.names().filter_map(|name| slot_name(name)).collect::<VecSet<&str>>().into_iter()
 }
 
 /// Returns the names of the copies of the slot `file`, in sorted order.

@@ -6,13 +6,13 @@
 use super::profile::{EffectiveLink, LinkOverrides, LinkProfile};
 use super::zones;
 use crate::base::ids::{NodeId, Time};
+use crate::base::sorted::VecMap;
 use crate::base::stream::philox_hash;
 use crate::base::units::SpanRange;
 use crate::config::scenario::fault::Target;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables;
 use crate::config::scenario::target::Selector;
-use std::collections::BTreeMap;
 
 /// The links from one group of participants to another.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -132,7 +132,7 @@ impl ProfileTable {
         if entries.is_empty() {
             return None;
         }
-        let mut class_ids: BTreeMap<Vec<u8>, u32> = BTreeMap::new();
+        let mut class_ids: VecMap<Vec<u8>, u32> = VecMap::new();
         let mut representatives = Vec::new();
         let classes = (0..roster.participants().count()).map(|index| {
             let labels: Vec<u8> = entries.iter().map(|(set, _)| set.labels[index]).collect();
@@ -150,7 +150,7 @@ impl ProfileTable {
             table: Vec::new(),
             profiles: Vec::new(),
         };
-        let mut merged: BTreeMap<Vec<usize>, u32> = BTreeMap::new();
+        let mut merged: VecMap<Vec<usize>, u32> = VecMap::new();
         for from in &representatives {
             for to in &representatives {
                 let covering = (0..entries.len()).filter(|at| entries[*at].0.covers(*from, *to));
@@ -166,7 +166,7 @@ impl ProfileTable {
     /// resulting profile. Creates the profile if needed. Returns 0 if `covering` is empty.
     fn intern_profile(
         &mut self,
-        merged: &mut BTreeMap<Vec<usize>, u32>,
+        merged: &mut VecMap<Vec<usize>, u32>,
         covering: Vec<usize>,
         entries: &[(LinkSet, LinkOverrides)],
         base: &LinkProfile,

@@ -30,6 +30,7 @@ use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::protocol::Reconfigured;
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::sorted::VecMap;
 use crate::base::stream::{Stream, StreamKind, name_id};
 use crate::base::units::{Span, SpanRange};
 use crate::config::plan::Plan;
@@ -40,7 +41,6 @@ use crate::faults::kinds::{ActiveFault, ActiveSlowdowns, FaultContext};
 use pin::StartPoint;
 use serde::{Deserialize, Serialize};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// The fault injector, which holds the state of every fault in a run.
@@ -56,7 +56,7 @@ pub struct Storm {
     /// Faults that are waiting for a node to take their target role.
     waiting: Vec<u32>,
     /// The nodes selected by faults, keyed by their `bind` name.
-    bound: BTreeMap<String, Vec<NodeId>>,
+    bound: VecMap<String, Vec<NodeId>>,
     injections: Vec<Injection>,
     /// Triggers that have not fired.
     armed: Vec<trigger::ArmedTrigger>,

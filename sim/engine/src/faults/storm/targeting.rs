@@ -5,10 +5,10 @@
 
 use super::{Operator, System};
 use crate::base::ids::NodeId;
+use crate::base::sorted::VecMap;
 use crate::base::stream::Stream;
 use crate::config::scenario::target::Selector;
 use crate::env::network::{Cut, LinkSet};
-use std::collections::BTreeMap;
 
 /// The nodes or links that a fault affects.
 pub(crate) enum ResolvedTargets {
@@ -60,7 +60,7 @@ pub(crate) struct TargetResolver<'a> {
     /// The fault's random stream for choosing targets.
     pub(crate) rng: &'a mut Stream,
     /// The nodes selected by earlier faults, keyed by their `bind` name.
-    pub(super) bound: &'a BTreeMap<String, Vec<NodeId>>,
+    pub(super) bound: &'a VecMap<String, Vec<NodeId>>,
     /// The node that fired the fault's trigger.
     pub(super) trigger_node: Option<NodeId>,
 }
@@ -190,7 +190,7 @@ pub(crate) fn describe_cut(system: &dyn System, cut: &Cut) -> String {
     if !cut.has_sides() {
         return describe_cut_links(system, cut);
     }
-    let mut sides: BTreeMap<char, Vec<String>> = BTreeMap::new();
+    let mut sides: VecMap<char, Vec<String>> = VecMap::new();
     for id in system.roster().participants() {
         for label in cut.side_labels(system.roster().participant_index(id)).chars() {
             sides.entry(label).or_default().push(system.roster().name(id));

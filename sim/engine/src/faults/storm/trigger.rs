@@ -6,12 +6,12 @@
 use super::pin::StartPoint;
 use super::{Storm, System};
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::sorted::{VecMap, VecSet};
 use crate::base::view::View;
 use crate::config::plan::Plan;
 use crate::config::scenario::fault::{Point, Target, Trigger};
 use crate::config::scenario::target::Selector;
 use crate::env::disk::{Ticket, matches_file_pattern};
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A trigger that has not fired.
 #[derive(Debug)]
@@ -19,17 +19,17 @@ pub(super) struct ArmedTrigger {
     fault: u32,
     trigger: Trigger,
     /// The nodes whose membership in `matching_nodes` no later handler can change.
-    settled_nodes: BTreeSet<NodeId>,
+    settled_nodes: VecSet<NodeId>,
     /// Number of times that the trigger's condition has matched.
     count: u64,
     /// The watched role or field value of each node when its last handler returned.
-    last_values: BTreeMap<NodeId, String>,
+    last_values: VecMap<NodeId, String>,
     /// The nodes whose current handler matches the trigger.
-    matching_nodes: BTreeSet<NodeId>,
+    matching_nodes: VecSet<NodeId>,
     /// Whether the sync in progress matches the trigger.
     sync_matches: bool,
     /// Asynchronous syncs that will count as a match when their node is notified of completion.
-    pending_syncs: BTreeSet<(NodeId, Ticket)>,
+    pending_syncs: VecSet<(NodeId, Ticket)>,
 }
 
 /// Creates an armed trigger for each fault in the plan that has a `when` condition.
@@ -40,12 +40,12 @@ pub(super) fn arm_triggers(plan: &Plan) -> Vec<ArmedTrigger> {
             armed.push(ArmedTrigger {
                 fault: index as u32,
                 trigger: trigger.clone(),
-                settled_nodes: BTreeSet::new(),
+                settled_nodes: VecSet::new(),
                 count: 0,
-                last_values: BTreeMap::new(),
-                matching_nodes: BTreeSet::new(),
+                last_values: VecMap::new(),
+                matching_nodes: VecSet::new(),
                 sync_matches: false,
-                pending_syncs: BTreeSet::new(),
+                pending_syncs: VecSet::new(),
             });
         }
     }

@@ -7,12 +7,12 @@ use crate::api::node::{Node, Waits};
 use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::{NodeId, Time};
+use crate::base::sorted::VecSet;
 use crate::base::units::Span;
 use crate::base::warning_reasons::STOPPED_SERVING;
 use crate::config::scenario::protocol_info::{FINAL_READS, PROGRESS, SERVICE};
 use crate::sim::Sim;
 use crate::sim::core::Core;
-use std::collections::BTreeSet;
 
 /// The maximum number of lists in a message. Nodes that wait for the same things share a list.
 const LISTS_MAX: usize = 4;
@@ -106,7 +106,7 @@ impl Core {
         }
     }
 
-    fn last_contacted_nodes(&self) -> BTreeSet<NodeId> {
+    fn last_contacted_nodes(&self) -> VecSet<NodeId> {
         let clients = 0..self.roster.client_count() as usize;
         clients.filter_map(|client| self.clients.last_contacted_node(client)).collect()
     }

@@ -12,6 +12,7 @@ use crate::api::monitor::PropertyFailure;
 use crate::api::processes::RecoveryProbes;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::SERVES;
 use crate::config::scenario::tables::Consistency;
@@ -19,7 +20,6 @@ use crate::sim::Sim;
 use crate::sim::clients::CallRecord;
 use crate::sim::core::Core;
 use squall_check::Generate;
-use std::collections::BTreeMap;
 
 /// Minimum number of failed operations that counts as an outage. Fewer failures may be due to
 /// chance, regardless of their duration.
@@ -123,9 +123,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         &self,
         probes: &RecoveryProbes<P>,
         since: Time,
-    ) -> BTreeMap<&'static str, OperationClassSummary> {
+    ) -> VecMap<&'static str, OperationClassSummary> {
         let workload = self.core.clients.workload_call_count();
-        let mut classes: BTreeMap<&'static str, OperationClassSummary> = BTreeMap::new();
+        let mut classes: VecMap<&'static str, OperationClassSummary> = VecMap::new();
         let entries = self.operations.history.operations.iter().zip(self.core.clients.calls());
         for (index, (entry, call)) in entries.enumerate() {
             let (name, is_workload) = ((probes.class)(&entry.operation), index < workload);

@@ -6,6 +6,7 @@
 
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::slab::Slab;
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::scenario::tables::Streams as Table;
 use crate::env::send_buffers::SendBuffers;
@@ -22,7 +23,7 @@ pub(in crate::sim) struct Sessions<M> {
     pub(super) packets: Slab<Packet<M>>,
     /// For each node, the endpoints that hold undelivered segments because the node's inbox was
     /// full.
-    pub(super) backpressured: BTreeMap<NodeId, VecDeque<u32>>,
+    pub(super) backpressured: VecMap<NodeId, VecDeque<u32>>,
 }
 
 /// One participant's side of the connection to a peer.
@@ -117,7 +118,7 @@ impl<M> Sessions<M> {
             endpoints: Vec::new(),
             buffers: Rc::new(SendBuffers::new(config.buffer)),
             packets: Slab::new(),
-            backpressured: BTreeMap::new(),
+            backpressured: VecMap::new(),
         }
     }
 

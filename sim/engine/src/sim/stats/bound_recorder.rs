@@ -8,12 +8,13 @@ use super::windows::part_name;
 use crate::api::protocol::Measure;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::measure::Distribution;
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::derived::Formula;
 use crate::config::scenario::bound::Unit;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::Bounds;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Number of equal intervals in a run. One of them is split where the bound begins to apply.
 const INTERVALS: u64 = 50;
@@ -108,7 +109,7 @@ pub(crate) struct BoundRecorder {
     pub(crate) first_checked: Option<usize>,
     tracks: Vec<Track>,
     /// The index of each node's track. Empty unless the measure is checked by node or kind.
-    track_of: BTreeMap<NodeId, usize>,
+    track_of: VecMap<NodeId, usize>,
 }
 
 impl BoundRecorder {
@@ -125,7 +126,7 @@ impl BoundRecorder {
             Some(Formula::PerSecond(count) | Formula::PerNodeSecond(count)) => count,
         };
         let own = declared.iter().find(|declared| declared.name == source);
-        let (mut tracks, mut track_of) = (vec![Track::default()], BTreeMap::new());
+        let (mut tracks, mut track_of) = (vec![Track::default()], VecMap::new());
         if bounds.by.is_some() && formula.is_none() {
             for node in roster.nodes() {
                 let part = Some(part_name(bounds.by, roster, node));

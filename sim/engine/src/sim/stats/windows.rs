@@ -6,12 +6,12 @@
 use super::Totals;
 use crate::base::ids::{NodeId, Time};
 use crate::base::measure::Distribution;
+use crate::base::sorted::VecMap;
 use crate::base::units::Span;
 use crate::config::plan::Plan;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::tables::{Bounds, GroupBy};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 
 /// The count and samples reported by one node, or by all nodes of one kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +34,7 @@ pub(crate) struct BoundWindow {
     pub(super) base: Option<Totals>,
     pub(crate) samples: Distribution,
     pub(crate) by: Option<GroupBy>,
-    nodes: BTreeMap<NodeId, Tally>,
+    nodes: VecMap<NodeId, Tally>,
 }
 
 /// One window for each metric listed in the plan, sorted by metric name.
@@ -60,7 +60,7 @@ impl BoundWindows {
                 base: None,
                 samples: Distribution::default(),
                 by: bounds.by,
-                nodes: BTreeMap::new(),
+                nodes: VecMap::new(),
             }
         };
         BoundWindows(plan.measures.iter().map(window).collect())

@@ -3,7 +3,8 @@
 use std::path::Path;
 
 /// The directory names of squall's crates under `sim`.
-const CRATES: [&str; 7] = ["check", "cli", "engine", "explore", "programs", "replay", "squall"];
+const CRATES: [&str; 8] =
+    ["check", "checkers", "cli", "engine", "explore", "programs", "replay", "squall"];
 
 /// Returns true if a source location (with or without line and column) is in one of squall's
 /// crates.
@@ -45,7 +46,7 @@ mod tests {
             ("sim/explore", "sim/squall/src/example.rs:30:5", false),
             ("sim/explore", "sim/mine/src/lib.rs:3:1", false),
             ("sim/explore", "protocols/raft/src/log.rs:41:9", false),
-            ("/git/squall/sim/explore", "/git/squall/sim/check/src/linear/mod.rs:7:1", true),
+            ("/git/squall/sim/explore", "/git/squall/sim/checkers/src/history.rs:7:1", true),
             ("/git/squall/sim/explore", "sim/engine/src/lib.rs:1:1", false),
             ("/reg/squall-explore-0.1.1", "/reg/squall-engine-0.1.1/src/slab.rs:4:1", true),
             ("/reg/squall-explore-0.1.1", "/reg/squall-0.1.1/src/tasks/mod.rs:4:1", true),

@@ -22,7 +22,7 @@ use squall_engine::plan::Plan;
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
-use std::collections::BTreeSet;
+use squall_engine::sorted::VecSet;
 use std::hash::Hasher;
 
 const PARTITION: &str = "partition";
@@ -48,7 +48,7 @@ type Label = (StepKind, String);
 /// Collects the possible last steps of one failure across several runs.
 #[derive(Debug, Default)]
 pub(crate) struct LegacyCandidates {
-    last_steps: BTreeSet<Option<Label>>,
+    last_steps: VecSet<Option<Label>>,
 }
 
 impl LegacyCandidates {
@@ -81,7 +81,7 @@ impl LegacyCandidates {
         plan: &Plan,
         violation: &Violation,
         run: &CausalHistoryReader,
-    ) -> BTreeSet<Fingerprint> {
+    ) -> VecSet<Fingerprint> {
         let panics: Vec<Option<String>> = match panic_message(violation) {
             Some(message) => {
                 let with_prefix = |prefix| Some(strip_numbers(&format!("{prefix} {message}")));
@@ -90,7 +90,7 @@ impl LegacyCandidates {
             None => vec![None],
         };
         let signature = violation.signature();
-        let mut all = BTreeSet::new();
+        let mut all = VecSet::new();
         for faults in fault_label_sets(plan, violation, run) {
             for last in &self.last_steps {
                 let hash_variant = |panic: &Option<String>| {
@@ -109,9 +109,9 @@ fn fault_label_sets(
     plan: &Plan,
     violation: &Violation,
     run: &CausalHistoryReader,
-) -> Vec<BTreeSet<Label>> {
+) -> Vec<VecSet<Label>> {
     let label = |word: &str| (StepKind::Fault, format!("{word} "));
-    let (mut own, mut others) = (BTreeSet::new(), BTreeSet::new());
+    let (mut own, mut others) = (VecSet::new(), VecSet::new());
     for (fault, event) in faults_before_violation(plan, violation, run) {
         let labels = label_words(plan, run, event).into_iter().map(label);
         own.extend(labels.clone());
@@ -122,7 +122,7 @@ fn fault_label_sets(
     if own.is_empty() {
         return vec![own];
     }
-    let with = |words: &[&str]| -> BTreeSet<Label> {
+    let with = |words: &[&str]| -> VecSet<Label> {
         others.iter().cloned().chain(words.iter().map(|word| label(word))).collect()
     };
     let mut sets = vec![own, with(&[PARTITION]), with(&[PARTITION, PARTITION_CHANGE])];
@@ -198,7 +198,7 @@ fn fault_word(text: &str) -> &str {
 
 fn hash_labels(
     signature: &str,
-    faults: &BTreeSet<Label>,
+    faults: &VecSet<Label>,
     last: &Option<Label>,
     panic: Option<&str>,
 ) -> Fingerprint {

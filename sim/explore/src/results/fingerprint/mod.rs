@@ -15,10 +15,10 @@ use squall_engine::ids::{EventId, NodeId};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::sim::Violation;
+use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::subject::PlanError;
 use squall_engine::trace::RunState;
 use squall_engine::violation_class::is_missed_deadline;
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::hash::Hasher;
 
@@ -74,7 +74,7 @@ impl Fingerprint {
     /// runs of the same bug.
     #[must_use]
     pub fn from_run(plan: &Plan, violation: &Violation, run: &CausalHistoryReader) -> Fingerprint {
-        let faults: BTreeSet<&str> = faults_before_violation(plan, violation, run)
+        let faults: VecSet<&str> = faults_before_violation(plan, violation, run)
             .map(|(fault, _)| fault.kind().name())
             .collect();
         let mut hasher = FixedHasher::new();
@@ -150,7 +150,7 @@ fn message_kind<'a>(run: &'a CausalHistoryReader, event: &'a Event) -> &'a str {
 /// The first words of events as protocol code formats them. They differ from the text of an event
 /// if that starts with a node name or a duration, and are stored only then.
 #[derive(Debug, Default)]
-pub(crate) struct FirstWords(BTreeMap<EventId, String>);
+pub(crate) struct FirstWords(VecMap<EventId, String>);
 
 impl FirstWords {
     pub(crate) fn record(&mut self, event: &Event, state: &dyn RunState) {

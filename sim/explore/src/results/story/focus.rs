@@ -3,7 +3,7 @@
 use super::index::{EventIndex, tokens};
 use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
-use std::collections::BTreeMap;
+use squall_engine::sorted::VecMap;
 
 /// A value from the violation's message is followed only if at most this many events mention it.
 const MENTIONS_MAX: usize = 80;
@@ -58,7 +58,7 @@ pub(super) fn find_mentions(index: &EventIndex<'_>) -> Vec<Vec<EventId>> {
             && !index.names.values().any(|name| word.split('.').next() == Some(name))
     };
     let values = std::iter::once(violation.sentence.as_str()).chain(texts).flat_map(tokens);
-    let mut mentions: BTreeMap<&str, Vec<EventId>> =
+    let mut mentions: VecMap<&str, Vec<EventId>> =
         values.filter(is_distinctive).map(|value| (value, Vec::new())).collect();
     for (id, event) in index.handlers() {
         let changes = event.changes.iter().flat_map(|change| {

@@ -5,6 +5,7 @@ use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::run::Outcome;
 use squall_engine::sim::Violation;
+use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::trace::OperationRecord;
 use squall_engine::units::Span;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,7 +36,7 @@ pub(super) enum Feature<'a> {
 /// The buffered events of a failing run, indexed for selection.
 pub(super) struct EventIndex<'a> {
     pub(super) events: &'a BTreeMap<EventId, BufferedEvent>,
-    pub(super) names: &'a BTreeMap<NodeId, String>,
+    pub(super) names: &'a VecMap<NodeId, String>,
     pub(super) violation: &'a Violation,
     pub(super) history: &'a [OperationRecord],
     /// See [`Outcome::is_detected_late`].
@@ -49,7 +50,7 @@ pub(super) struct EventIndex<'a> {
 impl<'a> EventIndex<'a> {
     pub(super) fn new(
         events: &'a BTreeMap<EventId, BufferedEvent>,
-        names: &'a BTreeMap<NodeId, String>,
+        names: &'a VecMap<NodeId, String>,
         violation: &'a Violation,
         outcome: &Outcome,
         history: &'a [OperationRecord],
@@ -202,8 +203,8 @@ pub(super) fn note_feature<'a>(note: &str) -> Feature<'a> {
     Feature::Note(words.take(4).collect::<Vec<_>>().join(" "))
 }
 
-fn features(event: &BufferedEvent) -> BTreeSet<Feature<'_>> {
-    let mut found = BTreeSet::new();
+fn features(event: &BufferedEvent) -> VecSet<Feature<'_>> {
+    let mut found = VecSet::new();
     if event.place.is_none() || matches!(event.kind, EventKind::Lost { .. } | EventKind::Crash) {
         return found;
     }

@@ -11,6 +11,7 @@ use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::logs::LogRecord;
 use squall_engine::run::Outcome;
 use squall_engine::sim::Violation;
+use squall_engine::sorted::VecMap;
 use squall_engine::subject::Report;
 use squall_engine::trace::{OperationRecord, Reader, RunState};
 use squall_engine::view::View;
@@ -32,11 +33,11 @@ pub struct StoryBuilder {
     windows: Vec<RangeInclusive<u64>>,
     events: BTreeMap<EventId, BufferedEvent>,
     /// The latest view of each node that was seen inside the current window.
-    views: BTreeMap<NodeId, View>,
+    views: VecMap<NodeId, View>,
     /// Whether events were skipped since `views` was last up to date.
     has_gap: bool,
-    roles: BTreeMap<NodeId, NodeRole>,
-    names: BTreeMap<NodeId, String>,
+    roles: VecMap<NodeId, NodeRole>,
+    names: VecMap<NodeId, String>,
 }
 
 /// An event with its consequences. Those of a deferred effect are stored with the event that ran
@@ -90,10 +91,10 @@ impl StoryBuilder {
             is_shrunk: false,
             windows,
             events: BTreeMap::new(),
-            views: BTreeMap::new(),
+            views: VecMap::new(),
             has_gap: false,
-            roles: BTreeMap::new(),
-            names: BTreeMap::new(),
+            roles: VecMap::new(),
+            names: VecMap::new(),
         }
     }
 

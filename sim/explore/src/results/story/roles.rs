@@ -1,8 +1,8 @@
 //! The roles of nodes, as a failure excerpt shows them.
 
 use squall_engine::ids::NodeId;
+use squall_engine::sorted::VecMap;
 use squall_engine::view::View;
-use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct NodeRole {
@@ -29,8 +29,8 @@ impl NodeRole {
 
 /// Returns one string per role that lists its nodes, for example `leader n1 (term 3) n4 (term 4)`
 /// or `follower n2 n3`.
-pub(super) fn format_roles(roles: &BTreeMap<NodeId, NodeRole>) -> Vec<String> {
-    let mut by_role: BTreeMap<&str, Vec<&NodeRole>> = BTreeMap::new();
+pub(super) fn format_roles(roles: &VecMap<NodeId, NodeRole>) -> Vec<String> {
+    let mut by_role: VecMap<&str, Vec<&NodeRole>> = VecMap::new();
     for role in roles.values() {
         by_role.entry(&role.role).or_default().push(role);
     }

@@ -12,6 +12,7 @@ use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
 use squall_engine::network::Loss;
+use squall_engine::sorted::VecSet;
 use squall_engine::trace::OperationRecord;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,7 +81,7 @@ pub(super) struct Selector<'a, 'b> {
     /// The latest event that may be selected.
     last: EventId,
     /// The nodes that the evidence or the violation's message involves.
-    nodes: BTreeSet<NodeId>,
+    nodes: VecSet<NodeId>,
     /// For each value that the evidence quotes, the events that mention it.
     mentions: Vec<Vec<EventId>>,
     proposals: Vec<(Rank, usize, EventId)>,
@@ -95,9 +96,9 @@ impl<'a, 'b> Selector<'a, 'b> {
         evidence.extend(index.witnesses().into_iter().rev().filter(|id| *id != focus));
         evidence.retain(|id| index.events.contains_key(id));
         let last = evidence.iter().copied().fold(violation.event, EventId::max);
-        let words: BTreeSet<&str> = tokens(&violation.sentence).collect();
+        let words: VecSet<&str> = tokens(&violation.sentence).collect();
         let named = index.names.iter().filter(|(_, name)| words.contains(name.as_str()));
-        let mut nodes: BTreeSet<NodeId> = named.map(|(id, _)| *id).collect();
+        let mut nodes: VecSet<NodeId> = named.map(|(id, _)| *id).collect();
         for event in evidence.iter().map(|id| index.get(index.handler(*id))) {
             nodes.extend(event.place);
             if let EventKind::Deliver { from, .. } = event.kind {

@@ -11,8 +11,8 @@ use squall_engine::plan::{NamedDelivery, Override, Plan};
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::fault::{Crash, Unsynced};
 use squall_engine::sim::{ChoicePoint, SentMessage};
+use squall_engine::sorted::VecSet;
 use squall_engine::units::{Span, SpanRange};
-use std::collections::BTreeSet;
 
 /// The largest cluster whose partitions are enumerated. It has 511 of them.
 pub(super) const NODES_MAX: u32 = 10;
@@ -126,7 +126,7 @@ impl Choices {
     /// Returns the drops, duplicates, partitions and crashes of a run from `first` on.
     pub(super) fn list(&self, course: &Course, first: Position) -> Vec<Choice> {
         let mut choices = Vec::new();
-        let mut steps = BTreeSet::new();
+        let mut steps = VecSet::new();
         for (index, point) in course.points.iter().enumerate() {
             match point {
                 ChoicePoint::Step { node, number, at } => {
@@ -229,7 +229,7 @@ impl Choices {
             _ => false,
         };
         let times = events.iter().filter(is_relevant).map(|event| event.at);
-        let times: BTreeSet<Time> =
+        let times: VecSet<Time> =
             times.filter(|at| (earliest..self.horizon).contains(at)).collect();
         times.into_iter().map(|at| at + Span::nanos(1))
     }

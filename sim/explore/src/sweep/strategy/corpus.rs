@@ -8,9 +8,9 @@ use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::protocol_info::PropertyKind;
 use squall_engine::sim::Progress;
+use squall_engine::sorted::VecMap;
 use squall_engine::stream::Stream;
 use squall_engine::units::{Span, SpanRange};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// How much more a rare mark counts than an equally rare order of two marks, which is often chance.
@@ -25,7 +25,7 @@ pub(super) struct Timeline {
     /// Each mark that was reached, with the first event that reached it, in the order of the run.
     pub(super) marks: Vec<(EventId, String)>,
     /// The event at which each fault began or was skipped, by its index in the plan.
-    faults: BTreeMap<usize, EventId>,
+    faults: VecMap<usize, EventId>,
     has_passed: bool,
 }
 
@@ -48,7 +48,7 @@ impl Timeline {
 
 struct Parent {
     plan: Plan,
-    faults: BTreeMap<usize, EventId>,
+    faults: VecMap<usize, EventId>,
 }
 
 #[derive(Default)]
@@ -61,7 +61,7 @@ struct Entry {
 
 /// The features of a scenario's runs. A feature is a mark, alone or with the mark before it.
 #[derive(Default)]
-pub(super) struct Corpus(BTreeMap<(String, Option<String>), Entry>);
+pub(super) struct Corpus(VecMap<(String, Option<String>), Entry>);
 
 impl Corpus {
     pub(super) fn add(&mut self, plan: Plan, timeline: Timeline) {
@@ -108,7 +108,7 @@ impl Corpus {
 fn postpone_faults_after(parent: &Parent, event: EventId, stream: &mut Stream) -> Plan {
     let mut plan = Plan { faults: Vec::new(), ..parent.plan.clone() };
     let storm = plan.scenario.duration.saturating_sub(plan.scenario.calm);
-    let mut shifts: BTreeMap<&str, Span> = BTreeMap::new();
+    let mut shifts: VecMap<&str, Span> = VecMap::new();
     for (index, fault) in parent.plan.faults.iter().enumerate() {
         let mut fault = fault.clone();
         let has_begun = parent.faults.get(&index).is_some_and(|begun| *begun <= event);

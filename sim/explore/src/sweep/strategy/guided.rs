@@ -15,8 +15,8 @@ use crate::sweep::Variant;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
+use squall_engine::sorted::VecMap;
 use squall_engine::stream::{Stream, StreamKind};
-use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 /// The runs per variant in the first generation. Each later one doubles the total.
@@ -32,7 +32,7 @@ pub(super) struct GuidedStrategy {
     /// The number of runs in earlier generations.
     runs: u64,
     /// The timelines of the current generation, by the number of their task.
-    timelines: Mutex<BTreeMap<u64, Timeline>>,
+    timelines: Mutex<VecMap<u64, Timeline>>,
 }
 
 /// What is known about one scenario variant.

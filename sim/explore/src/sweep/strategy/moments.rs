@@ -6,8 +6,8 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::{Point, Trigger};
 use squall_engine::scenario::{ProtocolInfo, Roster};
 use squall_engine::sim::ChoicePoint;
+use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::stream::Stream;
-use std::collections::{BTreeMap, BTreeSet};
 
 /// A condition that recurs in a run.
 #[derive(Default)]
@@ -44,9 +44,9 @@ impl Moment {
 #[derive(Default)]
 pub(super) struct Moments {
     /// The marks and assertions that were reached.
-    marks: BTreeSet<String>,
+    marks: VecSet<String>,
     /// The most sends in one run, by kind of sender and kind of message.
-    sends: BTreeMap<(String, String), u64>,
+    sends: VecMap<(String, String), u64>,
 }
 
 impl Moments {
@@ -59,7 +59,7 @@ impl Moments {
     pub(super) fn add_sends(&mut self, plan: &Plan, roster: &Roster, points: &[ChoicePoint]) {
         let calm_start = Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm);
         let kinds: Vec<&str> = roster.kinds().collect();
-        let mut counts: BTreeMap<(&str, &str), u64> = BTreeMap::new();
+        let mut counts: VecMap<(&str, &str), u64> = VecMap::new();
         for point in points {
             if let ChoicePoint::Datagram(message) | ChoicePoint::Segment(message) = point
                 && message.at < calm_start

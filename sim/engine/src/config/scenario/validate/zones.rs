@@ -2,11 +2,11 @@
 
 use super::Validator;
 use crate::base::ids::NodeId;
+use crate::base::sorted::VecSet;
 use crate::config::scenario::error::ScenarioError;
 use crate::config::scenario::tables::Zones;
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::{PathSegment, steps};
-use std::collections::BTreeSet;
 
 impl Validator<'_> {
     /// Checks that every zone has a unique name and at least one node, and that every node is in
@@ -60,7 +60,7 @@ impl Validator<'_> {
 
     fn validate_zone_members(&self) -> Result<(), ScenarioError> {
         let Zones::Named(zones) = &self.scenario.cluster.zones else { return Ok(()) };
-        let mut seen: BTreeSet<NodeId> = BTreeSet::new();
+        let mut seen: VecSet<NodeId> = VecSet::new();
         for (zone, members) in zones {
             for (index, name) in members.iter().enumerate() {
                 let at = steps!["cluster", "zones", zone, index];

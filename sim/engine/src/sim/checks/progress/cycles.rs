@@ -1,8 +1,9 @@
 //! Finds the cycle of actions that a livelocked run repeats. Actions contain no node ids or other
 //! numbers, so two rounds are equal even if different nodes perform them.
 
+use crate::base::sorted::VecMap;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// Maximum number of recent actions to retain.
 const MAX_ACTIONS: usize = 1 << 13;
@@ -15,7 +16,7 @@ const MAX_STRIDE: usize = 8;
 #[derive(Debug, Default)]
 pub(super) struct CycleDetector {
     actions: Vec<Action>,
-    ids: BTreeMap<String, u32>,
+    ids: VecMap<String, u32>,
     sequence: VecDeque<u32>,
 }
 
@@ -88,7 +89,7 @@ impl Cycle {
 /// If any such cycles cover four fifths of the sequence, returns the shortest of them. Otherwise
 /// returns the cycle that covers the most.
 fn find_cycle(sequence: &[u32]) -> Option<Cycle> {
-    let mut positions: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
+    let mut positions: VecMap<u32, Vec<usize>> = VecMap::new();
     for (position, id) in sequence.iter().enumerate() {
         positions.entry(*id).or_default().push(position);
     }
@@ -118,7 +119,7 @@ fn find_cycle_in_segments(sequence: &[u32], positions: &[usize]) -> Option<Cycle
         cycle
     };
     let shapes: Vec<Vec<u32>> = pieces.iter().map(sorted).collect();
-    let mut rounds: BTreeMap<&Vec<u32>, usize> = BTreeMap::new();
+    let mut rounds: VecMap<&Vec<u32>, usize> = VecMap::new();
     for shape in &shapes {
         *rounds.entry(shape).or_default() += 1;
     }
