@@ -6,10 +6,10 @@
 //! time or peak memory grows by a factor of more than 15.
 
 use cpu_time::ProcessTime;
-use squall::Catalogue;
 use squall::engine::run::Ending;
 use squall::engine::scenario::Document;
 use squall::engine::subject::Planner;
+use squall_cli::Catalogue;
 use squall_scenarios::catalogue;
 use std::collections::BTreeSet;
 use std::process::{Command, ExitCode, Stdio};

@@ -4,7 +4,7 @@
 
 mod clients;
 
-use squall::Catalogue;
+use squall_cli::Catalogue;
 use squall_protocols::flood::WORKLOADS;
 use std::sync::LazyLock;
 

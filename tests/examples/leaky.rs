@@ -4,8 +4,8 @@
 #![allow(unconditional_recursion, reason = "it fills the stack on purpose")]
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "it leaks on purpose")]
 
-use squall::Catalogue;
 use squall::prelude::*;
+use squall_cli::Catalogue;
 use std::collections::HashSet;
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -188,7 +188,7 @@ nodes = 3
 ";
 
 fn main() -> ExitCode {
-    squall::main(
+    squall_cli::main(
         &Catalogue::new().protocol::<LeakyProtocol>().scenario("leaky/talk", TALK_SCENARIO),
     )
 }

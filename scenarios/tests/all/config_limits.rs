@@ -2,7 +2,6 @@
 //! rejected or run without panicking or livelocking.
 
 use serde_json::Value;
-use squall::Catalogue;
 use squall::engine::event::Event;
 use squall::engine::ids::Time;
 use squall::engine::plan::Plan;
@@ -10,6 +9,7 @@ use squall::engine::run::Ending;
 use squall::engine::scenario::{Document, ScenarioError};
 use squall::engine::subject::{Planner, Subject};
 use squall::engine::trace::{Reader, RunState};
+use squall_cli::Catalogue;
 use squall_scenarios::catalogue;
 use std::collections::BTreeSet;
 

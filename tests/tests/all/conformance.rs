@@ -6,7 +6,7 @@ mod harness;
 use harness::comparison::{Aspect, KnownDifference, Problem, Record, compare};
 use harness::{Fault, Observation, Runner, Side, System};
 use squall::prelude::Span;
-use squall::{Console, run_command};
+use squall_cli::{Console, run_command};
 use squall_tests::workspace::{files, root};
 use std::ffi::OsString;
 use std::time::Duration;

@@ -5,7 +5,6 @@
 //! thread. `.ci/run` checks that runs in separate processes give the same digests.
 
 use expect_test::expect_file;
-use squall::Catalogue;
 use squall::engine::digest::Digest;
 use squall::engine::event::Event;
 use squall::engine::plan::Plan;
@@ -14,6 +13,7 @@ use squall::engine::scenario::Document;
 use squall::engine::scenario::tables::{Consistency, Isolation, Limits};
 use squall::engine::subject::Planner;
 use squall::engine::trace::{Reader, RunState};
+use squall_cli::Catalogue;
 use squall_scenarios::catalogue;
 
 /// The seeds used for every scenario. Long scenarios use only the first seed.

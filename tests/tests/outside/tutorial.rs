@@ -4,7 +4,7 @@
 //! `…` is a wildcard.
 
 use crate::run_external_cargo;
-use squall::{Catalogue, Console, run_command};
+use squall_cli::{Catalogue, Console, run_command};
 use squall_tests::workspace::{read, root};
 use std::ffi::OsString;
 use std::fs;

@@ -3,8 +3,8 @@
 
 use super::harness::{CliEnv, CommandOutput, TempDir, run_cli, run_cli_with_env};
 use serde_json::Value;
-use squall::Catalogue;
 use squall::prelude::*;
+use squall_cli::Catalogue;
 use squall_engine::handler_tracker::{Callback, HandlerTracker};
 use squall_engine::subject::{Planner, ProtocolSubject, Subject};
 use std::cell::Cell;

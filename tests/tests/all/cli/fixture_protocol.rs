@@ -2,8 +2,8 @@
 //! leader ("chief") and stores a register. The other nodes are followers ("clerks") and forward
 //! client requests to the leader.
 
-use squall::Catalogue;
 use squall::prelude::*;
+use squall_cli::Catalogue;
 
 /// A single-leader register protocol, used as a test fixture.
 pub(crate) struct OfficeProtocol;

@@ -2,7 +2,7 @@
 
 use super::fixture_protocol::catalogue;
 use expect_test::ExpectFile;
-use squall::{Catalogue, Console, run_command};
+use squall_cli::{Catalogue, Console, run_command};
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -87,6 +87,7 @@ pub(crate) fn run_cli_with_env(
         },
         paint: Default::default(),
     };
+    squall::logs::init();
     let exit = run_command(catalogue, argv.map(OsString::from), &mut console).code();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("all output is UTF-8");
     CommandOutput { out: text(out), err: text(err), exit }

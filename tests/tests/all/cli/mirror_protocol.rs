@@ -2,9 +2,9 @@
 //! the largest value to the other nodes after a delay.
 
 use super::harness::{CliEnv, CommandOutput, run_cli_with_env};
-use squall::Catalogue;
 use squall::engine::scenario::fault::Fault;
 use squall::prelude::*;
+use squall_cli::Catalogue;
 use std::cell::Cell;
 
 pub(super) struct MirrorProtocol;

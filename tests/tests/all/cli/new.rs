@@ -3,7 +3,7 @@
 
 use super::fixture_protocol::catalogue;
 use super::harness::{CliEnv, run_cli, run_cli_with_env};
-use squall::Catalogue;
+use squall_cli::Catalogue;
 use squall_tests::workspace::root;
 use std::fs;
 use std::path::{Path, PathBuf};

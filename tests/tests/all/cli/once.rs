@@ -1,9 +1,9 @@
 //! Tests of `run --once` and `run --break`.
 
 use super::harness::{TempDir, run_cli};
-use squall::Catalogue;
 use squall::example::{Copies, Message, Replica};
 use squall::prelude::*;
+use squall_cli::Catalogue;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 static BOOTS: AtomicU32 = AtomicU32::new(0);

@@ -3,10 +3,10 @@
 use super::fixture::{Collector, Scripted, collect, one_node, run};
 use crate::cli::harness::{CliEnv, CommandOutput, TempDir, run_cli, run_cli_with_env};
 use serde_json::{Value, json};
-use squall::Catalogue;
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::tables::{Cluster, Nodes};
 use squall::engine::subject::RunOptions;
+use squall_cli::Catalogue;
 use squall_explore::capture::Capture;
 
 const SCENARIO: &str = "format = 1\n[scenario]\nprotocol = \"scripted\"\nduration = \"1s\"\n\

@@ -4,10 +4,10 @@
 use super::Implementor;
 
 paths! {
-    squall => Alarm BoundedCoverage ByDebug Catalogue Check Console Current Either Elapsed Ending
-    ExhaustiveCheck Exit Handle Harness Message Outcome Programs ProtocolSubject Subject TaskNode
-    Waits channel check check_histories current engine example guide logs main models prelude
-    programs proptest run_command runtime scenario schemars serde strategies task_node
+    squall => Alarm BoundedCoverage ByDebug Check Current Either Elapsed Ending ExhaustiveCheck
+    Handle Harness Message Outcome Programs ProtocolSubject Subject TaskNode Waits channel check
+    check_histories current engine example guide logs models prelude programs proptest runtime
+    scenario schemars serde strategies task_node
 }
 paths! {
     squall::channel => Closed Kept OneshotReceiver OneshotSender Promise Receiver Sender Shower

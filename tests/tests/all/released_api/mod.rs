@@ -56,6 +56,9 @@ macro_rules! methods {
 /// Implements each public trait with only its required items, and the associated types of `Inner`.
 struct Implementor<Inner>(Inner);
 
+#[cfg(feature = "cli")]
+paths! { squall => Catalogue Console Exit main run_command }
+
 mod check;
 mod engine;
 mod explore;

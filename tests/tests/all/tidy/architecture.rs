@@ -8,8 +8,9 @@ use std::collections::BTreeMap;
 
 /// The workspace crates that each crate may depend on. A name in parentheses is the feature that
 /// must gate the dependency.
-const ALLOWED: [(&str, &[&str]); 9] = [
-    ("squall-check", &[]),
+const ALLOWED: [(&str, &[&str]); 10] = [
+    ("squall-checkers", &[]),
+    ("squall-check", &["squall-checkers"]),
     ("squall-engine", &["squall-check"]),
     ("squall-explore", &["squall-engine", "squall-check"]),
     ("squall-replay", &["squall-explore", "squall-engine", "squall-check"]),
@@ -17,7 +18,7 @@ const ALLOWED: [(&str, &[&str]); 9] = [
     ("squall", &["squall-explore", "squall-engine", "squall-check", "squall-cli (cli)"]),
     ("squall-tracer", &[]),
     ("squall-programs", &["squall", "squall-tracer"]),
-    ("squall-scenarios", &["squall-programs", "squall-protocols", "squall"]),
+    ("squall-scenarios", &["squall-programs", "squall-protocols", "squall", "squall-cli"]),
 ];
 
 /// The crates that a protocol may depend on. Some protocols build on the Raft and SWIM crates.

@@ -116,7 +116,8 @@ const KEYWORDS: &str = "abstract as async await become box break const continue 
                         true try type typeof unsafe unsized use virtual where while yield";
 /// Crate names that are already used by Cargo, the compiler or squall.
 const RESERVED_NAMES: &str = "alloc build core deps examples incremental proc-macro proc_macro \
-     squall squall-check squall-cli squall-engine squall-explore squall-replay std test";
+     squall squall-check squall-checkers squall-cli squall-engine squall-explore squall-replay \
+     std test";
 
 /// Returns the last component of `dir`, or an error if it is not a valid crate name.
 fn validate_crate_name(dir: &Path) -> Result<&str, CliError> {

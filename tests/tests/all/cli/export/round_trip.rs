@@ -3,7 +3,7 @@
 
 use crate::cli::fixture_protocol;
 use crate::cli::harness::{CommandOutput, TempDir, run_cli, run_cli_with_input};
-use squall::Catalogue;
+use squall_cli::Catalogue;
 
 fn export_edn(catalogue: &Catalogue, run: &str) -> CommandOutput {
     run_cli(catalogue, &format!("export {run} --format jepsen-edn"))
