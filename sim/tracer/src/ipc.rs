@@ -36,12 +36,12 @@ pub struct DiskSettings {
     pub model: FilesystemModel,
     /// The age in nanoseconds at which dirty data is written back. `None` means never.
     pub writeback: Option<u64>,
-    /// Whether the run can have an [`Input::PowerLoss`] or [`Input::Wipe`]. If not, the tracer
-    /// keeps no durable copy of files.
+    /// Whether the simulator may send [`Input::PowerLoss`] or [`Input::Wipe`] in this run. If
+    /// false, the tracer keeps no durable copy of files.
     pub can_lose_power: bool,
     /// Whether the run can restore a backup. If so, the tracer records the history of each disk.
     pub has_backups: bool,
-    /// Whether the disk can be full. If not, `fallocate` leaves files sparse.
+    /// Whether the simulator may make the disk full. If false, `fallocate` leaves files sparse.
     pub can_fill: bool,
 }
 
@@ -71,14 +71,16 @@ impl Default for Limits {
     }
 }
 
-/// The probabilities of delaying a thread before and after each trapped syscall. By default, no
-/// thread is delayed.
+/// The probabilities of delaying a thread before and after each syscall that the tracer intercepts.
+/// By default, no thread is delayed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Preemption {
-    /// The probability that the other runnable threads run first, in parts per million.
+    /// The probability that a thread is moved behind all other runnable threads, in parts per
+    /// million.
     pub preempt_ppm: u32,
-    /// The probability that the thread stalls, in parts per million.
+    /// The probability that a thread is put to sleep for a random time (a stall), in parts per
+    /// million.
     pub stall_ppm: u32,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
@@ -162,8 +164,8 @@ pub enum Input {
         /// Whether the sync succeeded.
         ok: bool,
     },
-    /// A client that the simulator implements acts on its connection to this node. The action takes
-    /// effect without network latency.
+    /// An action of a simulated client on its connection to this node. The action takes effect
+    /// without network latency.
     Client(ClientId, ClientAction),
 }
 
@@ -177,16 +179,16 @@ pub struct Boot {
     pub address: Ipv4Addr,
     /// The seed for all of the node's random numbers until its next boot.
     pub seed: u64,
-    /// The files to install in `/srv`, as relative paths and contents. A new disk gets all of them;
-    /// a later boot writes only those that differ from the previous boot's.
+    /// The files to install in `/srv`, as relative paths and contents. A new disk gets all of them.
+    /// A later boot writes only the files that have changed in this list since the previous boot.
     pub files: Vec<(String, Vec<u8>)>,
     /// The paths in `files` that get execute permission. Files that begin with `#!` always get it.
     pub executables: Vec<String>,
     /// The user who owns `/srv` and runs commands. Default: the user who runs the tracer.
     pub user: Option<String>,
-    /// The arguments and environment values of all of the node's commands. Host files that they
-    /// name by absolute path stay visible, even below a directory that is private to the node, such
-    /// as `/tmp`.
+    /// The arguments and environment values of all of the node's commands. The tracer searches
+    /// these strings for absolute paths of host files. The node can see those files even in a
+    /// directory that it does not share with the host, such as `/tmp`.
     pub referenced: Vec<String>,
     /// The resources that the node may use.
     pub limits: Limits,
@@ -217,7 +219,7 @@ pub struct Command {
     pub has_stdin: bool,
 }
 
-/// What a client of the simulator does with its connection.
+/// An action of a simulated client on its TCP connection to a node.
 #[derive(Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientAction {
@@ -235,7 +237,7 @@ pub enum ClientAction {
     Reset,
 }
 
-/// What a client of the simulator observes on its connection.
+/// An event that a simulated client observes on its TCP connection to a node.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientEvent {
@@ -255,7 +257,7 @@ pub enum Stream {
     Stdout,
     /// Standard error.
     Stderr,
-    /// The JSON Lines file of the Antithesis SDKs.
+    /// The JSON Lines file to which a program that uses an Antithesis SDK writes its assertions.
     Sdk,
 }
 
@@ -325,9 +327,9 @@ pub struct Response {
     pub listening: Vec<u16>,
     /// The node's established connections, sorted, or `None` if they have not changed.
     pub connections: Option<Vec<Connection>>,
-    /// The commands that have ended, each with the exit status of its first process. If that
-    /// process exited with 0, or the command was terminated, the command ends only when its last
-    /// process exits.
+    /// The commands that have ended, each with the exit status of its first process. A command
+    /// normally ends when that process exits. After exit code 0 or [`Input::Terminate`], the
+    /// command ends only when its last process exits.
     pub exits: Vec<(JobId, ExitStatus)>,
     /// The unsynced changes that a power loss lost or tore, such as `write to /srv/wal`.
     pub lost: Vec<String>,

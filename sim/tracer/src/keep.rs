@@ -14,7 +14,8 @@ pub(crate) struct Keep {
 }
 
 impl Keep {
-    /// Opens the `keep` directory, and creates it if it does not exist.
+    /// Opens the host directory that receives the nodes' files, and creates it if it does not
+    /// exist.
     pub(crate) fn open(directory: &Path) -> Result<Keep, Error> {
         let created = fs::create_dir_all(directory).and_then(|()| directory.canonicalize());
         Ok(Keep { directory: created.during(format_args!("create {}", directory.display()))? })

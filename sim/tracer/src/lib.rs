@@ -70,8 +70,8 @@ pub fn refused_syscalls() -> [Vec<&'static str>; 2] {
 /// The command-line argument that makes the executable run as a tracer.
 const MARKER: &str = "--squall-tracer";
 
-/// Runs the tracer and returns its exit code if this process was started as one. Otherwise returns
-/// `None` immediately.
+/// If this process was started as a tracer, runs the tracer and returns its exit code. Otherwise
+/// returns `None` immediately.
 #[must_use]
 pub fn take_part() -> Option<std::process::ExitCode> {
     #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

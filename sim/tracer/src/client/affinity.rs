@@ -25,8 +25,8 @@ impl Pin {
     pub(super) fn acquire() -> Option<Pin> {
         let previous = sched_getaffinity(None).ok()?;
         let mut cores: Vec<_> = (0..CpuSet::MAX_CPU).filter(|it| previous.is_set(*it)).collect();
-        // Runs in other network namespaces do not see these abstract sockets, so prefer the core
-        // that the kernel has chosen for this thread.
+        // Start with the core that the kernel has chosen for this thread. Runs in other network
+        // namespaces cannot see each other's locks, and should still spread over the cores.
         let current = sched_getcpu();
         cores.sort_by_key(|core| *core != current);
         let (core, claim) = (0..MAX_RUNS_PER_CORE)

@@ -22,9 +22,8 @@ pub(super) fn write(pid: u32) -> io::Result<()> {
     write("gid_map", &format!("0 {} 1", getegid().as_raw()))
 }
 
-/// Returns an id map in which each id that `own_map` defines maps to itself. The highest possible
-/// id is omitted, because programs take a complete map to mean that they are in the initial user
-/// namespace.
+/// Returns an id map that maps each id defined in `own_map` to itself. The highest possible id is
+/// omitted. Programs that see a complete map assume that they are in the initial user namespace.
 fn identity_map(own_map: &str) -> String {
     let mut map = String::new();
     for line in own_map.lines() {

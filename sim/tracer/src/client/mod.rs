@@ -59,8 +59,8 @@ impl TracerHandle {
         self.0.diagnose()
     }
 
-    /// Asks the tracer to save the nodes' files to the `keep` directory and to exit, and waits for
-    /// the exit.
+    /// Asks the tracer to exit, and waits until it has. The tracer first saves the nodes' files to
+    /// the directory in `Settings::keep`, if one is set.
     pub fn terminate(&self) {
         self.0.terminate();
     }

@@ -56,8 +56,8 @@ impl Process {
     }
 
     pub(super) fn handle(&self) -> Result<Handle, Error> {
-        // The tracer is reaped only after its standard input is closed, so while that is open, its
-        // pid cannot have been reused.
+        // The tracer is reaped only after its standard input is closed. An open standard input
+        // therefore proves that the pid still belongs to the tracer.
         self.child.stdin.as_ref().ok_or(Error::Terminated)?;
         let pidfd = pidfd_open(Pid::from_child(&self.child), PidfdFlags::empty());
         Ok(Handle { pidfd: Arc::new(pidfd.during("pidfd_open")?), stderr: self.stderr.clone() })

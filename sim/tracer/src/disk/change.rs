@@ -30,8 +30,8 @@ pub(crate) enum Metadata {
     Attributes(InodeId, Attributes),
     Resize(InodeId, u64),
     Hole(InodeId, Range<u64>),
-    /// ext4 allocates blocks for the file's earlier writes, so those writes commit together with
-    /// this change.
+    /// ext4 allocates blocks for this file. The file's earlier writes commit together with the
+    /// allocation.
     Allocate(InodeId),
 }
 

@@ -122,9 +122,9 @@ impl Disk {
         }
     }
 
-    /// Commits the journal entries in `unvisited`, and the earlier entries that they depend on. If
-    /// `synced_directory` is given, `unvisited` must already include the earlier changes to that
-    /// directory's entries, so they are not searched for.
+    /// Commits the journal entries in `unvisited`, and the earlier entries that they depend on. The
+    /// search for dependencies skips the directory entries of `synced_directory`. The caller must
+    /// put the changes to that directory in `unvisited`.
     pub(super) fn commit_with_dependencies(
         &mut self,
         mut unvisited: Vec<Sequence>,
@@ -141,8 +141,8 @@ impl Disk {
         }
     }
 
-    /// Returns the earlier journal entries that must commit before `change` to keep any file system
-    /// consistent.
+    /// Returns the earlier journal entries that must commit before `change`. Every file system
+    /// needs this order to stay consistent.
     fn dependencies(&self, change: &Change, synced_directory: Option<InodeId>) -> Vec<Sequence> {
         let earlier = |id| self.changes_involving(id, change.sequence);
         let mut needed: Vec<&Change> = Vec::new();
@@ -237,8 +237,9 @@ impl Disk {
         self.apply(Commit::Free(id));
     }
 
-    /// Returns the sequence number of the last unsynced write, within `pages` and below `before`,
-    /// that extends the file or fills a hole. Such a write also changes metadata.
+    /// Returns the sequence number of the last unsynced write that extends the file or fills a
+    /// hole. Such a write also changes metadata. Only writes within `pages` and with a sequence
+    /// number below `before` are considered.
     fn last_allocation(
         &self,
         id: InodeId,

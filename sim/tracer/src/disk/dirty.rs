@@ -69,8 +69,8 @@ impl DirtyFile {
         taken
     }
 
-    /// Marks the unsynced writes within `pages` as failed, except in pages that have been written
-    /// again since the sync began at `before`.
+    /// Marks the unsynced writes within `pages` as failed. `before` is the sequence number at which
+    /// the failed sync began. Pages that have been written again since then are skipped.
     pub(super) fn fail(&mut self, pages: Range<u64>, before: Sequence) {
         let is_covered = |write: &Write| write.sequence < before;
         let clean = self.unsynced.extract_if(pages, |_, writes| writes.iter().all(is_covered));
@@ -80,14 +80,14 @@ impl DirtyFile {
         }
     }
 
-    /// Discards the bytes that a truncation or a punched hole removes from the unsynced writes that
-    /// preceded it.
+    /// Applies a truncation or a punched hole to the earlier unsynced writes, which lose the bytes
+    /// in the affected range.
     pub(super) fn discard_unsynced(&mut self, metadata: &Metadata, before: Sequence) {
         discard(&mut self.unsynced, metadata, before);
     }
 
-    /// Discards the bytes that a truncation or a punched hole removes from the writes whose sync
-    /// failed.
+    /// Applies a truncation or a punched hole to the writes whose sync failed, which lose the bytes
+    /// in the affected range.
     pub(super) fn discard_failed(&mut self, metadata: &Metadata) {
         discard(&mut self.failed, metadata, Sequence(u64::MAX));
     }

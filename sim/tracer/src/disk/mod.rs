@@ -38,8 +38,8 @@ pub enum FilesystemModel {
 
 /// Which unsynced changes survive a power loss.
 ///
-/// Except with `None`, a random prefix of the metadata changes survives as well (with
-/// [`FilesystemModel::Posix`], a random subset).
+/// With every variant except `None`, a random prefix of the metadata changes survives as well. With
+/// [`FilesystemModel::Posix`], a random subset survives instead of a prefix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Survival {

@@ -76,7 +76,8 @@ impl Disk {
         }
     }
 
-    /// Drops a file's writes from the first one that depends on a lost metadata change onwards.
+    /// Finds the first of a file's writes that depends on a lost metadata change. Drops that write
+    /// and all later ones.
     fn drop_dependent_writes(&self, id: InodeId, size: u64, writes: &mut Vec<Write>) {
         let mut changes = self.changes_involving(id, self.next);
         let resize = changes.find(|change| change.metadata.resized_file().is_some());
@@ -138,8 +139,8 @@ fn tear_first_write(writes: &mut Vec<Write>, random: &mut Random) {
 }
 
 /// Keeps a random prefix of the writes to each page, since the page cache writes back whole pages
-/// independently. If the file grows beyond the size `ordered_from`, the pages from that offset
-/// onwards keep one common prefix.
+/// independently. Appends are the exception: if a write ends beyond the offset `ordered_from`, all
+/// pages from that offset onwards are treated as one page.
 fn keep_prefix_per_page(
     writes: Vec<Write>,
     ordered_from: Option<u64>,

@@ -203,8 +203,8 @@ fn removed_file_is_freed_when_removal_commits() {
     assert!(machine.disk.image().get(id).is_none());
 }
 
-/// The reference implementation: every state of the disk since the last one that a sync has made
-/// durable.
+/// The reference implementation. It stores the last state of the disk that a sync made durable, and
+/// every later state.
 #[derive(Default)]
 struct Reference {
     names: Vec<BTreeMap<u8, InodeId>>,

@@ -33,8 +33,8 @@ impl Stack {
         address == self.address || address.is_loopback()
     }
 
-    /// Returns true if the address belongs to this node or to one of the simulator's clients, whose
-    /// sockets are in this stack too.
+    /// Returns true if the address belongs to this node or to a simulated client. The sockets of
+    /// simulated clients are part of the node's network stack.
     pub(super) fn is_in_stack(&self, address: Ipv4Addr) -> bool {
         self.is_own(address) || matches!(address.octets(), [10, 1, _, _])
     }
@@ -138,9 +138,9 @@ impl Stack {
         }
     }
 
-    /// Finds the TCP listener or UDP socket that receives a packet. The most specific binding wins.
-    /// Among equals, the newest socket wins, except that a seeded hash of the sender chooses within
-    /// an `SO_REUSEPORT` group.
+    /// Finds the TCP listener or UDP socket that receives a packet. The most specific binding wins,
+    /// and a tie goes to the newest socket. Within an `SO_REUSEPORT` group, a seeded hash of the
+    /// sender's address breaks the tie instead.
     pub(super) fn find_bound(
         &mut self,
         protocol: Protocol,

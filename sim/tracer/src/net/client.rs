@@ -11,8 +11,8 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 pub(super) struct Clients {
     sockets: BTreeMap<ClientId, SocketId>,
     events: Vec<(ClientId, ClientEvent)>,
-    /// For each client, the index in `events` of the `Data` event to which further received bytes
-    /// are appended.
+    /// For each client, the index of a `Data` event in `events`. Bytes that the client receives
+    /// next are appended to that event.
     data_events: BTreeMap<ClientId, usize>,
 }
 

@@ -110,7 +110,7 @@ pub(super) enum State {
     Open,
 }
 
-/// The state of a connection as `connect` has reported it to the program. It can lag behind the TCP
+/// The connection state that `connect` last reported to the program. It can lag behind the TCP
 /// state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ConnectPhase {
@@ -126,15 +126,14 @@ pub(super) struct Socket {
     pub(super) options: Options,
     pub(super) owner: Owner,
     pub(super) local: SocketAddrV4,
-    /// The address that was passed to `bind`. After a disconnect, the socket keeps its local
-    /// address and port only if they were specified here.
+    /// The address that was passed to `bind`. A disconnect resets the socket's local address and
+    /// port, except for the parts that `bind` specified.
     pub(super) requested: SocketAddrV4,
     pub(super) peer: Option<SocketAddrV4>,
     pub(super) error: Option<NetError>,
     pub(super) read_shut: bool,
     pub(super) write_shut: bool,
-    /// The time under which the socket is filed in the stack's timer queue, if it has a running
-    /// timer.
+    /// The socket's key in the network stack's timer queue: the time of its next timer, if any.
     pub(super) deadline: Option<u64>,
 
     pub(super) state: State,

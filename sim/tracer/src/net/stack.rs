@@ -188,7 +188,7 @@ impl Stack {
     }
 
     /// Transmits pending data and ACKs, and returns the messages for other nodes. Call this method
-    /// once, at the end of each request.
+    /// once, at the end of each request from the simulator.
     pub(crate) fn take_packets(&mut self) -> Vec<Vec<Packet>> {
         for id in take(&mut self.pending_output) {
             self.transmit(id);

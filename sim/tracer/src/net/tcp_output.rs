@@ -8,8 +8,8 @@ use std::net::Ipv4Addr;
 
 const MAX_SEGMENT: usize = MAX_MESSAGE / MSS * MSS;
 
-/// One in this many transmissions that exceed the MSS is split into two messages, so that the
-/// receiving program sees short reads.
+/// A transmission that exceeds the MSS is split into two messages with probability `1 /
+/// SPLIT_ODDS`, so that the receiving program sees short reads.
 const SPLIT_ODDS: u64 = 4;
 
 #[derive(Debug)]
@@ -68,8 +68,8 @@ impl Stack {
         self.schedule(id);
     }
 
-    /// Schedules an ACK. An urgent ACK is sent at the end of the current request, and any other
-    /// after the delayed-ACK timeout.
+    /// Schedules an ACK. An urgent ACK is sent at the end of the simulator's current request. Any
+    /// other ACK waits for the delayed-ACK timeout.
     pub(super) fn request_ack(&mut self, id: SocketId, urgent: bool) {
         let socket = &self.sockets[id];
         if socket.loopback {
@@ -79,8 +79,8 @@ impl Stack {
         self.delayed_acks.add(*socket.remote().ip(), id, self.now + delay);
     }
 
-    /// Sends the delayed ACKs that are due, and those for hosts to which a message is being sent
-    /// anyway.
+    /// Sends the delayed ACKs that are due. Also sends a delayed ACK early if a message to the same
+    /// host is about to leave.
     pub(super) fn send_delayed_acks(&mut self) {
         if self.delayed_acks.0.is_empty() {
             return;
@@ -95,8 +95,8 @@ impl Stack {
         }
     }
 
-    /// Schedules transmission of a socket's buffered data. Except on loopback, transmission waits
-    /// until the end of the request, which coalesces writes.
+    /// Schedules transmission of a socket's buffered data. Loopback data is sent at once. Other
+    /// data waits until the end of the simulator's current request, so that writes are coalesced.
     pub(super) fn request_output(&mut self, id: SocketId) {
         if self.sockets[id].loopback {
             self.transmit(id);

@@ -66,7 +66,8 @@ pub(crate) struct Description {
     /// The epoll instances that watch this description, each with the descriptor that was passed to
     /// `epoll_ctl`.
     pub(crate) watchers: Vec<(DescriptionId, Fd)>,
-    /// The device and inode numbers of the description's handle on the host.
+    /// The host's device and inode numbers of the Unix socket that programs hold in place of this
+    /// emulated file.
     pub(crate) identity: (u64, u64),
     _peer: OwnedFd,
 }
@@ -81,7 +82,8 @@ pub(crate) enum Object {
     Signal(SignalSet),
 }
 
-/// A new handle, before an emulated open file description is attached to it.
+/// A Unix socket that a program holds as the descriptor of an emulated file. A `Handle` is newly
+/// created, and has no emulated file attached yet.
 #[derive(Debug)]
 pub(crate) struct Handle {
     pub(crate) fd: Fd,
@@ -90,8 +92,8 @@ pub(crate) struct Handle {
     peer: OwnedFd,
 }
 
-/// The listening Unix socket to which new handles are connected, so that the tracer gets their peer
-/// ends.
+/// The tracer's listening Unix socket. Each new [`Handle`] is connected to it, which gives the
+/// tracer the other end of the handle's socket.
 #[derive(Debug)]
 pub(crate) struct HandleListener(UnixListener, SocketAddrUnix);
 
@@ -102,7 +104,8 @@ impl HandleListener {
         Ok(HandleListener(listener, SocketAddrUnix::new(path).during(operation)?))
     }
 
-    /// Makes a program's new Unix socket a handle, by connecting it to the tracer.
+    /// Connects a program's new Unix socket to the tracer, so that the socket can stand in for an
+    /// emulated file.
     pub(crate) fn connect(
         &self,
         fd: Fd,
@@ -131,7 +134,8 @@ pub(crate) struct Descriptions {
 }
 
 impl Descriptions {
-    /// Returns the description whose handle has these device and inode numbers on the host.
+    /// Returns the emulated file that a program's Unix socket stands in for. `identity` is the
+    /// socket's device and inode numbers on the host.
     pub(crate) fn of_handle(&self, identity: (u64, u64)) -> Option<&Description> {
         match self.known.get(&identity)? {
             File::Emulated(id) => self.all.get(id),

@@ -12,9 +12,10 @@ use crate::ptrace::{Failure, interrupts};
 use crate::syscall::{Action, Context, Progress, log, occupies_go_processor, table};
 use std::fmt;
 
-/// After this many syscalls of a node at one instant, the running thread sleeps for
-/// `OVERWORK_SLEEP` nanoseconds, and again after every `OVERWORK` syscalls until it blocks. Time
-/// thus passes at about the speed of a real machine, even if threads never wait.
+/// The overwork limit: the number of syscalls that a node may make at one virtual instant. Beyond
+/// it, the running thread sleeps for `OVERWORK_SLEEP` nanoseconds. That thread then sleeps again
+/// after every `OVERWORK` syscalls, until it blocks. Time thus passes at about the speed of a real
+/// machine, even if threads never wait.
 const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
@@ -72,8 +73,9 @@ impl Node {
         self.handle_syscall(tid, turn)
     }
 
-    /// Applies overwork and thread shuffling before a syscall. Returns true if the thread's turn
-    /// has ended.
+    /// Decides whether a thread stops running before its syscall, and returns true if it does. The
+    /// thread sleeps if the node has made too many syscalls at this instant. With
+    /// `shuffle_threads`, it may also be preempted at random.
     fn preempt(&mut self, tid: Tid) -> bool {
         self.work += 1;
         if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
@@ -238,8 +240,8 @@ impl Node {
         Ok(Flow::EndTurn)
     }
 
-    /// Counts unsuccessful polls of a thread. The thread sleeps if it has polled too often;
-    /// otherwise it yields if `yields` is set, or else continues.
+    /// Records that a thread has polled `polls` times without success. If it has polled too often,
+    /// the thread sleeps. Otherwise it keeps running, or yields if `yields` is set.
     pub(super) fn count_polls(
         &mut self,
         tid: Tid,
@@ -253,8 +255,8 @@ impl Node {
         if let Some(nanos) = polling.count(polls, now) {
             self.sleep(tid, nanos, Wait::new(Interruption::Fails).on(WaitKey::Activity));
             self.charge_cpu_time(self.threads[&tid].pid, nanos);
-            // A polling turn does not count as activity, or two polling threads would keep waking
-            // each other.
+            // Polling must not wake the waiters on `WaitKey::Activity`. Otherwise two polling
+            // threads would keep waking each other.
             turn.was_active = false;
             if !was_sleeping {
                 self.scheduler.wake_others(WaitKey::Activity, tid);
@@ -279,8 +281,8 @@ impl Node {
         (thread.polling, thread.short_waits) = (Polling::default(), ShortWaits::default());
     }
 
-    /// Returns the deadline for a new futex wait. It is later than `asked` if the thread is polling
-    /// with short waits.
+    /// Returns the deadline for a new futex wait. The result is later than `asked` if the thread's
+    /// recent waits were all short and timed out.
     pub(crate) fn futex_deadline(&mut self, tid: Tid, asked: Option<Deadline>) -> Option<Deadline> {
         let timeout = asked.map(|deadline| deadline.remaining(self.clock));
         let delay = self.thread_mut(tid).short_waits.count(timeout);

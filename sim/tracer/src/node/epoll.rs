@@ -1,5 +1,5 @@
-//! An emulated epoll instance. It has its own interest list for emulated files, and delegates
-//! kernel files to a real epoll instance that the tracer owns.
+//! An emulated epoll instance. It keeps its own interest list for the files that the tracer
+//! emulates. Files that the kernel implements go to a real epoll instance in the tracer.
 
 use super::Node;
 use super::descriptors::{DescriptionId, Object, READABLE};

@@ -105,8 +105,8 @@ impl Node {
         self.check_all_signals()
     }
 
-    /// Records the wait status of a process that has exited, and reports the end of its job if that
-    /// is now due.
+    /// Records the wait status of a process that has exited. If that exit ends the process's job,
+    /// reports the job's end to the simulator.
     pub(super) fn update_job(&mut self, id: JobId, pid: Tid, status: i32) -> Result<(), Error> {
         let Some(job) = self.jobs.get_mut(&id).filter(|job| !job.has_ended) else { return Ok(()) };
         if pid == job.first {

@@ -72,7 +72,8 @@ impl Node {
     }
 
     fn release_vfork_parent(&mut self, pid: Tid) {
-        // If a sibling of the parent has called `execve`, the parent's id is now another thread's.
+        // The parent's thread id may now belong to a different thread, if another thread of the
+        // parent's process has called `execve`.
         if let Some(parent) = self.process_mut(pid).vfork_parent.take()
             && let Some(thread) = self.threads.get_mut(&parent)
             && thread.suspension == Some(Suspension::Vfork)
@@ -127,8 +128,8 @@ impl Node {
                 return Ok(());
             };
             let clock = match map_clock_file(tracee) {
-                // After a `chroot`, the clock file is out of reach. Without a vDSO, the program
-                // reads the time with syscalls.
+                // After a `chroot`, the program cannot open the file that holds the virtual clock.
+                // Hide the vDSO, so that the program reads the time with syscalls.
                 Err(Failure::Errno(_)) => return hide_vdso(tracee, registers),
                 other => other?,
             };

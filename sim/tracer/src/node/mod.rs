@@ -90,11 +90,11 @@ pub(crate) struct Node {
     pub(crate) shares_descriptor_tables: bool,
     /// Whether a program has used `O_ASYNC` or `F_NOTIFY`, so that I/O can send signals.
     pub(crate) has_signal_driven_io: bool,
-    /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so, that must
-    /// run before the next syscall, to release emulated files.
+    /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
+    /// `poll_kernel` must run before the next syscall, to release closed emulated files.
     must_poll_kernel: bool,
-    /// The number of trapped syscalls since the clock last advanced or a thread slept for overwork.
-    /// Large transfers count as several syscalls.
+    /// The number of trapped syscalls since the clock last advanced, or since a thread was put to
+    /// sleep because this count was too high. Large transfers count as several syscalls.
     pub(crate) work: u64,
 
     response: Response,
@@ -166,7 +166,8 @@ impl Node {
             page.set(clock);
             self.set_disk_full(disk_full)?;
             self.run_until_idle()?;
-            // Memory is also checked at each SIGALRM tick, but a short run may end before one.
+            // Memory is also checked at each periodic SIGALRM, but a short run may end before the
+            // first SIGALRM.
             if is_new_second {
                 self.check_memory_limit()?;
             }
@@ -291,7 +292,8 @@ impl Node {
         self.affinity(tid).cpu_for_thread(tid.0)
     }
 
-    /// Writes the running thread's CPU to the clock page, where the vDSO's `getcpu` reads it.
+    /// Writes the running thread's CPU number to the shared page that the patched vDSO reads for
+    /// `getcpu`.
     pub(crate) fn write_cpu_to_clock_page(&self, running: Tid) {
         if let Some(page) = &self.clock_page {
             page.set_cpu(self.cpu_of(running));

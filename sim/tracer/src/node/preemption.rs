@@ -7,8 +7,8 @@ use crate::random::Random;
 const MILLION: u64 = 1_000_000;
 /// Mixed into the seed, so that preemption does not change the random numbers that programs read.
 const STREAM: u64 = u64::from_be_bytes(*b"preempts");
-/// The number of ranges for a stall's duration, all equally likely. The first range is from
-/// `max_stall / 2` to `max_stall`, and each further range halves both bounds.
+/// The number of ranges from which a stall's duration is drawn. All ranges are equally likely. The
+/// first is from `max_stall / 2` to `max_stall`, and each further range halves both bounds.
 const STALL_SCALES: u64 = 6;
 
 /// A delay that is injected immediately before or after a thread's syscall.

@@ -95,8 +95,9 @@ pub(crate) struct Process {
     pub(crate) files: BTreeMap<Fd, File>,
     /// The monotonic time at which the process was created.
     pub(crate) started: u64,
-    /// The CPU time in nanoseconds that polling and overwork have added to the process's fixed
-    /// share of elapsed time.
+    /// Extra CPU time in nanoseconds: the total time that the tracer has made the process's threads
+    /// sleep because they were spinning. It is added to the base CPU time, which is a fixed
+    /// fraction of elapsed time.
     pub(crate) extra_cpu_time: u64,
     /// Whether a stop signal has stopped the process.
     pub(crate) stopped: bool,

@@ -72,8 +72,8 @@ impl Node {
     }
 
     fn run_turn(&mut self, tid: Tid) -> Result<(), Error> {
-        // Closed descriptors are handled before the thread leaves its wait queues, because only a
-        // queued thread keeps the open file description of its syscall alive.
+        // Handle closed descriptors while the thread is still in its wait queues. A closed file
+        // stays alive for a blocked syscall only as long as the thread is queued.
         if self.must_poll_kernel {
             self.poll_kernel();
         }

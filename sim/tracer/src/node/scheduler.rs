@@ -84,8 +84,8 @@ pub(crate) enum WaitKey {
     /// The readiness of an emulated file may have changed.
     Description(DescriptionId),
     Futex(AddressSpace, u64),
-    /// Queues all waiters on futexes without `FUTEX_PRIVATE_FLAG`, so that other processes can find
-    /// them.
+    /// The wait queue for all futexes without `FUTEX_PRIVATE_FLAG`. It lets a process find waiters
+    /// in other processes.
     SharedFutex,
     /// A file lock may have been released.
     Locks,
@@ -97,8 +97,8 @@ pub(crate) enum WaitKey {
     Child,
     /// A signal was sent to the process with this id.
     Signal(Tid),
-    /// A thread of this process has blocked in a syscall that occupies a Go processor. Go's monitor
-    /// thread waits for this event.
+    /// A thread of this process has blocked in a syscall while holding a processor (P) of the Go
+    /// runtime. Go's monitor thread (`sysmon`) waits for this event.
     Blocking(Tid),
     Sync(SyncId),
     /// An asynchronous I/O request was submitted or has completed.
@@ -156,9 +156,9 @@ impl Wait {
     }
 }
 
-/// Counts a thread's unsuccessful polls, and decides how long the thread sleeps. The sleeps grow
-/// with the duration of the polling, so a short spin costs little virtual time and an endless one
-/// little host CPU time.
+/// Counts a thread's unsuccessful polls, and decides how long the thread sleeps. The longer the
+/// thread polls, the longer it sleeps. A short spin thus costs little virtual time, and an endless
+/// spin costs little host CPU time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Polling {
     polls: u32,
@@ -268,8 +268,8 @@ impl Scheduler {
         self.waiters.contains_key(&tid) || self.runnable.contains(&tid)
     }
 
-    /// Asserts that `blocked` threads are blocked and none is runnable or woken, and that every
-    /// entry of a wait queue belongs to the current wait of its thread.
+    /// Asserts that the number of blocked threads is `blocked`, and that the run queue is empty.
+    /// Also asserts that each thread in a wait queue is still waiting for that queue's key.
     pub(super) fn debug_assert_idle(&self, blocked: usize) {
         debug_assert_eq!(self.waiters.len(), blocked, "a thread has exited but is still blocked");
         debug_assert!(self.runnable.is_empty(), "{:?} are still runnable", self.runnable);
@@ -319,7 +319,8 @@ impl Scheduler {
         self.unblock(tid)
     }
 
-    /// Returns the wait of a thread that is blocked, or that is woken but has not run yet.
+    /// Returns the conditions that a thread waits for. A woken thread keeps its conditions until it
+    /// runs.
     pub(crate) fn wait_of(&self, tid: Tid) -> Option<&Wait> {
         self.waiters.get(&tid).map(|waiter| &waiter.wait)
     }

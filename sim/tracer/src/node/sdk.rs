@@ -14,10 +14,11 @@ const FILE_NAME: &str = "sdk.jsonl";
 
 #[derive(Debug, Default)]
 pub(crate) struct SdkFiles {
-    /// The default SDK output file. Writes to it are reported but not stored, so they cannot fail
-    /// with `ENOSPC`.
+    /// The default output file of the Antithesis SDKs. Writes to it go to the simulator and are not
+    /// stored, so they cannot fail with `ENOSPC`.
     provided: Option<FileKey>,
-    /// The paths of SDK output files that the commands' environment variables name.
+    /// Further output paths for the Antithesis SDKs, taken from the commands' environment
+    /// variables.
     paths: BTreeSet<PathBuf>,
     /// The files that programs have opened at one of `paths`.
     opened: BTreeSet<FileKey>,
@@ -33,7 +34,8 @@ impl SdkFiles {
         }
     }
 
-    /// Adds the SDK output files that a command's environment names instead of the default one.
+    /// Records the output paths that a command's environment sets for the Antithesis SDKs, in place
+    /// of the default path.
     pub(super) fn add_command(&mut self, command: &Command) {
         for (name, value) in &command.environment {
             match name.as_str() {

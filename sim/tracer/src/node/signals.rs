@@ -103,8 +103,8 @@ impl Node {
         Ok(())
     }
 
-    /// Returns the signals in `pending` that a thread neither blocks nor ignores. If there are any,
-    /// sets the thread's `signalled` flag.
+    /// Returns the signals in `pending` that would interrupt a thread: all except the blocked and
+    /// the ignored ones. If there are any, sets the thread's `signalled` flag.
     fn mark_interrupting_signals(
         &mut self,
         tid: Tid,

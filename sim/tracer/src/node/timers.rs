@@ -29,7 +29,7 @@ pub(crate) enum TimerClock {
 }
 
 impl TimerClock {
-    /// The ratio of elapsed monotonic time to the CPU time that a process is shown.
+    /// A process's virtual CPU time is its elapsed monotonic time divided by this number.
     pub(crate) const CPU_SCALE: u64 = 100;
 
     pub(crate) fn scale(self) -> u64 {
@@ -134,8 +134,8 @@ impl Node {
         Ok(())
     }
 
-    /// Adds `nanos` to a process's CPU time, for a sleep that replaces spinning, and brings its
-    /// CPU-time timers forward to match.
+    /// Adds `nanos` to a process's CPU time, and makes its CPU-time timers expire that much sooner.
+    /// The tracer calls this method when it puts a spinning thread to sleep.
     pub(super) fn charge_cpu_time(&mut self, pid: Tid, nanos: u64) {
         let skipped = nanos * (TimerClock::CPU_SCALE - 1);
         self.process_mut(pid).extra_cpu_time += skipped / TimerClock::CPU_SCALE;

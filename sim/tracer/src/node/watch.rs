@@ -18,8 +18,8 @@ const NO_WAIT: Option<&Timespec> = Some(&Timespec { tv_sec: 0, tv_nsec: 0 });
 pub(crate) enum WatchToken {
     /// The file is the standard output or error pipe of a command.
     Output,
-    /// The file is the tracer's end of a handle, which hangs up when programs have closed the
-    /// emulated file.
+    /// The file is the tracer's end of the Unix socket that stands in for an emulated file. It
+    /// hangs up when programs have closed their last descriptor of that file.
     Handle(DescriptionId),
     /// The file is the real epoll instance that belongs to an emulated one.
     Epoll(DescriptionId),
@@ -61,8 +61,8 @@ impl Watch {
         epoll::add(&self.0, file, EventData::new_u64(token.encode()), flags).during("watch a file")
     }
 
-    /// Stops watching the files of a wait. Closing the duplicated descriptors is not enough,
-    /// because the program keeps the files open; see epoll(7).
+    /// Stops watching the files that a blocked thread waited for. Closing the tracer's duplicate
+    /// descriptors is not enough, because the program keeps the files open; see epoll(7).
     pub(super) fn remove(&self, wait: Option<Wait>) {
         for (copy, _) in wait.iter().flat_map(|wait| &wait.descriptors) {
             let _ = epoll::delete(&self.0, copy);

@@ -15,8 +15,8 @@ fn source<'a>(real: &str, kind: &'a str) -> &'a str {
 }
 
 /// Splits a mount table into rows of fields. `point` and `options` are the column indices of the
-/// mount point and the flags. Rows for imported host files are omitted, since they vary with the
-/// host.
+/// mount point and the flags. Bind mounts of the host files that a node's commands need are
+/// omitted, since they vary with the host.
 fn split_lines(real: &str, point: usize, options: usize) -> Vec<Vec<&str>> {
     let is_import = |row: &Vec<&str>| {
         let is_private = |it: &&str| PRIVATE.iter().any(|directory| it.starts_with(directory));

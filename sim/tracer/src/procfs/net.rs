@@ -53,8 +53,8 @@ fn socket_table(node: &mut Node, tcp: bool, v6: bool) -> String {
 }
 
 /// Rewrites `/proc/net/unix` to list only sockets that have an address. The rows are sorted,
-/// because the kernel's order depends on host inode numbers. Only listeners get an inode number,
-/// because only their rows have a unique path.
+/// because the kernel's order depends on host inode numbers. An inode number is shown only for
+/// listening sockets, since other sockets can share a path.
 fn unix_table(node: &mut Node, real: &str) -> Option<String> {
     let device = rustix::fs::fstat(UnixDatagram::unbound().ok()?).ok()?.st_dev;
     let handles = node.shared.host.scratch().to_str()?;

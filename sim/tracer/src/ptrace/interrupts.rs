@@ -72,8 +72,9 @@ pub(crate) fn resident_memory(host_pid: i32) -> u64 {
     pages.map_or(0, |pages| pages.resident.saturating_sub(pages.shared) * 4096)
 }
 
-/// Handles the tracer's own signals while the thread `host_tid` runs: prints a diagnosis if one was
-/// requested, and fails if the memory limit is exceeded or the tracer is terminated.
+/// Acts on the signals that the tracer has received while the thread `host_tid` runs. After
+/// SIGUSR1, prints what the thread is doing. Fails after SIGTERM, or if the memory limit is
+/// exceeded.
 pub(crate) fn poll(host_tid: i32) -> Result<(), Error> {
     if DIAGNOSE.swap(false, Relaxed) {
         eprint!("{}\0", diagnose(host_tid));

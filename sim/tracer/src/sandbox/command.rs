@@ -78,7 +78,7 @@ fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {
     Ok((command, streams.try_into().map_err(|_| io::Error::other("descriptors are missing"))?))
 }
 
-/// Executes commands with the user and the seccomp filter that all commands of a boot share.
+/// Executes a node's commands. All of them run as the same user and under the same seccomp filter.
 pub(super) struct Launcher<'a> {
     pub(super) user: User,
     pub(super) filter: &'a BpfProgram,

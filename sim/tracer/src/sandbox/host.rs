@@ -19,8 +19,8 @@ use std::path::{Path, PathBuf};
 /// The top-level directories that a node does not share with the host.
 const PRIVATE: [&str; 7] = ["dev", "proc", "run", "srv", "sys", "tmp", "var"];
 
-/// Candidate mount points for the tracer's own tmpfs, which uses the first that exists. No scenario
-/// needs the host files that the mount hides.
+/// Candidate mount points for the tracer's own tmpfs. The tracer uses the first that exists. Traced
+/// programs do not need the host files that the mount hides.
 const MOUNT_POINTS: [&str; 2] = ["/dev/pts", "/sys/fs"];
 
 const DEVICES: [&str; 6] = ["full", "null", "random", "tty", "urandom", "zero"];
@@ -123,8 +123,8 @@ impl Host {
         let files = [("hostname", ""), ("hosts", hosts), ("resolv.conf", "nameserver 127.0.0.1\n")];
         let etc = self.root().join("etc");
         if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {
-            // One of the files is missing on the host, so there is nothing to mount over. The
-            // host's `/etc` must not change, so it is mirrored on a tmpfs.
+            // A bind mount needs an existing file as its target, and the host lacks one of `files`.
+            // Mirror `/etc` on a tmpfs, where that file can be created without changing the host.
             mounts::tmpfs(&etc, 16 << 20)?;
             mirror(Path::new("/etc"), &etc, &files.map(|(name, _)| name))?;
             return files.iter().try_for_each(|(name, text)| write(&etc.join(name), text));

@@ -1,4 +1,5 @@
-//! Selects the host files that a node needs although they are below one of its private directories.
+//! Selects the host files to *import*: to copy or mount into a node. Imports are needed in
+//! directories such as `/tmp`, which a node does not share with the host.
 //!
 //! A *reference* is an absolute path in a command or its environment. The node gets the whole tree
 //! around a reference, because programs load libraries and modules by relative paths. The other
@@ -13,17 +14,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path, PathBuf};
 use std::rc::Rc;
 
-/// The size limit for copying a referenced file, and for the sum of the files in a small tree.
+/// The largest file that is copied into a node when a command names it. Larger files are
+/// bind-mounted. Also the largest total size of a tree that `is_small_tree` accepts.
 const MAX_COPY_BYTES: u64 = 1 << 20;
-/// The size limit for copying a file that is imported only because it is in the same tree as a path
-/// that a command names. Up to this size, a copy is about as fast as a bind mount.
+/// The largest file that is copied into a node when it merely lies near a path that a command
+/// names. Larger files are bind-mounted. Up to this size, a copy is about as fast as a mount.
 const MAX_NEIGHBOUR_COPY_BYTES: u64 = 64 << 10;
-/// The maximum number of entries in a small tree, whose directories are copied rather than mounted.
+/// The maximum number of entries in a tree that `is_small_tree` accepts. The directories of such a
+/// tree are copied into the node rather than mounted.
 const MAX_SMALL_TREE_ENTRIES: usize = 64;
-/// A referenced directory with more entries, such as a library path, is mounted read-only.
+/// The maximum number of entries for copying a directory that a command names. A larger directory,
+/// such as a library path, is mounted read-only.
 const MAX_REFERENCED_WIDTH: usize = 256;
-/// No directory with more entries is imported entry by entry, since each entry may need a mount
-/// and the kernel limits their number (`fs.mount-max`).
+/// The maximum number of entries that are imported individually from one directory. Each entry may
+/// need a mount, and the kernel limits the number of mounts (`fs.mount-max`).
 const MAX_WIDTH: usize = 10_000;
 /// The kernel's limit on symlinks in one path (`MAXSYMLINKS`).
 const MAX_SYMLINKS: usize = 40;
@@ -31,14 +35,16 @@ const MAX_SYMLINKS: usize = 40;
 /// A directory that a node does not share with the host.
 struct PrivateDirectory {
     path: &'static str,
-    /// The depth below `path` of a tree that is imported as a whole: 1 for `/tmp/build`.
+    /// How many levels below `path` an imported tree begins. With `/tmp` and a depth of 1, a
+    /// command that names `/tmp/build/bin/server` gets all of `/tmp/build`.
     depth: usize,
-    /// Whether a reference to a directory imports that directory. If not, the directory is taken
-    /// for a server's data directory, which must start empty.
+    /// Whether a host directory below `path` is imported when a command names it. If false, the
+    /// named directory is assumed to be a server's data directory, which must start empty.
     imports_directories: bool,
 }
 
-/// The private directories. A path belongs to the first one that contains it.
+/// The directories that a node does not share with the host. A path belongs to the first one that
+/// contains it.
 const PRIVATE: [PrivateDirectory; 7] = [
     PrivateDirectory { path: "/tmp", depth: 1, imports_directories: true },
     PrivateDirectory { path: "/var/tmp", depth: 1, imports_directories: true },
@@ -58,10 +64,11 @@ pub(super) enum Import {
     Bind { is_directory: bool },
 }
 
-/// A node's imports, by absolute path. A directory sorts before its entries.
+/// The host files that are copied or mounted into a node, by absolute path. A directory sorts
+/// before its entries.
 pub(super) type Imports = BTreeMap<PathBuf, Import>;
 
-/// Selects the imports for the absolute paths in `words`.
+/// Finds the absolute paths in `words`, and selects the host files to copy or mount for them.
 pub(super) fn select(words: &[String], host: &Snapshot) -> Imports {
     let is_separator = |c: char| c.is_whitespace() || "=:,;'\"".contains(c);
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));
@@ -158,8 +165,8 @@ impl Selection<'_> {
         }
     }
 
-    /// For a script that lies directly in a shared directory such as `/tmp`, adds the files beside
-    /// it that have the same extension. They may be its modules.
+    /// Adds the files that have the same directory and extension as `script`, since they may be its
+    /// modules. This is for a script that lies directly in a directory such as `/tmp`.
     fn add_siblings(&mut self, script: &Path) {
         let Some((directory, extension)) = script.parent().zip(script.extension()) else { return };
         let (host, children) = (self.host, self.host.children(directory));
@@ -172,8 +179,8 @@ impl Selection<'_> {
         }
     }
 
-    /// Adds a file or a tree. `copy_limit` is the size limit for copying a file that is not a
-    /// reference.
+    /// Adds a file or a tree. Files up to `copy_limit` bytes are copied, and larger ones are
+    /// mounted. For a file that a command names, the limit is `MAX_COPY_BYTES` instead.
     fn add(&mut self, path: &Path, copy_limit: u64) {
         if self.imports.contains_key(path) {
             return;
@@ -192,7 +199,8 @@ impl Selection<'_> {
         self.imports.insert(path.to_owned(), import);
     }
 
-    /// Adds the entries of a directory, unless it is mounted. Returns the directory's own import.
+    /// Decides whether to mount or to copy `directory`, and returns the decision. For a copy, also
+    /// adds the directory's entries.
     fn add_children(&mut self, directory: &Path, mode: u32, copy_limit: u64) -> Import {
         let children = self.host.children(directory);
         let is_copied_reference =

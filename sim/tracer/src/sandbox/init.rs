@@ -71,8 +71,8 @@ impl Init<'_> {
             .map_err(|error| mounts::classify("pivot_root", error))
     }
 
-    /// If the node has several CPUs, mounts a matching `/sys/devices/system` over the shared one,
-    /// which describes a single CPU.
+    /// If the node has several CPUs, mounts a `/sys/devices/system` that lists them. The default
+    /// tree, which all nodes share, describes a single CPU.
     fn mount_cpus(&self, root: &Path) -> Result<(), Error> {
         if self.cpus.count() == 1 {
             return Ok(());
@@ -105,9 +105,9 @@ impl Init<'_> {
     }
 }
 
-/// Mounts a procfs in which only the per-process directories are writable. The other entries check
-/// the uid rather than capabilities, so a node that runs as root could change host settings through
-/// them.
+/// Mounts a procfs in which only the per-process directories are writable. For the rest of `/proc`,
+/// the kernel checks the uid rather than capabilities. A node that runs as root could otherwise
+/// change host settings there.
 fn mount_proc(proc: &Path) -> Result<(), Error> {
     mounts::mount("proc", proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
     for (name, kind) in sorted_entries(proc) {

@@ -93,7 +93,8 @@ impl Sandbox {
         Ok(Sandbox { init, pidfd, control, root, clock })
     }
 
-    /// The file that the node sees at [`CLOCK_PATH`](super::CLOCK_PATH).
+    /// The file that holds the node's virtual clock for the patched vDSO. The node sees it at
+    /// [`CLOCK_PATH`](super::CLOCK_PATH).
     pub(crate) fn clock_file(&self) -> &File {
         &self.clock
     }

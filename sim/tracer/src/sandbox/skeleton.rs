@@ -12,8 +12,8 @@ use std::{fs, io};
 /// every node. [`Skeleton::scan`] is breadth-first, so it omits the deepest ones.
 const MAX_ENTRIES: usize = 2048;
 
-/// A directory at depth 2 or more stays empty if it has more subdirectories and symlinks than this,
-/// because it probably holds data such as a cache.
+/// The maximum number of subdirectories and symlinks in a copied directory at depth 2 or more. A
+/// larger directory stays empty in the node, because it probably holds data such as a cache.
 const MAX_WIDTH: usize = 64;
 
 /// Directories that stay empty in a node, because their contents change with the host's activity.
@@ -69,7 +69,8 @@ impl Skeleton {
         Skeleton(entries)
     }
 
-    /// Creates the skeleton's entries in `tree`, where the top-level directory must already exist.
+    /// Creates the scanned directories and symlinks in `tree`. The top-level directory, such as
+    /// `/var`, must already exist there.
     pub(super) fn create_in(&self, tree: &Tree) -> io::Result<()> {
         self.0.iter().try_for_each(|entry| match &entry.link {
             Some(target) => tree.create_symlink(&entry.path, target, entry.owner),

@@ -1,5 +1,5 @@
-//! A cache of the host files that nodes import. Each file is read once per run, so all nodes and
-//! all boots get the same imports, even if files appear, change or vanish on the host meanwhile.
+//! A cache of the host files that are copied or mounted into nodes. Each file is read once per run.
+//! All nodes and boots thus get the same files, even if the host's files change meanwhile.
 
 use super::tree::sorted_entries;
 use std::cell::RefCell;

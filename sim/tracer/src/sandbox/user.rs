@@ -52,7 +52,8 @@ impl IdMapping {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct User {
-    /// The value of `USER`, if the scenario chose a user who has a name.
+    /// The value of the `USER` environment variable. It is set only if `Boot::user` selects a user
+    /// who has a name.
     pub(super) name: Option<String>,
     uid: u32,
     gid: u32,
@@ -95,8 +96,8 @@ impl User {
         Some(User { name: Some(name.to_owned()), uid, gid, groups, id_mapping })
     }
 
-    /// Returns this user's uid and gid as seen from the tracer's user namespace. A file with these
-    /// ids belongs to this user inside the node.
+    /// Returns the uid and gid that the tracer passes to `chown` to give a file to this user. They
+    /// are ids of the tracer's user namespace, and may differ from the ids that the node sees.
     pub(super) fn owner(&self) -> Owner {
         match self.id_mapping {
             IdMapping::Full => Owner { uid: self.uid, gid: self.gid },

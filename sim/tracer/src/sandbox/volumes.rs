@@ -15,10 +15,11 @@ use std::io::{self, ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
 const PAGE_SIZE: u64 = 4096;
-/// The size of a volume while imports are copied to it. The copies can never fill it.
+/// The temporary size of a volume while host files are copied to it. The copies can never fill it.
 const UNLIMITED: u64 = 1 << 60;
 
-/// A tmpfs that has the same free space however many host files are imported into it.
+/// A tmpfs of a node. It grows by the size of the host files that are copied into it, so the copies
+/// do not reduce its free space.
 struct Volume {
     tree: Tree,
     /// The bytes that the node may use.
@@ -48,7 +49,8 @@ impl Volume {
         self.resize(self.limit.saturating_add(self.imported))
     }
 
-    /// Creates imports at paths relative to the volume. Returns the paths that it has created.
+    /// Creates copies of host files, or mount points for them, at paths relative to the volume.
+    /// Returns the paths that it has created.
     fn import(
         &mut self,
         imports: Vec<(PathBuf, &Import)>,
@@ -77,14 +79,15 @@ pub(crate) struct BootChanges {
     pub(crate) imports: Vec<PathBuf>,
 }
 
-/// A node's two writable file systems: its disk, and the memory volume, which a power loss empties.
+/// A node's two writable file systems. One is its disk. The other, the memory volume, holds `/run`
+/// and `/dev/shm`, and a power loss empties it.
 pub(crate) struct Volumes {
     pub(super) directory: PathBuf,
     disk: Volume,
     memory: Volume,
     is_full: Cell<bool>,
-    /// An unnamed one-page file that keeps the disk from being empty. An empty tmpfs could not be
-    /// made full, because `size=0` means no limit.
+    /// An unnamed one-page file that keeps the disk from being empty. A full disk is simulated by
+    /// shrinking the tmpfs to its used size, and `size=0` would mean no limit.
     ballast: File,
     files: BTreeMap<String, Vec<u8>>,
     imports: Imports,
@@ -147,7 +150,8 @@ impl Volumes {
         self.memory.import(imports.collect(), owner).map(drop)
     }
 
-    /// Installs the files and imports in which `boot` differs from the previous boot.
+    /// Installs the configured files and the host files that `boot` needs, where they differ from
+    /// those of the previous boot.
     pub(crate) fn update(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
         self.with_free_space(|volumes| volumes.install(host, boot))
     }
@@ -163,7 +167,8 @@ impl Volumes {
         Ok(())
     }
 
-    /// Returns true if a host directory is mounted below one of the node's private directories.
+    /// Returns true if a host directory is bind-mounted below one of the node's own directories,
+    /// such as `/tmp`.
     pub(crate) fn has_mounted_directories(&self) -> bool {
         self.has_mounted_directories
     }

@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The first sequential inode number. A file gets the next number when a program creates it or
 /// first observes it.
 const FIRST_NUMBER: u64 = 1000;
-/// The base of the inode numbers of a node's initial files, to which a hash of the path is added.
-/// The sum is exactly representable as a `double`.
+/// The files that a node starts with get this inode number plus a hash of their path. The sum is
+/// exactly representable as a `double`.
 const FIRST_HASH: u64 = 1 << 40;
-/// The virtual minor device numbers of the memory volume and of the first other file system. Their
-/// major number is 0.
+/// The minor device numbers that programs see, with major number 0. `MEMORY_MINOR` is for the tmpfs
+/// of `/run` and `/dev/shm`. File systems outside the node's volumes are numbered from
+/// `FIRST_OTHER_MINOR`.
 const MEMORY_MINOR: u32 = 20;
 const FIRST_OTHER_MINOR: u32 = 21;
 
@@ -24,8 +25,8 @@ pub(super) struct Identity {
 
 struct Device {
     number: u64,
-    /// Whether the device stores its timestamps, so that they do not depend on when the run takes
-    /// place.
+    /// Whether the file system keeps its timestamps across host reboots. Such timestamps are the
+    /// same whenever the run takes place.
     is_persistent: bool,
 }
 

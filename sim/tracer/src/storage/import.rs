@@ -1,4 +1,4 @@
-//! Adds the files that the tracer itself has written to the disk model. These files are durable
+//! Tells the disk model about the files that the tracer itself has written. These files are durable
 //! immediately.
 
 use super::identity::Identity;
@@ -10,12 +10,12 @@ use rustix::io::{Errno, Result};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Component, Path, PathBuf};
 
-/// How an adopted file gets its inode number.
+/// How a file that the tracer has written gets its virtual inode number.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Numbering {
     /// The file gets the next number, as if a program had created it.
     Sequential,
-    /// The file gets a hash of its path, so that it does not shift the numbers of later files.
+    /// The file's inode number is a hash of its path, so the numbers of later files stay the same.
     ByPath,
 }
 

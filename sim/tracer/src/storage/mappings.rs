@@ -94,8 +94,8 @@ impl Storage {
         }
     }
 
-    /// Writes back mapped files if that is due. The tracer does not know when a store happened, so
-    /// it writes them back at regular intervals.
+    /// Writes back the files that have writable mappings, if the writeback interval has passed. The
+    /// interval is fixed, because the tracer does not know when a program stored to a mapping.
     pub(super) fn write_back_mappings(&mut self) {
         let Some(due) = self.mappings.writeback_at.filter(|&due| due <= self.elapsed) else {
             return;

@@ -57,8 +57,8 @@ impl Builder<'_> {
         for (name, &child) in &inode.entries {
             self.build(child, &path.join(OsStr::from_bytes(name)))?;
         }
-        // A directory's attributes are set after its entries are created, so that they do not
-        // inherit a default ACL or the set-group-ID bit.
+        // Set a directory's attributes after creating its entries. Otherwise the entries would
+        // inherit its default ACL or set-group-ID bit.
         set_attributes(&inode.attributes, &inode.kind, path)?;
         let identity = Identity { id, times: inode.attributes.times };
         self.identities.insert(FileKey::of(&fs::lstat(path)?), identity);

@@ -19,7 +19,8 @@ impl Fixture {
         fs::hard_link(root.join("srv/a"), root.join("srv/hard")).unwrap();
         symlink("a", root.join("srv/soft")).unwrap();
         let settings = DiskSettings { can_lose_power: true, ..DiskSettings::default() };
-        // The memory volume must be on another device than the disk. These tests only read it.
+        // The tmpfs for `/run` must be on a different device than the disk. `/proc` can stand in
+        // for it, because these tests never write there.
         let storage = Storage::new(&root, Path::new("/proc/sys/fs/inotify"), settings, at(0));
         Fixture { root, storage: storage.unwrap() }
     }

@@ -44,8 +44,8 @@ pub(super) fn open(
         cx.progress.state = Some(Box::new(WritersSeen(writers)));
         return wait();
     } else if has_waited {
-        // Linux reports `POLLHUP` only to readers that were open while a writer was. This
-        // descriptor is new, so briefly open the FIFO for writing.
+        // Linux reports `POLLHUP` to a reader only if it has overlapped with a writer. The
+        // program's descriptor was opened just now, so briefly open the FIFO for writing.
         let again = format!("/proc/self/fd/{}", file.as_raw_fd());
         rustix::fs::open(
             again,

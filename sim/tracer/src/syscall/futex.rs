@@ -243,8 +243,8 @@ fn unlock(cx: &mut Context<'_>, futex: Futex) -> Handled {
     ok(0)
 }
 
-/// Wakes the futex waiters whose word changed when a thread exited: those that join the thread
-/// (`CLONE_CHILD_CLEARTID`), and those that wait for its robust mutexes.
+/// Wakes the threads whose futex word the kernel changed when another thread exited. They were
+/// joining the exited thread (`CLONE_CHILD_CLEARTID`) or waiting for its robust mutexes.
 pub(crate) fn wake_after_exit(node: &mut Node) {
     for tid in node.scheduler.waiting_for(WaitKey::SharedFutex) {
         let thread = &node.threads[&tid];

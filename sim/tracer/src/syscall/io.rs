@@ -5,8 +5,8 @@ use crate::node::{File, Object};
 use crate::ptrace::{Address, Buffers};
 use rustix::io::Errno;
 
-/// Reading this many random bytes, or writing this many to standard output or error, counts as one
-/// syscall towards overwork.
+/// Each block of this many bytes counts as one extra syscall in `Node::work`, which limits the
+/// syscalls at one virtual instant. This applies to random bytes, and to standard output and error.
 const BYTES_PER_WORK: usize = 4096;
 /// The maximum number of random bytes that one syscall returns.
 const RANDOM_MAX: usize = (1 << 25) - 1;
@@ -59,8 +59,8 @@ fn message_flags(flags: i32) -> i32 {
     if flags & libc::RWF_NOWAIT != 0 { libc::MSG_DONTWAIT } else { 0 }
 }
 
-/// Handles a read at an offset. Files that can block do not support offsets, so only the random
-/// devices need emulation.
+/// Handles a read at an offset. Only `/dev/random` and `/dev/urandom` need emulation. Such a read
+/// never blocks, because pipes and sockets reject offsets.
 fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> Handled {
     match cx.file(fd)? {
         File::Random => fill_randomly(cx, buffers),

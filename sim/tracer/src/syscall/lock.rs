@@ -12,7 +12,7 @@ plain_struct! {
     pub(super) struct RecordLock { request: [u64; 3], pid: i32, padding: i32 }
 }
 
-/// The process that holds the record lock that a thread waits for.
+/// The state of a thread that waits for a record lock: the process that holds the lock.
 struct LockHolder(Tid);
 
 /// Executes the non-blocking lock syscall `call`. If another process holds the lock and `waits` is

@@ -59,7 +59,7 @@ pub(crate) enum Action {
     /// The syscall returns 0 after the other runnable threads have run.
     Yield,
     /// The syscall has sent a signal and returns `result`. `process` and `thread` are the signal's
-    /// target; if `process` is `None`, all processes are checked.
+    /// target. If `process` is `None`, the tracer checks every process for pending signals.
     Signalled {
         result: i64,
         process: Option<Tid>,
@@ -93,8 +93,8 @@ pub(crate) struct Progress {
     /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
     /// timeout.
     pub(crate) deadline: Option<Option<Deadline>>,
-    /// The number of bytes or messages transferred so far. If it is not 0, a syscall that a signal
-    /// interrupts returns this number.
+    /// The number of bytes or messages transferred so far. If a signal interrupts the syscall after
+    /// a partial transfer, the syscall returns this number.
     pub(crate) transferred: usize,
     /// The emulated open file description that the syscall uses. It stays open even if another
     /// thread closes its descriptor.
@@ -156,8 +156,8 @@ impl Context<'_> {
         self.node.descriptions.all.get_mut(&id).ok_or(Failure::Errno(Errno::BADF))
     }
 
-    /// Creates a handle in the calling process, as the descriptor of a new emulated file. Only
-    /// `O_NONBLOCK` and `O_CLOEXEC` in `flags` have an effect.
+    /// Creates a Unix socket in the calling process, to serve as the descriptor of a new emulated
+    /// file. Only `O_NONBLOCK` and `O_CLOEXEC` in `flags` have an effect.
     pub(crate) fn create_handle(&mut self, flags: i32) -> Result<Handle, Failure> {
         let kind = libc::SOCK_STREAM | flags & (libc::O_NONBLOCK | libc::O_CLOEXEC);
         let fd = self.tracee.execute(libc::SYS_socket, &[libc::AF_UNIX as u64, kind as u64])?;
@@ -165,8 +165,8 @@ impl Context<'_> {
         Ok(self.node.shared.handles.connect(fd, &self.copy(fd)?, nonblocking)?)
     }
 
-    /// Attaches an emulated file to a new handle, and makes the syscall return the handle's
-    /// descriptor.
+    /// Attaches an emulated file to the socket from `create_handle`, and makes the syscall return
+    /// that socket's descriptor.
     pub(crate) fn install(&mut self, handle: Handle, object: Object) -> Handled {
         let fd = handle.fd;
         self.node.add_description(self.pid, handle, object)?;
@@ -208,8 +208,8 @@ impl Context<'_> {
         if self.has_expired(wait.deadline) { self.timed_out(0) } else { Ok(Action::Block(wait)) }
     }
 
-    /// Completes a syscall that may not block any longer: it returns the number of bytes
-    /// transferred so far, or fails with `EAGAIN` if there are none.
+    /// Completes a syscall that is non-blocking or has timed out. The syscall returns the number of
+    /// bytes transferred so far, or fails with `EAGAIN` if that number is 0.
     pub(crate) fn would_block(&self) -> Handled {
         match self.progress.transferred {
             0 => self.timed_out(-i64::from(libc::EAGAIN)),

@@ -36,8 +36,8 @@ fn poll_descriptor(
         Ok(File::Stream { .. }) => {
             let copy = cx.copy(fd)?;
             let ready = poll_now(&copy, events);
-            // A file that already reports an event is not watched. `select` may ignore a hang-up,
-            // which would otherwise wake the thread endlessly.
+            // Wait only on files that report no event yet. `select` may ignore a hang-up, and
+            // waiting on a file that has hung up would wake the thread endlessly.
             if ready == 0 {
                 wait.descriptors.push((copy, events));
             }

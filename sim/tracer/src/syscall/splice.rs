@@ -114,8 +114,9 @@ fn transfer(cx: &mut Context<'_>, transfer: Transfer) -> Handled {
     }
 }
 
-/// Blocks a transfer until its source is readable or, if the source already is, until its target is
-/// writable. Returns without waiting if the descriptor to wait for is non-blocking.
+/// Blocks the thread until a transfer can continue. The thread waits for the source if that has no
+/// data, and otherwise for room in the target. If that end is in non-blocking mode, the syscall
+/// returns at once instead.
 fn block(cx: &mut Context<'_>, transfer: Transfer, source: File, target: File) -> Handled {
     let has_input = match source {
         File::Emulated(id) => cx.node.readiness(id, &cx.tracee) & READABLE != 0,

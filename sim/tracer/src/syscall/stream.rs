@@ -22,8 +22,8 @@ fn blocking_file(cx: &mut Context<'_>, fd: Fd, flags: i32) -> Result<Option<Owne
     if blocks && flags & libc::MSG_DONTWAIT == 0 { cx.copy(fd).map(Some) } else { Ok(None) }
 }
 
-/// Handles a non-blocking read or write. Observing its result costs another ptrace-stop, so the
-/// tracer does that only if the thread may be polling.
+/// Handles a non-blocking read or write. Reading the syscall's result costs another ptrace-stop, so
+/// the tracer reads it only if the thread may be busy-waiting.
 fn transfer_nonblocking(cx: &mut Context<'_>) -> Handled {
     if !cx.node.may_be_polling(cx.tid) {
         return Ok(Action::PassThrough);
@@ -72,8 +72,8 @@ fn block(cx: &mut Context<'_>, file: OwnedFd, events: u32) -> Handled {
     Ok(Action::Block(wait))
 }
 
-/// Returns true if reading a file that does not poll as readable would fail rather than block, as
-/// on the write end of a pipe.
+/// Returns true if `read` would fail at once, as it does on the write end of a pipe. Call this
+/// function only when `poll` reports nothing to read.
 fn read_fails(file: &OwnedFd) -> Result<bool, Failure> {
     match recv(file, &mut [0_u8; 0], RecvFlags::DONTWAIT | RecvFlags::PEEK) {
         Err(Errno::NOTSOCK) => Ok(fcntl_getfl(file)? & OFlags::ACCMODE == OFlags::WRONLY),
@@ -105,8 +105,8 @@ pub(super) fn receive(
             return block(cx, file, READABLE);
         }
         cx.made_progress();
-        // After a wait, another thread may have closed or replaced the descriptor, so the tracer
-        // performs plain reads itself, from its duplicate.
+        // After a wait, another thread may have closed or replaced the program's descriptor. So if
+        // the syscall returns only data, the tracer reads that data from its own duplicate.
         if !plain || !(waits_for_all || cx.progress.has_blocked && flags == 0) {
             return without_blocking(&file, || cx.execute_original()).and_then(ok);
         }
@@ -132,8 +132,9 @@ pub(super) fn send(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) 
     if cx.progress.transferred == 0 {
         match without_blocking(&file, || cx.execute_original()) {
             Ok(count) if (count as usize) < buffers.len() => {
-                // A short write is continued only if the file is now full, as a pipe or stream
-                // socket would be. An eventfd accepts just eight bytes of any buffer.
+                // After a short write, write the rest only if the file is now full, like a pipe or
+                // a stream socket. An eventfd is different: it takes just eight bytes of any
+                // buffer.
                 if poll_now(&file, WRITABLE) != 0 {
                     return ok(count);
                 }

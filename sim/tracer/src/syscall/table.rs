@@ -33,8 +33,8 @@ pub(super) struct Row {
     formats: fn() -> Vec<Format>,
 }
 
-/// An exception to trapping a syscall: it passes through if its argument at index `argument`,
-/// masked with `mask`, equals `value`.
+/// A condition under which a normally trapped syscall goes straight to the kernel:
+/// `arguments[argument] & mask == value`.
 pub(super) struct Exception {
     pub(super) number: i64,
     pub(super) argument: u8,

@@ -17,10 +17,11 @@ const TICK: u64 = 10_000_000;
 const GO_MONITOR_SLEEP: u64 = 20_000;
 const GO_MONITOR_IDLE: u64 = 10_000_000;
 const GO_MONITOR_BUSY: u64 = 1_000_000;
-/// A syscall that reads a clock uses as much of the read budget as this many reads through the
-/// vDSO.
+/// A node may read its clocks only so often at one virtual instant (`READ_BUDGET`). One read by
+/// syscall counts as this many reads through the vDSO.
 const READS_PER_SYSCALL: i64 = 100;
-/// Exhausting the budget of clock reads counts as this many unsuccessful polls.
+/// When a thread uses up the clock reads allowed at one virtual instant (`READ_BUDGET`), it is
+/// charged this many unsuccessful polls.
 const POLLS_PER_BUDGET: u32 = 8;
 
 pub(super) fn parse_clock(id: i32) -> Result<TimerClock, Errno> {
@@ -67,8 +68,8 @@ pub(super) fn to_deadline(
     Deadline::Monotonic(cx.node.clock.monotonic).later_by(relative.saturating_mul(clock.scale()))
 }
 
-/// Completes a syscall that reads a clock, and charges it to the read budget. If that exhausts the
-/// budget, the syscall counts as polling.
+/// Completes a syscall that reads a clock. If the node has read its clocks too often at this
+/// virtual instant, the syscall counts as polling.
 fn clock_read(cx: &Context<'_>, result: i64) -> Handled {
     if cx.node.clock_page.as_ref().is_some_and(|page| page.spend_reads(READS_PER_SYSCALL)) {
         return Ok(Action::Polled { result, polls: POLLS_PER_BUDGET });

@@ -27,7 +27,8 @@ const FUNCTIONS: [&str; 5] = [
     "__vdso_getcpu",
     "__vdso_getrandom",
 ];
-/// The number of clock reads at one instant after which a node's running thread counts as polling.
+/// The number of clock reads that a node may make at one virtual instant. After that many, the
+/// running thread is assumed to be busy-waiting.
 const READ_BUDGET: i64 = 20_000;
 const REDUCED_READ_BUDGET: i64 = 1_000;
 
@@ -103,8 +104,8 @@ impl ClockPage {
         self.words()[BUDGET].fetch_min(REDUCED_READ_BUDGET, Relaxed);
     }
 
-    /// Subtracts `reads` from the budget of clock reads. If that exhausts the budget, refills it
-    /// and returns true.
+    /// Subtracts `reads` from the number of clock reads that remain at this virtual instant. If
+    /// that budget runs out, refills it and returns true.
     pub(crate) fn spend_reads(&self, reads: i64) -> bool {
         let budget = &self.words()[BUDGET];
         let left = budget.load(Relaxed).saturating_sub(reads);

@@ -78,8 +78,8 @@ pub(in crate::syscall) fn readlinkat(
     let mut text = text.into_bytes();
     text.truncate(size as usize);
     let length = text.len();
-    // The kernel has already written the host's link target to the buffer. If that was longer,
-    // overwrite its tail with zeros.
+    // The kernel has already written the host's link target to the buffer. If the host's target is
+    // longer than its replacement, overwrite the excess with zeros.
     text.resize(length.max(host_text.len()), 0);
     cx.tracee.write_array(buffer, &text)?;
     ok(length)

@@ -44,8 +44,8 @@ fn key_of(file: RegularFile) -> FileKey {
     FileKey { device: file.device, inode: file.inode }
 }
 
-/// Converts an error in recording a successful syscall into one that ends the run. The error must
-/// not reach the program as an `errno`.
+/// Makes a failure to record a file change end the run. The program's syscall has already
+/// succeeded, so the error must not reach the program as an `errno`.
 fn or_end_run<T>(result: rustix::io::Result<T>) -> Result<T, Failure> {
     Ok(result.during("record a change to a file")?)
 }

@@ -158,8 +158,8 @@ pub(in crate::syscall) fn renameat2(
     ok(0)
 }
 
-/// Finds the directory entry that a path argument names. The inner error matters only if the
-/// syscall itself succeeds; otherwise the program gets the kernel's `errno`.
+/// Finds the directory entry that a path argument names. A failed lookup is returned as the inner
+/// `Errno`. Callers ignore it if the syscall fails too, so the program gets the kernel's error.
 fn locate(cx: &Context<'_>, dirfd: Fd, path: PathPtr) -> Result<Result<Location, Errno>, Failure> {
     Ok(Location::find(cx, dirfd, &cx.tracee.read_string(path.0)?))
 }

@@ -125,8 +125,8 @@ pub(in crate::syscall) fn copy_into(
         return handled;
     }
     if cx.node.sdk_files.contains(key_of(file)) {
-        // The tracer captures Antithesis SDK output in `write`. Fail with `EINVAL`, which makes
-        // programs fall back to `write`.
+        // The tracer captures the output file of the Antithesis SDKs only in `write`. Fail with
+        // `EINVAL`, which makes programs fall back to `write`.
         return fail(Errno::INVAL);
     }
     let count = cx.execute_original()?;
@@ -200,8 +200,8 @@ pub(in crate::syscall) fn fallocate(
     if mode != PUNCH && cx.node.storage.can_fill() {
         cx.execute(cx.call.with(1, keep_size as u64))?;
     } else if grows {
-        // Only the size is set. Allocating blocks on tmpfs takes host memory, and makes no
-        // difference unless the disk can be full.
+        // Set the file size without allocating blocks. Blocks on tmpfs take host memory, and matter
+        // only in runs that simulate a full disk.
         cx.tracee.execute(libc::SYS_ftruncate, &[fd.0 as u64, bytes.end])?;
     }
     if grows {

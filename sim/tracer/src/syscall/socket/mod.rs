@@ -158,8 +158,8 @@ impl BlockingMode {
     }
 }
 
-/// Returns the wait for a blocking socket syscall. If the socket has a timeout, the syscall is not
-/// restarted after a signal handler; see signal(7).
+/// Returns the wake-up conditions for a blocking socket syscall. If the socket has a timeout, the
+/// syscall is not restarted after a signal handler; see signal(7).
 fn wait_until(deadline: Option<Deadline>) -> Wait {
     let interruption =
         if deadline.is_some() { Interruption::Fails } else { Interruption::Restartable };

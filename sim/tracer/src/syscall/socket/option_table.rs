@@ -54,8 +54,8 @@ pub(super) fn stored(level: i32, name: i32) -> Option<Stored> {
     })
 }
 
-/// Returns the name of a socket option that is off by default, and that the tracer refuses to
-/// enable because it is not simulated.
+/// Returns the name of a socket option if the tracer refuses to enable it. These options are off by
+/// default, and their effects are not simulated.
 pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
     Some(match (level, name) {
         (SOL_SOCKET, libc::SO_ATTACH_FILTER) => "SO_ATTACH_FILTER",

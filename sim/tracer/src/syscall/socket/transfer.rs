@@ -121,7 +121,7 @@ fn send_datagram(
     Ok(cx.node.network.send_datagram(socket.id, payload, from, to)?)
 }
 
-/// Sends one message on an emulated socket. Blocks unless the socket or the flags are non-blocking.
+/// Sends one message on an emulated socket. May block, except with `O_NONBLOCK` or `MSG_DONTWAIT`.
 pub(super) fn send(cx: &mut Context<'_>, socket: Emulated, message: &Outgoing<'_>) -> Handled {
     let mut sent = cx.progress.transferred;
     if send_some(cx, socket, message, &mut sent)? {
@@ -223,8 +223,8 @@ fn receive_from_stream(
     }
 }
 
-/// Receives one message from an emulated socket, and blocks unless the socket or the flags are
-/// non-blocking. `report` writes the source address and control data to the program.
+/// Receives one message from an emulated socket. May block, except with `O_NONBLOCK` or
+/// `MSG_DONTWAIT`. `report` writes the source address and control data to the program.
 pub(super) fn receive(
     cx: &mut Context<'_>,
     socket: Emulated,
