@@ -50,8 +50,8 @@ pub(crate) fn is_probe(id: ClientId) -> bool {
     id.0 & PROBE_BIT != 0
 }
 
-/// Returns the contents of `/etc/hosts`. Besides node and client names, the name of each kind
-/// resolves to the initial nodes of that kind.
+/// Returns the contents of `/etc/hosts`. It lists every node and client by name. It also maps the
+/// name of each node kind to all nodes of that kind, except spares.
 pub(crate) fn hosts_file(roster: &Roster) -> String {
     let mut hosts = "127.0.0.1 localhost\n".to_string();
     for id in roster.participants() {

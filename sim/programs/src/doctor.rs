@@ -15,8 +15,8 @@ use std::fs;
 const SHIPPED_PROGRAMS: [&str; 6] =
     ["etcd", "haproxy", "nginx", "python3", "redis-sentinel", "redis-server"];
 
-/// A path below `/proc/sys`, the value of that setting that prevents tracing, and the command that
-/// fixes it.
+/// A sysctl that can prevent tracing: its path below `/proc/sys`, the problematic value, and the
+/// command that fixes it.
 type Sysctl = (&'static str, &'static str, &'static str);
 
 const NAMESPACE_SYSCTLS: [Sysctl; 3] = [

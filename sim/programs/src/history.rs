@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 /// A history with the operations and results of the model `M`.
 pub(crate) type HistoryFor<M> = History<<M as Model>::Operation, <M as Model>::Answer>;
 
-/// Converts a history to the types of another model. An entry is dropped if either function returns
-/// `None` for it.
+/// Converts a history to the types of another model. An entry is dropped if `map_operation` or
+/// `map_answer` returns `None` for it.
 pub(crate) fn convert_history<O, A, NewO, NewA>(
     history: &History<O, A>,
     map_operation: fn(&O) -> Option<NewO>,
@@ -29,7 +29,8 @@ pub(crate) fn convert_history<O, A, NewO, NewA>(
     History { operations: history.operations.iter().filter_map(convert).collect() }
 }
 
-/// Finds the first id that two operations returned, and returns it with their indices in `history`.
+/// Finds the first id that two operations returned. Returns the id and the indices of both
+/// operations in `history`.
 pub(crate) fn find_duplicate_id<O, A>(
     history: &History<O, A>,
     id_of: fn(&A) -> Option<&str>,
@@ -45,8 +46,8 @@ pub(crate) fn find_duplicate_id<O, A>(
     None
 }
 
-/// Returns a violation whose witnesses are the invocation and completion events of the operations
-/// at `indices`, in the order of the run.
+/// Returns a violation that cites the operations at `indices` as evidence. It lists their
+/// invocation and completion events in chronological order.
 pub(crate) fn violation<O, A>(
     history: &History<O, A>,
     reason: &'static str,

@@ -1,5 +1,5 @@
-//! Implements the property `logs`, which fails if a program prints a line that matches its
-//! `fail_on`, or a report of Go's race detector.
+//! Implements the property `logs`. It fails if a program prints a string from its `fail_on`
+//! setting, or if Go's race detector reports a race.
 
 use crate::assertions::{FirstFailure, is_property};
 use crate::preview;

@@ -25,9 +25,8 @@ pub struct Need {
     /// The Debian package.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub debian: Option<String>,
-    /// With `debian`: the directory that the package installs to. If it contains `*`, the match
-    /// with the highest version is used. Default: the directory in which the program named by `has`
-    /// is found.
+    /// With `debian`: the package's installation directory. A `*` selects the highest version.
+    /// Default: the directory of the program that `has` names.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dir: Option<String>,
     /// The conda-forge package, as `NAME=VERSION`. The installation directory is the conda prefix.

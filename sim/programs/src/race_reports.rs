@@ -17,8 +17,8 @@ const MAX_FRAME_CHARS: usize = 200;
 /// The first race report in each output stream of a run.
 #[derive(Default)]
 pub(crate) struct RaceReports {
-    /// The last bytes of each stream that has no report yet, kept to detect a header that is split
-    /// across writes.
+    /// The last bytes of each stream in which no report has been found. They are kept to detect a
+    /// [`HEADER`] that is split across writes.
     tails: VecMap<(JobId, Stream), Vec<u8>>,
     reports: VecMap<(JobId, Stream), Report>,
 }

@@ -90,8 +90,8 @@ fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<()
     }
 }
 
-/// Searches the `after` dependencies depth first from the last kind in `path`. Rejects unknown
-/// kinds, and cycles through the first kind in `path`.
+/// Follows the `after` dependencies depth first, starting at the last node kind in `path`. Returns
+/// an error if a dependency is an unknown kind, or leads back to `path[0]`.
 fn validate_order<'c>(
     path: &mut Vec<&'c str>,
     config: &'c Config,

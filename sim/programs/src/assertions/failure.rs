@@ -1,4 +1,5 @@
-//! Stores a property failure that was found in a node's output until a monitor reports it.
+//! Stores a property failure that was found in a node's output, until the engine next checks that
+//! property.
 
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::protocol_info::PropertyKind;
@@ -6,8 +7,8 @@ use squall::engine::sim::{Progress, PropertyStatus, ProtocolWarning, Violation};
 use squall::prelude::*;
 use std::cell::OnceCell;
 
-/// The first failure of a property in a run, and the cause by which sweeps group it. The failure is
-/// kept even if the node crashes.
+/// The first failure of a property in a run, with its cause. A sweep groups failed runs by cause.
+/// The failure is kept even if the node crashes.
 #[derive(Default)]
 pub(crate) struct FirstFailure(OnceCell<(String, PropertyFailure)>);
 
@@ -26,8 +27,8 @@ impl FirstFailure {
 
     /// Sets `outcome.cause` if the run violated `property`.
     ///
-    /// If the run ended before a monitor saw the recorded failure, this also marks the run as
-    /// violated. If the scenario does not check `property`, the failure becomes a warning.
+    /// Also marks the run as violated if it ended before the engine saw the recorded failure. If
+    /// the scenario does not check `property`, the failure becomes a warning.
     pub(crate) fn update_outcome(&self, property: &str, outcome: &mut Outcome) {
         let Some((cause, failure)) = self.0.get() else { return };
         let status = outcome.standings.iter_mut().find(|status| is_property(status, property));
@@ -52,8 +53,8 @@ impl FirstFailure {
     }
 }
 
-/// Returns true if `status` belongs to the safety property `name`, and not to a program's assertion
-/// with the same id.
+/// Returns true if `status` belongs to the safety property `name`. A program's assertion can have
+/// the same name, but does not match.
 pub(crate) fn is_property(status: &PropertyStatus, name: &str) -> bool {
     status.form == PropertyKind::Always && status.name == name
 }

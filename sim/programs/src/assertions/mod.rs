@@ -27,8 +27,8 @@ const MAX_IDS: usize = 100_000;
 
 /// Returns the properties `assertions` and `logs`.
 ///
-/// When one event violates several properties, only the first is reported. These two come first
-/// because they explain more than the program exit that often follows.
+/// When one event violates several properties, only the first is reported. `assertions` and `logs`
+/// come first, because they explain more than the program exit that often follows.
 pub(crate) fn properties<P: Protocol>(
     assertions: Rc<Assertions>,
     log_patterns: Rc<LogPatterns>,
@@ -52,8 +52,8 @@ pub(crate) struct Assertions {
 struct NodeReports {
     reader: Reader,
     is_setup_complete: bool,
-    /// The ids of the assertions that the node reached in its latest event. The node's first event
-    /// also includes those reached before time 0.
+    /// The ids of the assertions that the node reached in its latest event. Assertions reached
+    /// during startup, before time 0, count towards the node's first event.
     reached: VecSet<String>,
     /// The ids of the assertions that the node violated in its latest event.
     violated: VecSet<String>,
@@ -67,7 +67,7 @@ struct Coverage {
     /// Maps the id of each declared or reached assertion to the event that first reached it, if
     /// any.
     ids: VecMap<String, Option<EventId>>,
-    /// The ids of the assertions that were reached since the monitors last ran.
+    /// The ids of the assertions that were reached since the engine last checked the properties.
     new: Vec<String>,
 }
 
@@ -147,8 +147,8 @@ impl Assertions {
         self.nodes.borrow().get(&node).is_some_and(|node| node.is_setup_complete)
     }
 
-    /// Adds to `view` the assertions that the node violated or reached in its latest event. The
-    /// fault trigger `when.assertion` matches the reached ones.
+    /// Adds the assertions that the node violated or reached in its latest event to `view`, the
+    /// node's displayed state. The fault trigger `when.assertion` matches the reached assertions.
     pub(crate) fn view(&self, node: NodeId, view: &mut View) {
         if let Some(node) = self.nodes.borrow().get(&node) {
             for id in &node.violated {
@@ -187,8 +187,8 @@ impl Assertions {
         for id in &plan.checks.sometimes {
             coverage.ids.entry(id.clone()).or_default();
         }
-        // If an assertion has the same name as a built-in milestone, only the milestone is
-        // reported.
+        // If an assertion has the same name as a built-in `sometimes` property, only the built-in
+        // property is reported.
         let form = PropertyKind::Sometimes;
         for status in outcome.standings.iter().filter(|status| status.form == form) {
             coverage.ids.remove(&status.name);
@@ -200,8 +200,8 @@ impl Assertions {
     }
 }
 
-/// Removes the property `assertions` from the outcome of a run whose programs reported none. If the
-/// scenario has a `checks.always` list, the property stays and counts as never checked.
+/// Removes the property `assertions` from the outcome of a run in which no program reported an
+/// assertion. If the scenario sets `checks.always`, the property stays and counts as never checked.
 fn omit_property(plan: &Plan, outcome: &mut Outcome) {
     let Some(index) = outcome.standings.iter().position(|it| it.name == ASSERTIONS.name) else {
         return;

@@ -1,7 +1,7 @@
 //! The JSON Lines protocol of client programs. Each operation is a line on stdin, such as
-//! `{"id":7,"op":"write","key":"x","value":1001}`, and each response is a line on stdout:
-//! `{"id":7,"ok":null}`, with `"fail"` for a definite failure and `"unknown"` for an indefinite
-//! one.
+//! `{"id":7,"op":"write","key":"x","value":1001}`. Each response is a line on stdout, such as
+//! `{"id":7,"ok":null}`. A response has `"fail"` instead of `"ok"` if the operation had no effect,
+//! and `"unknown"` if it may have had one.
 
 use super::Outcome;
 use crate::server::{Answer, Message, Operation, Service};
@@ -71,8 +71,8 @@ pub(crate) enum Line<A = Answer> {
     Response(u64, Outcome<A>),
     /// A response that matches no pending operation. The text describes the expected input.
     Unsolicited(&'static str),
-    /// A line that has the id of a pending operation but is not a valid response. It counts as log
-    /// output if a valid response is printed along with it, and as an error otherwise.
+    /// A line that has the id of a pending operation but is not a valid response. The line is an
+    /// error, unless the same batch of output also has a valid response for that id.
     Ambiguous(u64, &'static str),
 }
 

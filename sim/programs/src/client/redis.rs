@@ -87,8 +87,8 @@ impl BuiltInClient for Redis {
     }
 }
 
-/// Classifies a Redis error reply. The operation can be retried on another server if this one is a
-/// replica, is still loading, or is temporarily unavailable.
+/// Classifies a Redis error reply. An error from a server that is a replica, still loading or
+/// temporarily unavailable allows a retry on another server.
 fn classify_error(error: &str) -> Outcome {
     let retryable = ["READONLY", "LOADING", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN"];
     match error.split(' ').next() {

@@ -38,7 +38,7 @@ pub enum Restart {
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]
 pub struct Setup {
-    /// The name of the node that runs the command. The name of a kind selects its first node.
+    /// The node that runs the command: a node name, or a kind to select its first node.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
@@ -54,12 +54,12 @@ pub struct Setup {
 pub struct Driver {
     /// The driver's name in logs and violations.
     pub name: String,
-    /// The name of the node that runs the command. The name of a kind selects all of its nodes.
+    /// The nodes that run the command: a node name, or a kind to select all of its nodes.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
-    /// The delay after each exit before the command runs again, until the faults end. Default: the
-    /// command runs once.
+    /// The delay between an exit and the next start. The command repeats until the faults end.
+    /// Default: it runs once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<NonZeroSpan>,
     /// How long the command may take. Default: until 60s after `scenario.duration`.
@@ -75,7 +75,7 @@ pub struct Driver {
 pub struct FinalCheck {
     /// The check's name in logs and violations.
     pub name: String,
-    /// The name of the node that runs the command. The name of a kind selects its first node.
+    /// The node that runs the command: a node name, or a kind to select its first node.
     pub on: String,
     /// The program and its arguments.
     pub command: Vec<String>,
@@ -84,12 +84,14 @@ pub struct FinalCheck {
     pub within: Option<NonZeroSpan>,
 }
 
-/// Returns the kind of a node. Spare nodes belong to the last kind in the roster.
+/// Returns the name of a node's kind. Spare nodes, which can join the cluster later, have the last
+/// kind in `roster`.
 pub(crate) fn kind_of(node: NodeId, roster: &Roster) -> &str {
     roster.kind_of(node).and_then(|index| roster.kinds().nth(index)).unwrap_or_default()
 }
 
-/// Resolves an `on` selector to the node with that name, or else to the initial nodes of that kind.
+/// Returns the nodes that the `on` setting of a command selects. A node name selects that node. The
+/// name of a kind selects all nodes of that kind, except spares.
 pub(crate) fn select_nodes(on: &str, roster: &Roster) -> Vec<NodeId> {
     match roster.find(on) {
         Some(node) if !node.is_client() => vec![node],

@@ -31,8 +31,8 @@ const DEFAULT_WRITEBACK: Span = Span::secs(30);
 pub struct Config {
     /// The client that turns operations into requests, and responses into results for the history.
     pub client: Client,
-    /// The kind of node that clients send requests to. Default: the only kind, or else the kind
-    /// named like the client (`redis` or `etcd`).
+    /// The kind of node that clients send requests to. Default: the only kind. If there are
+    /// several, the kind named after `client` (`redis` or `etcd`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub asks: Option<String>,
     /// The port that clients connect to. Default: 6379 for `redis`, 2379 for `etcd` and 80 for
@@ -67,10 +67,10 @@ pub struct Config {
     /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub needs: BTreeMap<String, Need>,
-    /// Marks a scenario whose runs take long. The scenario selector `all` skips it.
+    /// Marks the scenario as slow to run. The scenario selector `all` skips slow scenarios.
     #[serde(skip_serializing_if = "is_default")]
     pub slow: bool,
-    /// The program settings for each kind of node. In a cluster with a single kind, the kind is
+    /// The program settings for each kind of node. If `cluster.nodes` is a number, the only kind is
     /// `node`.
     pub programs: BTreeMap<String, Program>,
     /// Commands that run once, in order, when all programs are ready.
@@ -127,9 +127,10 @@ pub enum Filesystem {
     Posix,
 }
 
-/// The program settings for one kind of node. In `command`, `environment` and `files`, `{ip}`,
-/// `{name}` and `{index}` (from 1) expand to the node's own values, `{ip.redis1}` to the address of
-/// that node, and `{peers}` to the comma-separated addresses of the other nodes of the same kind.
+/// The program settings for one kind of node. `command`, `environment` and `files` can contain
+/// placeholders. `{ip}`, `{name}` and `{index}` (from 1) are the node's own values. `{ip.redis1}`
+/// is the address of the node `redis1`. `{peers}` is the comma-separated addresses of the other
+/// nodes of the same kind.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Program {
@@ -171,7 +172,7 @@ pub struct Program {
     /// squall.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// How long a `restart` waits after SIGTERM before it kills the program. Default: 10s.
+    /// How long a `restart` fault waits after SIGTERM before it kills the program. Default: 10s.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_timeout: Option<Span>,
     /// The resources that each node may use.
@@ -198,12 +199,12 @@ pub struct Limits {
     /// Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpus: Option<NonZeroU32>,
-    /// The probability that a thread yields to the other runnable threads, drawn before and after
+    /// The probability that a thread yields to other runnable threads. It applies before and after
     /// each syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub preempt: Option<Ratio>,
-    /// The probability that a thread stalls while the others continue, drawn before and after each
-    /// syscall. Default: 0%.
+    /// The probability that a thread stalls while the others continue. It applies before and after
+    /// each syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Ratio>,
     /// The maximum duration of a thread stall. Default: 2ms.
@@ -230,8 +231,8 @@ pub struct Ready {
     /// The program is ready when it calls `setup_complete` of an Antithesis SDK.
     #[serde(skip_serializing_if = "is_default")]
     pub setup_complete: bool,
-    /// How long the program may take to become ready. Default: 30s. Unless `start` is `ready`, the
-    /// default for the first start is capped at three quarters of the run's duration.
+    /// How long the program may take to become ready. Default: 30s. With `start = "boot"`, the
+    /// default for the first start is at most three quarters of the run's duration.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub within: Option<NonZeroSpan>,
 }
@@ -289,8 +290,8 @@ impl Config {
         self.programs.contains_key(kind).then_some(kind)
     }
 
-    /// Returns the setup commands, drivers and final checks, each as a tuple of its configuration
-    /// key, its index in that list, its `on` selector and its command line.
+    /// Returns the setup commands, drivers and final checks. Each tuple holds the name of the list
+    /// in `[config]`, the index in that list, the `on` setting and the command line.
     pub(crate) fn cluster_commands(&self) -> Vec<(&'static str, usize, &str, &[String])> {
         let mut commands = Vec::new();
         for (index, Setup { on, command, .. }) in self.setup.iter().enumerate() {

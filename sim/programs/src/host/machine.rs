@@ -7,8 +7,8 @@ use squall_tracer::ipc::{Clock, Connection, Input, Packet, Request, Response, Su
 /// The value of `CLOCK_MONOTONIC` when the run begins, in nanoseconds. It is large because programs
 /// do not expect an uptime near zero.
 const INITIAL_UPTIME: u64 = 100_000_000_000_000;
-/// The upper bound of a machine's random clock offset, in nanoseconds. Programs such as Java's seed
-/// random generators from the clock, so no two nodes should read the same time.
+/// The upper bound of a machine's random clock offset, in nanoseconds. Some runtimes, such as the
+/// JVM, seed random generators from the clock, so no two nodes should read the same time.
 const MAX_CLOCK_OFFSET: u64 = 10_000_000;
 /// The maximum number of lost writes that the trace note of a power loss lists.
 const MAX_LISTED_LOSSES: usize = 8;
@@ -28,17 +28,17 @@ pub(crate) struct Machine {
     state: State,
     clock: Clock,
     wall_offset: u64,
-    /// The offset that is added to the monotonic time in tracer requests only. It is zero unless
-    /// the machine booted before time 0; otherwise the engine's node clock already starts at a
-    /// random value.
+    /// A random offset, in nanoseconds, that is added to the monotonic time in tracer requests.
+    /// Only a machine that boots before time 0 needs one. Other machines follow the engine's node
+    /// clock from boot, and that clock already starts at a random value.
     monotonic_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
     /// How long the programs ran before time 0, in nanoseconds. This is added to the wall clock.
     prelude: u64,
-    /// The difference between the monotonic clock and the engine's node clock, modulo 2^64. After a
-    /// prelude it is `None` until the first clock reading, which sets it so that the monotonic
-    /// clock does not jump.
+    /// The monotonic clock minus the engine's node clock, modulo 2^64. If the machine booted before
+    /// time 0, this is `None` from time 0 until the next [`Machine::set_clock`]. That call picks
+    /// the value that keeps the monotonic clock from jumping.
     uptime: Option<u64>,
     /// Whether the node has halted itself since the last boot.
     pub(crate) has_halted: bool,
@@ -94,7 +94,7 @@ impl Machine {
     pub(crate) fn boot(&mut self, now: LocalTime, random: &mut Stream) {
         if self.state == State::NeverBooted {
             self.wall_offset = random.below(MAX_CLOCK_OFFSET);
-            // A spare boots later than the other nodes.
+            // A spare node first boots in the middle of the run, so subtract the elapsed time.
             let elapsed = squall::current().map_or(0, |current| current.time.as_nanos());
             self.run_start = (INITIAL_UPTIME + now.as_nanos()).saturating_sub(elapsed);
         }
@@ -140,8 +140,8 @@ impl Machine {
         self.deferred.extend(inputs);
     }
 
-    /// Stores a list of open connections for the next tracer response, unless that response has a
-    /// newer list.
+    /// Stores a list of open connections, to be returned with the next tracer response. If that
+    /// response has its own list, the stored list is discarded.
     pub(super) fn defer_connections(&mut self, connections: Vec<Connection>) {
         self.backlog.get_or_insert_default().connections = Some(connections);
     }

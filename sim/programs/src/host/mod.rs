@@ -22,7 +22,8 @@ use squall::prelude::*;
 use squall_tracer::ipc;
 use std::rc::Rc;
 
-/// The panic message of [`Protocol::node`], which cannot create a node because it has no tracer.
+/// The panic message for [`Protocol::node`]. That function has no access to a tracer, so it cannot
+/// create a node that runs a real program.
 pub(crate) const NEEDS_SUBJECT: &str = "real programs can only be run through their `subject()`";
 
 pub(crate) struct ProgramHost<P: ProgramProtocol> {

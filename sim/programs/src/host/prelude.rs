@@ -1,5 +1,5 @@
-//! The prelude, which implements `start = "ready"`: it runs the nodes before time 0, until all
-//! programs are ready and the setup commands have succeeded.
+//! Implements `start = "ready"` with a startup phase before time 0, called the prelude. The nodes
+//! run until all programs are ready and the setup commands have succeeded.
 //!
 //! The prelude is a small simulation without faults. It creates no engine events, so each node's
 //! output and failures are reported at the node's first event.
@@ -23,8 +23,9 @@ struct Prelude<'r> {
     run: &'r Run,
     tracker: Option<&'r dyn HandlerTracker>,
     elapsed: Span,
-    /// The wall time at which the nodes boot, in Unix nanoseconds: [`WALL_EPOCH`] plus the plan's
-    /// lowest clock offset, so that no node's clock jumps back at time 0.
+    /// The wall time at which the nodes boot, in Unix nanoseconds. From time 0 on, each node's
+    /// clock has a random offset from the range `plan.clocks.offset`. This field is [`WALL_EPOCH`]
+    /// plus the low end of that range, so that no clock jumps back at time 0.
     wall_start: u64,
     supervisors: VecMap<NodeId, Supervisor>,
     wakes: VecMap<NodeId, Span>,
@@ -32,7 +33,8 @@ struct Prelude<'r> {
     pending: VecMap<(Span, NodeId), Vec<Input>>,
 }
 
-/// Runs the prelude. It ends early if a program fails or [`Run::error`] is set.
+/// Boots the nodes before time 0, and runs them until all programs are ready and the setup commands
+/// have succeeded. Returns early if a program fails or [`Run::error`] is set.
 pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn HandlerTracker>) {
     let mut prelude = Prelude {
         run,

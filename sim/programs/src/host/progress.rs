@@ -82,10 +82,10 @@ impl AssignedCommand {
 }
 
 /// The readiness of all nodes and the state of their commands. All times count from the first boot,
-/// so they include the prelude before time 0.
+/// which is before time 0 if the scenario sets `start = "ready"`.
 pub(crate) struct ClusterProgress {
     now: Span,
-    /// The time at which the run itself began, or `None` during the prelude.
+    /// The value of `now` at time 0 of the run, or `None` while programs start up before time 0.
     origin: Option<Span>,
     duration: Span,
     storm: Span,
@@ -126,7 +126,7 @@ impl ClusterProgress {
         self.now = elapsed;
     }
 
-    /// Ends the prelude, and records the current time as time 0 of the run.
+    /// Records the current time as time 0 of the run.
     pub(crate) fn begin_run(&mut self) {
         self.origin = Some(self.now);
     }
@@ -161,8 +161,8 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if `node` may start its program. The first start waits for the nodes of the
-    /// kinds in `after`; restarts do not.
+    /// Returns true if `node` may start its program. The first start waits until the nodes of each
+    /// kind in `after` are ready. Restarts do not wait.
     pub(crate) fn admit_start(&mut self, node: NodeId, after: &[String], roster: &Roster) -> bool {
         let mut dependencies = after.iter().flat_map(|kind| initial_nodes_of(kind, roster));
         let is_admitted = self.members[node.index()].has_started
@@ -180,16 +180,17 @@ impl ClusterProgress {
         self.is_set_up
     }
 
-    /// Returns true if no command is running and the cluster has made no progress for
-    /// `stall_timeout`. Time before the run's planned end does not count.
+    /// Returns true if the cluster is idle: no command is running, and `stall_timeout` has passed
+    /// since the last progress. After time 0, the timeout starts no earlier than the run's planned
+    /// end.
     pub(crate) fn is_stalled(&self) -> bool {
         let end = self.origin.map_or(Span::ZERO, |origin| origin + self.duration);
         self.now > self.last_progress.max(end) + self.stall_timeout
             && !self.assignments.iter().any(|assignment| assignment.is_running)
     }
 
-    /// Returns true if a command is unfinished and the cluster is not stalled, so the run must
-    /// continue.
+    /// Returns true if the run must continue because a setup command, driver or final check has yet
+    /// to finish. Returns false once the cluster has stalled.
     pub(crate) fn has_unfinished_commands(&self) -> bool {
         self.assignments.iter().any(|it| !self.has_finished(it)) && !self.is_stalled()
     }
@@ -205,8 +206,8 @@ impl ClusterProgress {
         })
     }
 
-    /// Returns the time until a command of `node` can next become due, because a driver repeats or
-    /// the faults end.
+    /// Returns the time until the next moment at which `node` may have a command to start. That is
+    /// the next repetition of a driver, or the end of the faults.
     pub(crate) fn time_until_next_command(&self, node: NodeId) -> Option<Span> {
         let calm = self.origin? + self.storm;
         let own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
@@ -244,7 +245,8 @@ impl ClusterProgress {
         self.update_is_set_up();
     }
 
-    /// Describes the first required command that did not finish, if any. Such a run has no verdict.
+    /// Describes the first required command that did not finish, if any. A run with an unfinished
+    /// command cannot pass.
     pub(crate) fn describe_unfinished(&self, roster: &Roster) -> Option<String> {
         let is_missing = |it: &&AssignedCommand| match it.purpose {
             CommandPurpose::Driver => it.is_running || !self.has_started_anywhere(it),
@@ -267,7 +269,7 @@ impl ClusterProgress {
         roster.nodes().zip(&self.members).filter_map(describe).collect()
     }
 
-    /// Returns a warning for each driver that a fault kept from ever finishing on its node.
+    /// Returns a warning for each driver that never finished on its node because of a fault.
     pub(crate) fn describe_interrupted(&self, roster: &Roster) -> Vec<String> {
         let describe = |it: &AssignedCommand| {
             format!("a fault kept {} from finishing on {}", it.title, roster.name(it.node))

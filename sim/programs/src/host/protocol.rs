@@ -17,19 +17,19 @@ pub(crate) type OperationOf<P> = <<P as Protocol>::Model as Model>::Operation;
 
 /// A protocol whose nodes are real programs.
 pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
-    /// The protocol-specific state that the nodes and monitors of a run share.
+    /// The protocol-specific state that the nodes and property checks of a run share.
     type Shared: 'static;
 
     const STDOUT: StdoutUse;
 
-    /// The subject that handles scenarios and plans with `config.workload`, in place of this
-    /// protocol.
+    /// The [`Subject`] to delegate to when a scenario or plan sets `config.workload`.
     const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = None;
 
     /// Converts this protocol's configuration to that of the `programs` protocol.
     fn programs(config: &Self::Config) -> Config;
 
-    /// Returns the JSON pointer, within the configuration, to the command that nodes of `kind` run.
+    /// Returns a JSON pointer into the configuration. It locates the command that nodes of `kind`
+    /// run.
     fn command_pointer(kind: &str) -> String;
 
     /// Returns the documentation of the tables within `[config]`.
@@ -52,22 +52,22 @@ pub(crate) trait ProgramProtocol: Protocol<Node: Node<Timer = Timer>> {
 
     fn process(node: &mut Self::Node) -> &mut Process;
 
-    /// Adds this protocol's properties to those that all programs have. `ProgramHost` calls this
-    /// instead of [`Protocol::properties`].
+    /// Adds this protocol's own properties to `properties`, which holds `assertions` and `logs`.
+    /// `ProgramHost` calls this instead of [`Protocol::properties`].
     fn monitors(properties: Properties<Self>, shared: Rc<Self::Shared>) -> Properties<Self>;
 
     /// Returns the protocol's network model. `ProgramHost` calls this instead of
     /// [`Protocol::network`].
     fn network_model(shared: &Self::Shared) -> Option<Box<dyn NetworkModel<MessageOf<Self>>>>;
 
-    /// Returns true if `message` is sent outside the engine's sessions. `ProgramHost` calls this
-    /// instead of [`Node::is_datagram`].
+    /// Returns true if `message` bypasses the engine's simulated reliable connections (sessions).
+    /// `ProgramHost` calls this instead of [`Node::is_datagram`].
     fn bypasses_sessions(_: &Self::Shared, message: &MessageOf<Self>) -> bool {
         Self::Node::is_datagram(message)
     }
 
-    /// Finalizes a generated operation. `ProgramHost` calls this instead of
-    /// [`Protocol::adapt_operation`].
+    /// Turns a generated placeholder operation into the operation that the client sends.
+    /// `ProgramHost` calls this instead of [`Protocol::adapt_operation`].
     fn complete_operation(_: &Self::Shared, operation: OperationOf<Self>) -> OperationOf<Self> {
         operation
     }

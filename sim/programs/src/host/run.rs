@@ -29,15 +29,16 @@ pub(crate) struct Run {
     pub(crate) duration: Span,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
-    /// The cause of the latest violation of `runs`. Sweeps use it to tell apart crashes with the
-    /// same reason code.
+    /// The cause of the latest violation of the property `runs`, such as a program's panic message.
+    /// Sweeps use the cause to tell apart crashes that have the same reason code.
     pub(crate) failure_cause: RefCell<Option<String>>,
     /// Maps the properties `drivers` and `final-checks` to the first command that violated each.
     pub(crate) failed_commands: RefCell<VecMap<&'static str, String>>,
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
-    /// The supervisors that the prelude created. Each node takes its own at its first event.
+    /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
+    /// removes its supervisor from this map at its first event.
     pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
     cluster: RefCell<ClusterProgress>,
     last_job: Cell<u32>,

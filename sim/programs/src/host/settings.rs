@@ -18,7 +18,7 @@ pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> 
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;
-    // `tcp_timeout` is missing only in plans that earlier releases stored.
+    // Only plans stored by earlier releases lack `tcp_timeout`.
     settings.tcp.timeout = config.tcp_timeout.map_or(stream.session_timeout, Span::from).as_nanos();
     settings
 }

@@ -1,7 +1,7 @@
 //! Checks client histories the way Maelstrom's checkers do.
 //!
-//! Converting a history to a workload's model keeps every operation, so a checker's indices are
-//! also valid in the run's history.
+//! Each checker works on a copy of the history that is converted to its own types. The copy keeps
+//! every operation, so an index into the copy is also valid in the original.
 
 use super::Maelstrom;
 use super::operation::{Answer, Operation};
@@ -233,8 +233,8 @@ fn check_set(
     check_final_reads(run_history, facts, &history)
 }
 
-/// Checks that each read after the recovery period contains every element that was known to be
-/// present before the faults ended.
+/// Checks the final reads, which start at least `config.recovery` after the faults have ended. Each
+/// must contain every element that was acknowledged or read before the faults ended.
 fn check_final_reads(
     run_history: &RunHistory<'_, Maelstrom>,
     facts: &RunInfo,

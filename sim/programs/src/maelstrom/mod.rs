@@ -45,8 +45,8 @@ Left out: computing takes no time, and programs cannot reach each other through 
 #[derive(Debug)]
 pub struct Maelstrom;
 
-/// Returns the type-erased `maelstrom` protocol. Its simulator is compiled here and not in the
-/// caller.
+/// Returns the type-erased `maelstrom` protocol. The generic simulator code is instantiated in this
+/// crate, so callers do not have to compile it.
 #[must_use]
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {

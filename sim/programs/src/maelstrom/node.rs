@@ -50,8 +50,8 @@ enum Rpc {
     /// Fetches the committed offsets before a new consumer's first poll.
     ListOffsets(Request<Clients>),
     Operation(Request<Clients>),
-    /// Commits a consumer's offsets after a poll. Holds the poll's result, which the client
-    /// receives once the commit succeeds.
+    /// Commits a consumer's offsets after a poll. The variant holds the poll's result, which is
+    /// sent to the client once the commit succeeds.
     Commit(Request<Clients>, Answer),
 }
 

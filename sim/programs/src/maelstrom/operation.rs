@@ -163,8 +163,9 @@ impl Generate for Clients {
     }
 }
 
-/// Replaces a placeholder transaction by a real one on the pool's active keys. The placeholder is a
-/// single write whose key serves as a random seed. Other operations are returned unchanged.
+/// Replaces a placeholder transaction with a random transaction on keys from `pool`. The
+/// placeholder is a single write whose key serves as the random seed. Other operations are returned
+/// unchanged.
 pub(super) fn expand(operation: Operation, pool: &mut KeyPool) -> Operation {
     let Operation::Txn(TransactOp(steps)) = &operation else { return operation };
     let [TransactStep::Write { key: Key(seed), value }] = steps[..] else { return operation };

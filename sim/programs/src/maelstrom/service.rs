@@ -1,7 +1,7 @@
 //! Maelstrom's built-in services: `lin-kv`, `seq-kv`, `lww-kv` and `lin-tso`.
 //!
-//! Requests take effect in arrival order, each between its invocation and its response, even if the
-//! sender crashes.
+//! Requests take effect in the order in which they reach the service, and before their response is
+//! delivered. A request takes effect even if its sender crashes.
 
 use serde_json::{Value, json};
 use squall::engine::stream::{StreamKind, name_id};
@@ -187,8 +187,8 @@ fn requests_creation(body: &Value) -> bool {
     !matches!(body.get("create_if_not_exists"), None | Some(Value::Null | Value::Bool(false)))
 }
 
-/// The sequentially consistent store behind `seq-kv`. Read-only requests may see a stale state, but
-/// never one older than the same client saw before.
+/// The sequentially consistent store behind `seq-kv`. A read-only request may see a stale state.
+/// Each client sees a state at least as new as the last one that it saw.
 struct Sequential {
     /// Recent states, oldest first.
     states: VecDeque<Rc<Map>>,

@@ -23,7 +23,7 @@ pub(crate) struct Shared {
     pub(super) facts: Rc<RunInfo>,
 }
 
-/// Information about a run that the monitors need besides its history.
+/// The information about a run, other than its history, that property checks and metrics need.
 #[derive(Default)]
 pub(super) struct RunInfo {
     /// The time by which all faults have ended.

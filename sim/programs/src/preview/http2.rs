@@ -34,10 +34,10 @@ const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR 
 /// Decodes one direction of an HTTP/2 connection.
 pub(super) struct Http2 {
     expects_preface: bool,
-    /// The HPACK decoder. It becomes `None` after an undecodable header block, since later blocks
-    /// may refer to that one.
+    /// The HPACK decoder, or `None` once a header block has failed to decode. Later blocks may
+    /// depend on table entries from the failed block.
     hpack: Option<loona_hpack::Decoder<'static>>,
-    /// The fragments received so far of an incomplete header block.
+    /// The start of a header block whose last fragment has not arrived yet.
     block: Vec<u8>,
     is_grpc: bool,
 }

@@ -9,7 +9,7 @@ const MAX_STATEMENTS: usize = 1024;
 const MAX_QUERY_CHARS: usize = 160;
 /// How many parameters or columns are shown.
 const MAX_VALUES: usize = 8;
-/// The frame size that marks the rest of a stream as undecodable.
+/// A sentinel frame size, which means that the rest of the stream cannot be decoded.
 const UNDECODABLE_SIZE: usize = usize::MAX;
 
 /// Decodes one direction of a PostgreSQL connection.

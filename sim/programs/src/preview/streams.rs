@@ -1,7 +1,7 @@
 //! Decodes the TCP streams that a node sends, to label HTTP/2 and PostgreSQL segments in traces.
 //!
 //! These protocols are stateful, so each byte is decoded once, in order, when it is first sent.
-//! Decoding also happens in runs without a trace, so that a message always has the same text.
+//! Streams are decoded even when tracing is off, so that tracing does not change a message's text.
 
 use super::http2::Http2;
 use super::postgres::Postgres;
@@ -48,8 +48,8 @@ pub(super) enum Frame {
     Control(&'static str),
 }
 
-/// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore them, so they
-/// do not affect the run's digest.
+/// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore the
+/// descriptions, so that they do not affect the hash (digest) by which runs are compared.
 #[derive(Clone, Default)]
 pub(crate) struct Labels(Vec<(usize, Rc<str>)>);
 
@@ -133,10 +133,10 @@ struct Stream {
     decoder: Box<dyn Decoder>,
     /// The sequence number of the first byte that has not been sent.
     next: u64,
-    /// The bytes received so far of an incomplete frame.
+    /// The start of a frame whose remaining bytes have not arrived yet.
     buffer: Vec<u8>,
-    /// The number of bytes still to skip in the current frame, if the frame is longer than
-    /// [`MAX_FRAME_PREFIX`].
+    /// The number of upcoming bytes to discard. Only the first [`MAX_FRAME_PREFIX`] bytes of a
+    /// frame are decoded, and the rest of the frame is skipped.
     skip: usize,
     recent: VecDeque<(Range<u64>, Rc<str>)>,
     last_used: u64,

@@ -3,8 +3,8 @@
 use crate::preview;
 use squall::prelude::Span;
 
-/// The maximum age, in nanoseconds, of a log line that can explain an exit. It allows time for
-/// shutdown hooks.
+/// How long before an exit a log line may be printed and still explain that exit, in nanoseconds.
+/// The margin allows shutdown hooks to run in between.
 const MAX_LINE_AGE: u64 = Span::secs(1).as_nanos();
 /// How many characters of a line are quoted.
 const MAX_QUOTE_CHARS: usize = 200;
@@ -85,8 +85,9 @@ impl CrashLog {
     /// Returns a crash message without run-specific numbers, so that sweeps can group equal
     /// crashes.
     ///
-    /// The message is the line that explains the crash, or else a line printed at the time of the
-    /// exit. Older lines are ignored, because they vary between runs of the same silent crash.
+    /// The message comes from [`CrashLog::crash_line`]. If there is no such line, it is the last
+    /// line printed at the instant of the exit. Older lines are ignored: if a program crashes
+    /// silently, its last output differs from run to run.
     pub(crate) fn normalized_message(&self, now: u64) -> Option<String> {
         let last = (self.last_at == now).then_some(self.last_line.as_str());
         self.crash_line(now).or(last).map(normalize).filter(|message| !message.is_empty())
@@ -152,8 +153,8 @@ fn normalize(message: &str) -> String {
         }
         normalized += &piece[word.len()..];
     }
-    // Keep only the first half of a long message: it was truncated earlier at a point that depends
-    // on the lengths of its numbers.
+    // A long message was already cut at `MAX_QUOTE_CHARS`, and the text that survived depends on
+    // how many digits its numbers had. Cut again at half that length to remove the difference.
     let words: Vec<&str> = normalized.split_whitespace().collect();
     preview::truncate(&words.join(" "), MAX_QUOTE_CHARS / 2)
 }

@@ -36,8 +36,8 @@ impl Deadline {
         Deadline { timeout, at: now.after(timeout), fault_time: now.fault_time }
     }
 
-    /// Returns true if the deadline has expired. If it is due but faults were active in the
-    /// meantime, this extends it and returns false.
+    /// Returns true if the deadline has expired. Time under faults does not count. If the deadline
+    /// is reached and such time has passed, the deadline is extended and the result is false.
     pub(super) fn poll_expired(&mut self, now: Now) -> bool {
         if now.monotonic < self.at {
             return false;

@@ -12,8 +12,8 @@ const OVERFLOW_TAIL_BYTES: usize = 4096;
 pub(crate) enum StdoutUse {
     /// Standard output carries log lines, possibly mixed with responses to clients.
     Log,
-    /// Standard output carries only protocol messages. Their volume grows with the run, so the
-    /// output limit applies per event.
+    /// Standard output carries only protocol messages. A longer run prints more messages, so
+    /// [`MAX_OUTPUT`] limits the output of each event instead of the total.
     Messages,
 }
 

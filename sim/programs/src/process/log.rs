@@ -7,7 +7,7 @@ use squall::prelude::View;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::{self, Display};
 
-/// The labels under which a node's displayed state lists its last log lines, newest first.
+/// The labels of the last three log lines, newest first, in the node state that traces display.
 const TAIL_FIELDS: [&str; 3] = ["printed last", "printed before", "printed earlier"];
 /// The separator between log lines that are joined into a single line.
 const SEPARATOR: &str = " / ";

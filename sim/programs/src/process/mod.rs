@@ -28,8 +28,8 @@ use squall_tracer::ipc::{Input, Response, SyncId};
 use std::rc::Rc;
 
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
-/// The name of a file on the engine's simulated disk. A failed append to it shows that a fault has
-/// filled the disk.
+/// The name of a file on the engine's simulated disk. The node appends a byte to this file to test
+/// whether a fault has filled the disk.
 const SPACE_PROBE: &str = "space-probe";
 
 /// A node's timers.
@@ -37,7 +37,8 @@ const SPACE_PROBE: &str = "space-probe";
 pub enum Timer {
     /// A timeout of the program, of its network stack or of its supervisor expires.
     Wake,
-    /// The deadline for the program to finish its handshake, or to exit after SIGTERM, expires.
+    /// A deadline expires: either for a protocol handshake such as Maelstrom's `init`, or for the
+    /// program to exit after SIGTERM.
     Patience,
     /// The program has exited or failed, so the node halts.
     Ended,
@@ -54,7 +55,7 @@ enum State {
     Stopping,
     /// The program has exited after SIGTERM.
     Stopped,
-    /// The program has violated the property `runs`.
+    /// The program has exited unexpectedly or otherwise failed, which violates the property `runs`.
     Failed {
         reason: &'static str,
         message: String,
@@ -108,7 +109,8 @@ impl Process {
     /// Returns true if the run must not end yet, because this node is still starting or some node
     /// has an unfinished command.
     ///
-    /// This covers the commands of all nodes, because the engine cannot ask a node that is down.
+    /// Each node answers for the commands of all nodes, because the engine calls this only on nodes
+    /// that are up.
     pub(crate) fn is_starting(&self) -> bool {
         let is_pending = self.handshake.is_some() || self.supervisor.is_starting(&self.run);
         is_pending && matches!(self.state, State::Running)
@@ -128,7 +130,7 @@ impl Process {
         self.log.role
     }
 
-    /// Checks the property `runs`.
+    /// Checks the property `runs`: the program starts, becomes ready and keeps running.
     pub(crate) fn check_runs_property(&self) -> Result<(), PropertyFailure> {
         match &self.state {
             State::Failed { reason, message } => Err(PropertyFailure::new(reason, message)),
@@ -165,8 +167,8 @@ impl Process {
                 self.supervisor = earlier;
                 return Vec::new();
             }
-            // A fault crashed the node before its first event. Boot it again, but keep its
-            // unreported events.
+            // The node booted before time 0, but a fault crashed it before its first engine event.
+            // Boot it again, and keep the output and failures that it has yet to report.
             self.supervisor.events = earlier.events;
         }
         self.run.machine(self.id).boot(cx.now(), cx.random());

@@ -1,9 +1,9 @@
 //! Decides which commands run on a node during one boot: `init`, the program and its restarts,
 //! setup commands, drivers and final checks.
 //!
-//! The supervisor does not use the engine's [`Context`], so the same instance can run before and
-//! after time 0. Call [`Supervisor::take_inputs`] before each tracer request, and
-//! [`Supervisor::observe`] after it.
+//! The supervisor does not use the engine's [`Context`]. It therefore also works before time 0,
+//! when `start = "ready"` runs the programs without the engine. Call [`Supervisor::take_inputs`]
+//! before each tracer request, and [`Supervisor::observe`] after it.
 
 use super::deadline::Now;
 use super::job::{Job, MAX_OUTPUT, OutputLine, describe_exit};
@@ -19,8 +19,8 @@ const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
 const RESTART_DELAY: Span = Span::secs(1);
 /// How often a node polls the cluster's progress while it waits for other nodes.
 const FAST_POLL: Span = Span::millis(50);
-/// How often a node that is not waiting polls the cluster's progress while any command is
-/// unfinished.
+/// How often a node polls the cluster's progress when it has no command waiting to start. Polling
+/// stops once all setup commands, drivers and final checks have finished.
 const SLOW_POLL: Span = Span::secs(1);
 
 /// An output line, exit or failure that the supervisor has observed and the node has yet to report.
@@ -34,7 +34,8 @@ pub(super) enum Event {
         text: String,
     },
     Note(String),
-    /// The program has exited, which its restart policy allows. Holds the text of the trace note.
+    /// The program has exited, and its restart policy allows the exit. Holds the text for the
+    /// trace.
     AllowedExit(String),
     /// The program has exited, and the node must halt.
     Exited {
@@ -77,7 +78,8 @@ pub(crate) struct Supervisor {
     pub(super) is_ready: bool,
     /// Whether the node is about to halt. If so, no further commands are started or checked.
     is_halting: bool,
-    /// The running setup commands, drivers and final checks, with the indices of their assignments.
+    /// The running setup commands, drivers and final checks. Each is paired with its index for
+    /// `ClusterProgress::assignment`.
     tasks: Vec<(usize, Task)>,
     inputs: Vec<Input>,
     /// Whether a command has ended or readiness has changed since the last `take_inputs`. If so,
@@ -121,7 +123,8 @@ impl Supervisor {
         !self.is_ready && !self.is_halting && !is_stuck
     }
 
-    /// Returns true if the program has exited or failed in the prelude.
+    /// Returns true if the program has exited or failed. Use this only during startup before time
+    /// 0, because later a requested stop also makes it true.
     pub(crate) fn has_failed(&self) -> bool {
         self.is_halting
     }
@@ -131,8 +134,8 @@ impl Supervisor {
         run.cluster().set_status(self.node, Status::Starting);
     }
 
-    /// Returns the pending tracer inputs, which spawn the commands and probes that are due and
-    /// terminate those that have failed.
+    /// Returns the inputs for the next tracer request. They start the commands and readiness probes
+    /// that are due, and terminate the processes of failed ones.
     pub(crate) fn take_inputs(&mut self, run: &Run, now: Now) -> Vec<Input> {
         if !self.is_halting {
             self.advance_stage(run, now);

@@ -24,7 +24,7 @@ struct Connection {
     is_established: bool,
     /// Requests without a response, oldest first.
     pending: VecDeque<Request<Service>>,
-    /// The bytes received so far of an incomplete response.
+    /// The start of a response whose remaining bytes have not arrived yet.
     received: Vec<u8>,
 }
 

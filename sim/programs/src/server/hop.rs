@@ -1,7 +1,8 @@
 //! Delivers messages between a simulated client and its client program directly, bypassing the
 //! network.
 //!
-//! Any delay on this hop would lengthen operations in the history, which could hide stale reads.
+//! A delay between the two would make operations last longer in the history, which could hide stale
+//! reads.
 
 use super::Message;
 use crate::config::{Client, Config};
@@ -35,7 +36,7 @@ pub(super) fn apply_defaults(scenario: &mut Scenario, config: &Config) {
     if config.client != Client::Lines || scenario.cluster.clients == 0 {
         return;
     }
-    // In a cluster with a single kind, the programs are the servers, so no kind counts as clients.
+    // If there is only one kind of node, its programs are the servers, and `client_kind` is empty.
     let kind = if config.programs.len() > 1 { config.target_kind() } else { None };
     scenario.cluster.client_kind.get_or_insert_with(|| kind.unwrap_or_default().to_string());
     scenario.workload.pace.get_or_insert(PACE);

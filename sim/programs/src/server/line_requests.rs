@@ -9,8 +9,8 @@ use crate::workloads::WorkloadModel;
 use squall::prelude::{Context, Request};
 use squall::sorted::VecMap;
 
-/// The client requests that await a response. A run uses the field `workload` if `config.workload`
-/// is set, and the field `service` otherwise.
+/// The client requests that await a response. Only one field is used in a run: `workload` if the
+/// scenario sets `config.workload`, and `service` otherwise.
 #[derive(Default)]
 pub(super) struct LineRequests {
     pub(super) service: PendingRequests<Service>,
@@ -90,8 +90,8 @@ impl<M: LineModel> PendingRequests<M> {
             }
             false
         });
-        // An ambiguous line is an error only if no valid response to the same request was printed
-        // with it.
+        // An ambiguous line has a request's id but is not a valid response. It is an error if that
+        // request is still unanswered after all of `lines`.
         for (id, text, expected) in ambiguous_lines {
             self.reject(id, &text, expected, process);
         }

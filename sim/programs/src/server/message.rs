@@ -18,8 +18,8 @@ const CLIENT_MESSAGE_SIZE: u64 = 100;
 /// A message between nodes, or between a node and a client.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub enum Message {
-    /// A batch of TCP segments from one node to another, or a request or response of
-    /// `config.workload`.
+    /// A batch of TCP segments from one node to another. If the scenario sets `config.workload`,
+    /// this variant also carries client requests and responses.
     Said(Said),
     /// A UDP datagram or an ICMP error.
     Packet(Bytes),
@@ -29,7 +29,8 @@ pub enum Message {
     Answer(Reply<Service>),
 }
 
-/// TCP segments that travel as one message, or a request or response of `config.workload`.
+/// TCP segments that travel as one message, or a client request or response in a scenario that sets
+/// `config.workload`.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Said(Content);
 

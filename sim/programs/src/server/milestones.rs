@@ -1,5 +1,5 @@
-//! The milestones `restart` and `leader-change`, which a scenario can require with
-//! `checks.sometimes`.
+//! The coverage properties `restart` and `leader-change`. A scenario lists them in
+//! `checks.sometimes` to require that they occur in at least one run.
 
 use super::Program;
 use squall::prelude::*;
@@ -7,8 +7,8 @@ use squall::sorted::VecMap;
 
 /// The role names that mark a node as the leader or primary.
 const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
-/// The role names that mark a node as a replica. Its promotion counts as a failover even if the old
-/// primary never announced a role.
+/// The role names that mark a node as a replica. A replica's promotion counts as a failover even if
+/// the old primary never announced a role.
 const REPLICA_ROLES: [&str; 2] = ["backup", "replica"];
 
 pub(super) fn with_milestones<P: Protocol<Node = Program>>(

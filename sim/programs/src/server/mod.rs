@@ -53,15 +53,15 @@ namespaces and ptrace.";
 #[derive(Debug)]
 pub struct Programs;
 
-/// Returns the type-erased `programs` protocol. Its simulator is compiled here and not in the
-/// caller.
+/// Returns the type-erased `programs` protocol. The generic simulator code is instantiated in this
+/// crate, so callers do not have to compile it.
 #[must_use]
 #[inline(never)]
 pub fn subject() -> &'static dyn Subject {
     const { &ProgramSubject::<Programs>(ProtocolSubject::new()) }
 }
 
-/// The state that the nodes and monitors of a run share.
+/// The state that the nodes and property checks of a run share.
 #[derive(Default)]
 pub(crate) struct Shared {
     /// Whether messages between a client and its client program bypass the network. False for plans
@@ -132,10 +132,10 @@ impl Protocol for Programs {
     }
 }
 
-/// A variant of the `programs` protocol. There are two: one with the default [`Service`] model, and
-/// one for `config.workload`.
+/// A variant of the `programs` protocol. [`Programs`] checks operations against the default
+/// [`Service`] model. The other variant runs scenarios that set `config.workload`.
 pub(crate) trait ServerProtocol: Protocol<Node = Program, Config = Config> {
-    /// The subject that handles scenarios with `config.workload`. See
+    /// The [`Subject`] to delegate to when a scenario sets `config.workload`. See
     /// [`ProgramProtocol::WORKLOAD_SUBJECT`].
     const FORWARDS_TO: Option<&'static dyn Subject> = None;
 
@@ -288,8 +288,8 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     }
 }
 
-/// Enables final reads and the recovery check by default, unless the scenario has disabled the
-/// consistency check or the property `serves`, respectively.
+/// Turns on two end-of-run checks by default. `checks.final_reads` is turned on if the scenario
+/// checks consistency. `checks.recovers_within` is turned on if it checks the property `serves`.
 fn enable_end_checks(scenario: &mut Scenario) {
     if scenario.cluster.clients == 0 {
         return;

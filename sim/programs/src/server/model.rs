@@ -209,11 +209,11 @@ impl Generate for Service {
 }
 
 impl Operation {
-    /// Returns the operation's class for the recovery check, which requires one success in each
-    /// class after the faults.
+    /// Returns the operation's category, such as `read` or `write`. After the faults have ended,
+    /// `checks.recovers_within` requires one successful operation in each category.
     ///
-    /// Compare-and-set has its own class, because a read-only server can still answer one whose
-    /// comparison fails.
+    /// Compare-and-set is separate from writes, because a read-only server can still answer a
+    /// compare-and-set whose comparison fails.
     pub(crate) fn class(&self) -> &'static str {
         match self {
             Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => "read",
@@ -224,8 +224,9 @@ impl Operation {
         }
     }
 
-    /// Returns an operation with the same [`Operation::class`] as `self`, which `client` sends to
-    /// check that the cluster has recovered from the faults. `value` must be unique within the run.
+    /// Returns an operation that `client` sends after the faults, to test whether the cluster has
+    /// recovered. It has the same category (read, write, compare-and-set or lock) as `self`.
+    /// `value` must be unique within the run.
     pub(crate) fn probe(&self, client: u32, value: u64) -> Operation {
         match *self {
             Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)) => *self,
@@ -242,8 +243,9 @@ impl Operation {
     }
 }
 
-/// Picks the unique value of a random earlier operation of this client, so that the loss of old
-/// elements is detected too. The value may never have been added to the set.
+/// Picks a set element to remove or look up. Every operation has a unique value, and this returns
+/// the value of a random earlier operation of the same client. Choosing old values detects the loss
+/// of old elements. The earlier operation may not have been an add, so the element may be absent.
 fn pick_earlier_element(source: &mut OperationSource<'_>) -> u64 {
     let count = u32::try_from(source.index).unwrap_or(u32::MAX);
     u64::from(source.below(count) + 1) * 1000 + u64::from(source.client)

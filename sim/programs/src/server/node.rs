@@ -29,8 +29,8 @@ pub struct Program {
     clients: ClientTransport,
     /// The node's established TCP connections.
     connections: Vec<Connection>,
-    /// A hash of everything that the node has sent. It shows in the node's view, and reveals where
-    /// a rerun first diverges.
+    /// A hash of everything that the node has sent. It is part of the node's displayed state, so
+    /// comparing two runs reveals where their output first differs.
     sent: FixedHasher,
     streams: preview::Streams,
 }

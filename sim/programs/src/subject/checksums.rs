@@ -1,5 +1,5 @@
-//! Checksums of programs and scripts, which let a repro detect that these files have changed since
-//! it was recorded.
+//! Checksums of programs and scripts. When a stored failure is replayed, they reveal which files
+//! have changed since it was recorded.
 
 use crate::config::Program;
 use crate::copy;
@@ -13,8 +13,8 @@ use std::sync::{Mutex, PoisonError};
 /// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program.
 pub(super) type Checksums = BTreeMap<String, String>;
 
-/// Adds to `checksums` the executable and scripts of `command`, and the sources that `program`
-/// copies to its node.
+/// Records the checksums of the executable and scripts of `command`, and of the host files in
+/// `program.copy`.
 pub(super) fn record(command: &[String], program: &Program, checksums: &mut Checksums) {
     for path in host_files(command, program) {
         let checksum = cached_checksum(&path);

@@ -27,7 +27,8 @@ use unused_properties::omit_unused_properties;
 
 /// Starting a run's programs takes about as much host time as simulating this many events.
 const STARTUP_EVENTS: u64 = 400;
-/// How many times longer an event of a real program takes on the host than an event of a Rust node.
+/// The host time that one event of a real program takes, as a multiple of the time for a node that
+/// is simulated in Rust.
 const EVENT_COST: u64 = 25;
 /// The keys of `[config]` that apply to the whole run. A restart fault cannot override them.
 const RUN_KEYS: [&str; 7] =
@@ -298,7 +299,8 @@ fn resolve_host_files<P: ProgramProtocol>(
     Ok(base)
 }
 
-/// Removes the run metadata from `plan` (see [`SplitPlan`]), and parses its configuration.
+/// Returns `plan` without the keys `strace` and `checksums` (see [`SplitPlan`]), and the parsed
+/// configuration.
 fn parse_plan<P: ProgramProtocol>(
     name: &str,
     plan: &Plan,

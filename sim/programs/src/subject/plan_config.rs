@@ -23,8 +23,8 @@ const STRACE_KEY: &str = "strace";
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan with its run metadata (`strace` and `checksums`) moved out of `plan.config`, so that the
-/// rest parses as the protocol's configuration.
+/// A plan whose `strace` and `checksums` keys have been moved from `plan.config` into separate
+/// fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     /// The file that receives the syscall log.

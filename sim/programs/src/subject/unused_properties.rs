@@ -6,8 +6,8 @@ use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
 use squall::engine::sim::Progress;
 
-/// Removes the built-in properties that do not apply to the scenario, unless they failed, were
-/// reached, or are listed in `[checks]`.
+/// Removes the built-in properties that are irrelevant to the scenario, such as `drivers` if it has
+/// none. A property always stays if it failed, was reached, or is listed in `[checks]`.
 pub(super) fn omit_unused_properties(plan: &Plan, config: &Config, outcome: &mut Outcome) {
     let has_clients = Roster::new(&plan.cluster, &[]).clients().next().is_some();
     let has_roles = config.programs.values().any(|program| !program.roles.is_empty());

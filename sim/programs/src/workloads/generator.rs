@@ -1,4 +1,5 @@
-//! Generates the workloads' operations, final reads and recovery probes.
+//! Generates the workloads' operations. These include the final reads, and the operations that test
+//! whether the cluster has recovered from the faults.
 
 use super::model::{ACCOUNTS, Answer, Operation, WorkloadModel};
 use super::{KeyPool, Workload};
@@ -16,8 +17,8 @@ const MAX_WRITES_PER_KEY: u32 = 16;
 const MAX_AMOUNT: u32 = 5;
 
 impl Generate for WorkloadModel {
-    /// The operation kinds must match the first two of the default model `Service`, because sweep
-    /// reports take their names from that model.
+    /// These must be `read` and `write`, in the same order as in `Service::KINDS`. Sweep reports
+    /// look up operation names in that list, even for this model.
     const KINDS: &'static [Kind] =
         &[Kind { name: "read", weight: 50 }, Kind { name: "write", weight: 50 }];
     const READS: &'static [&'static str] = &["read"];
@@ -57,8 +58,8 @@ impl Generate for WorkloadModel {
     }
 }
 
-/// Turns the draft operations from [`WorkloadModel::generate`] into operations of the configured
-/// workload.
+/// Turns the placeholder operations from [`WorkloadModel::generate`] into operations of the
+/// configured workload.
 pub(crate) struct Generator {
     workload: Workload,
     pool: RefCell<KeyPool>,
@@ -128,14 +129,15 @@ impl Operation {
         }
     }
 
-    /// Returns the operation's class for the recovery check, which requires one success in each
-    /// class after the faults.
+    /// Returns the operation's category, `read` or `write`. After the faults have ended,
+    /// `checks.recovers_within` requires one successful operation in each category.
     pub(super) fn class(&self) -> &'static str {
         if self.writes() { "write" } else { "read" }
     }
 
-    /// Returns a read if `self` is a read, and a write otherwise, to check that the cluster has
-    /// recovered from the faults. `value` must be unique within the run.
+    /// Returns an operation that a client sends after the faults, to test whether the cluster has
+    /// recovered. It is a read if `self` is a read, and a write otherwise. `value` must be unique
+    /// within the run.
     pub(super) fn probe(&self, _client: u32, value: u64) -> Operation {
         let rewrite = |steps: &TransactOp| match first_write(steps) {
             Some(key) => TransactOp(vec![TransactStep::Write { key, value }]),

@@ -72,8 +72,8 @@ fn check_delivery(history: &WorkloadHistory) -> HistoryVerdict {
         },
     );
     let delivery = Delivery::new(&queue);
-    // One acknowledged value may remain in the queue, because the recovery check can enqueue it
-    // after the final drain.
+    // One acknowledged value may remain in the queue. `checks.recovers_within` tests the cluster
+    // with an enqueue, which can happen after the queue has been drained.
     let open = delivery.open.iter().map(|index| &queue.operations[index.get()]);
     let is_drained = open.filter(|entry| entry.answer().is_some()).count() <= 1;
     match delivery.verdict(&queue) {

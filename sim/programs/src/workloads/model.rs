@@ -1,5 +1,5 @@
-//! Combines the models of all workloads into one, which forwards each operation to the model that
-//! it belongs to.
+//! Combines the models of all workloads into [`WorkloadModel`]. It forwards each operation to the
+//! model of that operation's workload.
 
 use serde::{Deserialize, Serialize};
 use squall::check_histories::format::Datum;
@@ -56,8 +56,8 @@ macro_rules! sum_of_models {
             $($variant(<$model as Model>::Answer),)*
         }
 
-        /// The combined state of all models. Each model is checked as a separate partition, so at
-        /// most one field differs from its initial value.
+        /// The combined state of all models. The checker examines each model's operations
+        /// separately, so at most one field differs from its initial value.
         #[derive(Clone, Debug, PartialEq, Eq, Hash)]
         pub(crate) struct State {
             $($field: <$model as Model>::State,)*
@@ -167,8 +167,8 @@ impl Model for WorkloadModel {
     type Answer = Answer;
     type State = State;
 
-    // Each of these constants applies to only some workloads. `settings.rs` rejects checks that do
-    // not apply to the selected one.
+    // Each of these constants enables checks that suit only some workloads. `settings.rs` rejects a
+    // scenario that asks for a check that its workload does not support.
     const HOLDS_VALUES: bool = true;
     const SHELF: Option<RemovalOrder> = Queue::SHELF;
     const TRANSACTIONS: bool = true;

@@ -16,7 +16,7 @@ use squall::prelude::*;
 #[derive(Debug)]
 struct Workloads;
 
-/// The subject that runs `programs` scenarios that set `config.workload`.
+/// The type-erased protocol that runs a `programs` scenario if it sets `config.workload`.
 pub(crate) const SUBJECT: &dyn Subject = &ProgramSubject::<Workloads>(ProtocolSubject::new());
 
 impl Protocol for Workloads {

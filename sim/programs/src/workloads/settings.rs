@@ -65,8 +65,8 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     Ok(())
 }
 
-/// Writes the workload's default checks and mix into the scenario. Otherwise reports would show the
-/// defaults of the `Service` model.
+/// Writes the workload's default checks and operation mix into the scenario. Without this, reports
+/// would show the defaults for scenarios that have no `config.workload`.
 pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
     let checks = &mut scenario.checks;
     let consistency = *checks.consistency.get_or_insert(workload.consistencies()[0]);
@@ -85,8 +85,9 @@ pub(crate) fn apply_defaults(scenario: &mut Scenario, workload: Workload) {
     }
 }
 
-/// Makes the second half of `scenario.calm` read-only, so that replicas can converge. The planner's
-/// own read-only phases would use operations of the `Service` model, which these workloads lack.
+/// Makes the second half of the fault-free period (`scenario.calm`) read-only, so that replicas can
+/// converge. The engine can add such phases itself, but would fill them with operations of the
+/// default model, `Service`, which these workloads do not support.
 fn add_read_only_phases(scenario: &mut Scenario) {
     let phases = &mut scenario.workload.phases;
     if phases.iter().any(|phase| phase.name == SETTLED) {
