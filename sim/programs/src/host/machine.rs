@@ -28,9 +28,9 @@ pub(crate) struct Machine {
     state: State,
     clock: Clock,
     wall_offset: u64,
-    /// A random offset, in nanoseconds, that is added to the monotonic time in tracer requests.
-    /// Only a machine that boots before time 0 needs one. Other machines follow the engine's node
-    /// clock from boot, and that clock already starts at a random value.
+    /// A random offset, in nanoseconds, that is added to the monotonic time in tracer requests, so
+    /// that machines read different times. It is zero unless the machine boots before time 0,
+    /// because a later boot uses the engine's node clock, which starts at a random value.
     monotonic_offset: u64,
     /// The monotonic time at which the run began.
     run_start: u64,
@@ -90,7 +90,7 @@ impl Machine {
         matches!(self.state, State::Booted | State::Killed)
     }
 
-    /// Records a boot. The next request must begin with [`Input::Boot`].
+    /// Records a boot. The next tracer request must begin with [`Input::Boot`].
     pub(crate) fn boot(&mut self, now: LocalTime, random: &mut Stream) {
         if self.state == State::NeverBooted {
             self.wall_offset = random.below(MAX_CLOCK_OFFSET);

@@ -207,8 +207,8 @@ impl Default for Sequential {
 impl Sequential {
     fn serve(&mut self, client: &str, body: &Value, random: &mut Stream) -> Value {
         let seen = self.seen.get(client).copied().unwrap_or(0);
-        // As in Maelstrom, only the client that wrote the newest state can read it, so a client
-        // that only reads may never see the last write.
+        // As in Maelstrom, the random version excludes the newest state unless this client wrote
+        // that state. A read-only client may therefore never see the last write.
         let version = seen + random.below((self.last - seen).max(1));
         let age = (self.last - version) % MAX_STATES;
         let state = &self.states[self.states.len() - 1 - age as usize];

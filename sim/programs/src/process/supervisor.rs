@@ -73,7 +73,8 @@ pub(crate) struct Supervisor {
     stage: Stage,
     /// The job of the program's most recent start.
     pub(super) job: Job,
-    /// The readiness check, which exists from the program's start until it is ready.
+    /// The readiness check. It is created when the program starts, and dropped once the program is
+    /// ready.
     readiness: Option<Readiness>,
     pub(super) is_ready: bool,
     /// Whether the node is about to halt. If so, no further commands are started or checked.
@@ -134,8 +135,9 @@ impl Supervisor {
         run.cluster().set_status(self.node, Status::Starting);
     }
 
-    /// Returns the inputs for the next tracer request. They start the commands and readiness probes
-    /// that are due, and terminate the processes of failed ones.
+    /// Queues an [`Input`] for each command or readiness probe that is due to start. Then drains
+    /// the queue for the next tracer request, including any inputs that terminate failed commands
+    /// or probes.
     pub(crate) fn take_inputs(&mut self, run: &Run, now: Now) -> Vec<Input> {
         if !self.is_halting {
             self.advance_stage(run, now);

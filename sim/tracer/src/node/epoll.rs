@@ -56,8 +56,8 @@ pub(crate) struct Epoll {
     /// been deleted.
     ready: VecDeque<Key>,
     pub(crate) kernel: Option<OwnedFd>,
-    /// Whether kernel files are reported before emulated files. The order flips when a result is
-    /// full, so that neither kind starves the other.
+    /// Whether `epoll_wait` reports kernel files before emulated files. The order flips whenever a
+    /// call returns `maxevents` events, so that neither kind starves the other.
     kernel_goes_first: bool,
 }
 

@@ -93,8 +93,9 @@ pub(crate) struct Node {
     /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
     /// `poll_kernel` must run before the next syscall, to release closed emulated files.
     must_poll_kernel: bool,
-    /// The number of trapped syscalls since the clock last advanced, or since a thread was put to
-    /// sleep because this count was too high. Large transfers count as several syscalls.
+    /// The number of recent trapped syscalls. A large transfer counts as several. The count is
+    /// reset when the clock advances, or when it exceeds its limit and the running thread is put to
+    /// sleep.
     pub(crate) work: u64,
 
     response: Response,

@@ -17,8 +17,8 @@ pub(crate) struct SdkFiles {
     /// The default output file of the Antithesis SDKs. Writes to it go to the simulator and are not
     /// stored, so they cannot fail with `ENOSPC`.
     provided: Option<FileKey>,
-    /// Further output paths for the Antithesis SDKs, taken from the commands' environment
-    /// variables.
+    /// The paths at which an Antithesis SDK may write: the default path, and any path that a
+    /// command's environment variables select.
     paths: BTreeSet<PathBuf>,
     /// The files that programs have opened at one of `paths`.
     opened: BTreeSet<FileKey>,

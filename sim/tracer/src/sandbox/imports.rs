@@ -74,7 +74,7 @@ pub(super) fn select(words: &[String], host: &Snapshot) -> Imports {
     let parts = words.iter().flat_map(|word| word.split(is_separator).chain([word.as_str()]));
     let mut references = BTreeSet::new();
     for part in parts.filter(|part| part.starts_with('/')) {
-        // A Java class path names the archives of a directory with a wildcard.
+        // In a Java class path, `dir/*` means every JAR file in `dir`, so import the directory.
         let path = Path::new(part.trim_end_matches('*'));
         references.extend(resolve(path, host).unwrap_or_default());
     }

@@ -24,7 +24,8 @@ struct Volume {
     tree: Tree,
     /// The bytes that the node may use.
     limit: u64,
-    /// The bytes that copies of host files use. The tmpfs is larger than `limit` by this amount.
+    /// The space used by imported host files, in bytes. The size of the tmpfs is
+    /// `limit + imported`.
     imported: u64,
 }
 

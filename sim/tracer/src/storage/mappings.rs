@@ -65,8 +65,8 @@ impl Storage {
         self.mappings.read_only.range(..addresses.end).any(|(_, &end)| end > addresses.start)
     }
 
-    /// Logs a write for each page of a mapped file, within `bytes`, that differs from the disk
-    /// model.
+    /// Compares the pages of a mapped file that overlap `bytes` with the disk model, and records
+    /// each changed page as a write.
     pub(super) fn scan_mapping(&mut self, id: InodeId, bytes: Range<u64>) {
         let (Some(model), Some(fd)) = (&mut self.model, self.mappings.writable.get(&id)) else {
             return;

@@ -104,8 +104,8 @@ impl ClockPage {
         self.words()[BUDGET].fetch_min(REDUCED_READ_BUDGET, Relaxed);
     }
 
-    /// Subtracts `reads` from the number of clock reads that remain at this virtual instant. If
-    /// that budget runs out, refills it and returns true.
+    /// Subtracts `reads` from the node's budget of clock reads, which detects busy-waiting. If the
+    /// budget is exceeded, resets it to `READ_BUDGET` and returns true.
     pub(crate) fn spend_reads(&self, reads: i64) -> bool {
         let budget = &self.words()[BUDGET];
         let left = budget.load(Relaxed).saturating_sub(reads);
