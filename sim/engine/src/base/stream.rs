@@ -112,11 +112,9 @@ impl Stream {
         match &mut self.source {
             RandomSource::Uninitialised { .. } => {}
             RandomSource::Generator(generator) => {
-                let mut bytes = [0; 4 * BUFFER_LEN];
-                generator.fill_bytes(&mut bytes);
-                let (chunks, _) = bytes.as_chunks();
-                let values = chunks.iter().map(|chunk| u32::from_le_bytes(*chunk));
-                self.buffer.iter_mut().zip(values).for_each(|(slot, value)| *slot = value);
+                for slot in &mut self.buffer {
+                    *slot = generator.next_u32();
+                }
             }
             RandomSource::Script(values) => self.buffer.fill_with(|| values.next().unwrap_or(0)),
         }

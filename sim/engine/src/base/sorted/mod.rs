@@ -84,7 +84,7 @@ mod tests {
                 let $it = &mut $std;
                 format!("{:?}", $body)
             };
-            assert_eq!(ours, expected, stringify!($body));
+            assert_eq!(ours, expected, "{}", stringify!($body));
         }};
     }
 

@@ -94,6 +94,7 @@ pub(super) fn seal(bytes: &mut [u8], number: u64) {
 
 /// Returns the record number and payload of the first record in `bytes`, or `None` if that record
 /// is incomplete or corrupt.
+#[inline]
 pub(super) fn decode_record(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (header, rest) = bytes.split_at_checked(HEADER_LEN)?;
     let Header { length, number, record_checksum, mut checksum } = Header::parse(header)?;
@@ -121,6 +122,7 @@ pub(super) fn is_corrupt(bytes: &[u8]) -> bool {
 
 impl Header {
     /// Parses a header. Returns `None` if the header checksum does not match.
+    #[inline]
     fn parse(bytes: &[u8]) -> Option<Header> {
         let read_u32 = |at: usize| {
             u32::from_le_bytes(bytes[at..at + 4].try_into().expect("the slice has four bytes"))

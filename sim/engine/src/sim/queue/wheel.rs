@@ -128,9 +128,11 @@ impl Wheel {
     fn counting_sort(&mut self, bucket: &[Entry], sorted: &mut [Entry]) -> u32 {
         let bits = (bucket.len().ilog2() + 2).min(self.shift);
         let shift = self.shift - bits;
-        self.counts.clear();
-        self.counts.resize(1 << bits, 0);
-        let counts = self.counts.as_mut_slice();
+        if self.counts.len() < 1 << bits {
+            self.counts = vec![0; 1 << bits];
+        }
+        let counts = &mut self.counts[..1 << bits];
+        counts.fill(0);
         let slice = |entry: &Entry| (entry.at.as_nanos() >> shift) as usize & ((1 << bits) - 1);
         let mut most = 0;
         for entry in bucket {
