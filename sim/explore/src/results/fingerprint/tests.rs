@@ -176,7 +176,7 @@ fn fingerprint_changes_with_each_hashed_input() {
         with_panic("a handler of n1 panicked: full"),
         with_panic("a handler of n1 panicked: empty"),
     ];
-    let different: BTreeSet<Fingerprint> = all.iter().map(MockRun::fingerprint).collect();
+    let different: VecSet<Fingerprint> = all.iter().map(MockRun::fingerprint).collect();
     assert_eq!(different.len(), all.len());
 }
 
