@@ -103,12 +103,12 @@ def new() -> None:
         run(["cargo", "fetch"], crate)
         first.append(run(["cargo", "test"], crate)[0])
         protocol, seconds = crate / "src/lib.rs", []
-        # Each edit changes a handler, which is inlined into the kernel's generic code.
+        # Each edit adds a field to the node, so the kernel is compiled for the protocol again.
         for index in range(3):
-            text, statement = protocol.read_text(), "self.value = value;"
-            assert statement in text, f"the template no longer contains `{statement}`"
-            edit = f"{statement}\nassert_ne!(value, u64::MAX - {index});"
-            protocol.write_text(text.replace(statement, edit))
+            text, field, value = protocol.read_text(), "    value: u64,", "value: 0 }"
+            assert field in text and value in text, "the template's node has changed"
+            text = text.replace(field, f"    pub added{index}: u64,\n{field}")
+            protocol.write_text(text.replace(value, f"added{index}: 0, {value}"))
             seconds.append(run(["cargo", "test"], crate)[0])
         edited.append(statistics.median(seconds))
     report_build("first test", *first)

@@ -18,7 +18,7 @@ const TUTORIAL: &str = "first-protocol.md";
 fn read_pages() -> Vec<(PathBuf, String)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut paths = vec![root.join("README.md"), root.join("sim/check/README.md")];
-    for dir in [GUIDE, "docs"] {
+    for dir in [GUIDE, "sim/squall/docs"] {
         let entries = fs::read_dir(root.join(dir)).expect("cannot list the pages");
         paths.extend(entries.map(|entry| entry.expect("cannot read a directory entry").path()));
     }

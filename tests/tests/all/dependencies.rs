@@ -20,6 +20,18 @@ fn default_features_exclude_cli_crates() {
     assert_eq!(unwanted, Vec::<&String>::new());
 }
 
+/// An edit to the command line would otherwise recompile every protocol.
+#[test]
+fn no_protocol_depends_on_the_command_line() {
+    let arguments =
+        ["tree", "--workspace", "--invert", "squall-cli", "--prefix", "none", "--locked"];
+    let printed = cargo_stdout(&arguments);
+    let mut users: Vec<&str> = printed.lines().filter_map(|line| line.split(' ').next()).collect();
+    users.sort_unstable();
+    users.dedup();
+    assert_eq!(users, ["squall-cli", "squall-scenarios", "squall-tests"]);
+}
+
 #[test]
 fn cli_feature_pulls_in_clap() {
     let packages = dependency_names(&["--features", "cli"]);

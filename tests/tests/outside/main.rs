@@ -10,20 +10,37 @@ mod tutorial;
 use squall_tests::workspace::{cargo_in, root};
 use std::path::Path;
 
-/// The packages for which the manifests of external crates may enable optimisation.
-const OPTIMISED: [&str; 7] =
-    ["\"*\"", "squall", "squall-check", "squall-engine", "crc32fast", "ppv-lite86", "rand_chacha"];
+/// The packages for which the manifests of external crates may have a profile.
+const PROFILED_PACKAGES: [&str; 8] = [
+    "\"*\"",
+    "squall",
+    "squall-check",
+    "squall-checkers",
+    "squall-engine",
+    "crc32fast",
+    "ppv-lite86",
+    "rand_chacha",
+];
+
+/// The profile of every dependency. Cargo would build squall again for any difference.
+const SHARED_PROFILE: [&str; 6] = [
+    "opt-level=0",
+    "debug=false",
+    "incremental=false",
+    "codegen-units=1",
+    "debug-assertions=true",
+    "overflow-checks=true",
+];
 
 /// Runs cargo in the directory of an external crate and returns its stdout and stderr. All external
 /// crates share one unoptimised build of squall and its dependencies. These tests run few seeds, so
 /// skipping optimisation makes them much faster.
 fn run_external_cargo(arguments: &[&str], dir: &Path) -> String {
-    let profile = |name: &str| {
-        let package = format!("profile.dev.package.{name}");
-        let debug = format!("{package}.debug=false");
-        ["--config".to_string(), format!("{package}.opt-level=0"), "--config".to_string(), debug]
-    };
-    let profiles: Vec<String> = OPTIMISED.iter().flat_map(|name| profile(name)).collect();
+    let mut profiles = vec!["--config=profile.dev.lto=\"off\"".to_string()];
+    for package in PROFILED_PACKAGES {
+        let setting = |key| format!("--config=profile.dev.package.{package}.{key}");
+        profiles.extend(SHARED_PROFILE.map(setting));
+    }
     let profiles: Vec<&str> = profiles.iter().map(String::as_str).collect();
     let (command, rest) = arguments.split_first().expect("a cargo subcommand");
     let arguments = [&[*command, "--offline"], profiles.as_slice(), rest].concat();

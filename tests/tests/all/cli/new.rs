@@ -37,6 +37,10 @@ fn new_crate_contains_all_template_files() {
     assert_contains(".github/workflows/storms.yml", "cargo clippy --all-targets --features cli ");
     assert_contains(".cargo/debug.toml", "[profile.dev.package.one-keeper]");
     assert_contains("clippy.toml", "std::collections::HashMap");
+    assert_contains(
+        "Cargo.toml",
+        "[profile.release]\ndebug-assertions = true\noverflow-checks = true",
+    );
     assert_contains("Cargo.toml", "\nsquall-engine = { opt-level = ");
     // A local path dependency does not work on other machines, so the user gets a hint.
     assert_contains(
