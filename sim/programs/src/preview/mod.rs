@@ -1,5 +1,6 @@
 //! One-line previews of network payloads and log output, for traces and messages.
 
+mod http1;
 mod http2;
 mod postgres;
 mod protobuf;
@@ -42,7 +43,7 @@ fn describe_error(response: &[u8]) -> String {
 /// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
 pub(crate) fn describe(bytes: &[u8]) -> String {
     let preview =
-        describe_redis(bytes).or_else(|| describe_http(bytes)).or_else(|| describe_text(bytes));
+        describe_redis(bytes).or_else(|| http1::describe(bytes)).or_else(|| describe_text(bytes));
     preview.map_or_else(|| hex_dump(bytes), |preview| shorten(&preview))
 }
 
@@ -112,22 +113,6 @@ fn describe_redis(bytes: &[u8]) -> Option<String> {
     let words: Vec<&str> = text.split("\r\n").filter(|line| !is_length(line)).collect();
     let words = words.join(" ");
     Some(if words.trim().is_empty() { "nil".to_string() } else { words.trim().to_string() })
-}
-
-/// The start line of an HTTP message, and its body if that is text.
-fn describe_http(bytes: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(&bytes[..bytes.len().min(2000)]);
-    let (first, rest) = text.split_once("\r\n")?;
-    if !first.starts_with("HTTP/1.") && !first.ends_with("HTTP/1.1") {
-        return None;
-    }
-    let first = first.trim_start_matches("HTTP/1.1 ").trim_start_matches("HTTP/1.0 ");
-    let first = first.trim_end_matches(" HTTP/1.1");
-    let body = rest.split_once("\r\n\r\n").map_or("", |(_, body)| body);
-    // Omit HTML and binary bodies, which are unreadable in a one-line preview.
-    let plain = body.chars().all(|character| !character.is_control() || character.is_whitespace())
-        && !body.trim_start().starts_with('<');
-    Some(if plain { format!("{first} {}", body.trim()).trim().to_string() } else { first.into() })
 }
 
 /// Returns the payload with its lines joined by ` / `, if it is printable text.
