@@ -37,6 +37,17 @@ impl BuiltInClient for Etcd {
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
         http::decode_with(received, |response| parse_outcome(response, operation))
     }
+
+    fn decode_at_close(&self, received: &[u8], operation: &Operation) -> Option<Outcome> {
+        let response = http::parse_close_delimited(received)?;
+        // A crash can cut such a body short, which is not a malformed response.
+        let outcome = parse_outcome(&response, operation);
+        (!matches!(outcome, Outcome::Malformed(_))).then_some(outcome)
+    }
+
+    fn keeps_connection(&self, response: &[u8]) -> bool {
+        http::is_persistent(response)
+    }
 }
 
 /// Parses the value of a key-value entry, which the gateway encodes in Base64.

@@ -22,10 +22,22 @@ impl BuiltInClient for Http {
     }
 
     fn decode(&self, received: &[u8], _: &Operation) -> Option<(usize, Outcome)> {
-        decode_with(received, |response| match response.status {
-            200..400 => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
-            _ => Outcome::Refused,
-        })
+        decode_with(received, outcome_of_status)
+    }
+
+    fn decode_at_close(&self, received: &[u8], _: &Operation) -> Option<Outcome> {
+        parse_close_delimited(received).as_ref().map(outcome_of_status)
+    }
+
+    fn keeps_connection(&self, response: &[u8]) -> bool {
+        is_persistent(response)
+    }
+}
+
+fn outcome_of_status(response: &Response) -> Outcome {
+    match response.status {
+        200..400 => Outcome::Done(Answer::Key(KvAnswer::Value(None))),
+        _ => Outcome::Refused,
     }
 }
 
@@ -34,6 +46,23 @@ pub(super) struct Response {
     pub(super) body: Vec<u8>,
     /// The length of the whole response in bytes, including headers and chunk framing.
     length: usize,
+}
+
+/// The status line and the headers of a response.
+struct Head {
+    status: u16,
+    framing: Framing,
+    is_persistent: bool,
+    /// The offset of the body in the received bytes.
+    end: usize,
+}
+
+/// How the end of a body is found (RFC 9112, section 6.3).
+#[derive(PartialEq, Eq)]
+enum Framing {
+    Length(usize),
+    Chunked,
+    UntilClose,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -63,26 +92,78 @@ pub(super) fn decode_with(
     }
 }
 
+/// Parses `received` as a response whose body ended when the server closed the connection.
+pub(super) fn parse_close_delimited(received: &[u8]) -> Option<Response> {
+    let head = parse_final_head(received).ok()?;
+    let body = received[head.end..].to_vec();
+    let response = Response { status: head.status, body, length: received.len() };
+    (head.framing == Framing::UntilClose).then_some(response)
+}
+
+/// Returns true if the connection stays open after `response` (RFC 9112, section 9.3).
+pub(super) fn is_persistent(response: &[u8]) -> bool {
+    parse_final_head(response).is_ok_and(|head| head.is_persistent)
+}
+
 fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
-    let mut headers = allocate_header_slots(received);
-    let mut head = httparse::Response::new(&mut headers);
-    let parsed = head.parse(received);
-    let expected = if head.code.is_some() { "HTTP headers" } else { "an HTTP status line" };
-    let body_start = require_complete(parsed, expected)?;
-    let status = head.code.expect("a complete response head has a status");
-    let header = |name: &str| {
-        let header = head.headers.iter().find(|header| header.name.eq_ignore_ascii_case(name))?;
-        std::str::from_utf8(header.value).ok()
-    };
-    let rest = &received[body_start..];
-    let (body, length) =
-        if header("transfer-encoding").is_some_and(|value| value.eq_ignore_ascii_case("chunked")) {
-            parse_chunked(rest)?
-        } else {
-            let length = header("content-length").and_then(|value| value.parse().ok()).unwrap_or(0);
+    let head = parse_final_head(received)?;
+    let rest = &received[head.end..];
+    let (body, length) = match head.framing {
+        Framing::Chunked => parse_chunked(rest)?,
+        Framing::Length(length) => {
             (rest.get(..length).ok_or(ParseError::Incomplete)?.to_vec(), length)
-        };
-    Ok(Response { status, body, length: body_start + length })
+        }
+        Framing::UntilClose => return Err(ParseError::Incomplete),
+    };
+    Ok(Response { status: head.status, body, length: head.end + length })
+}
+
+/// Parses the head of the first response that is not an interim one, such as `103 Early Hints`.
+fn parse_final_head(received: &[u8]) -> Result<Head, ParseError> {
+    let mut head = parse_head(received, 0)?;
+    while matches!(head.status, 100 | 102..200) {
+        head = parse_head(received, head.end)?;
+    }
+    Ok(head)
+}
+
+fn parse_head(received: &[u8], start: usize) -> Result<Head, ParseError> {
+    let mut headers = allocate_header_slots(&received[start..]);
+    let mut head = httparse::Response::new(&mut headers);
+    let parsed = head.parse(&received[start..]);
+    let expected = if head.code.is_some() { "HTTP headers" } else { "an HTTP status line" };
+    let end = start + require_complete(parsed, expected)?;
+    let status = head.code.expect("a complete response head has a status");
+    let options = header_elements(head.headers, "connection");
+    let has_option = |name: &str| options.iter().any(|option| option == name);
+    let is_persistent =
+        !has_option("close") && (head.version == Some(1) || has_option("keep-alive"));
+    Ok(Head { status, framing: find_framing(status, head.headers)?, is_persistent, end })
+}
+
+fn find_framing(status: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, ParseError> {
+    if matches!(status, 100..200 | 204 | 304) {
+        return Ok(Framing::Length(0));
+    }
+    if let Some(coding) = header_elements(headers, "transfer-encoding").last() {
+        return Ok(if coding == "chunked" { Framing::Chunked } else { Framing::UntilClose });
+    }
+    let lengths = header_elements(headers, "content-length");
+    let Some(first) = lengths.first() else { return Ok(Framing::UntilClose) };
+    match first.parse() {
+        Ok(length) if lengths.iter().all(|other| other == first) => Ok(Framing::Length(length)),
+        _ => Err(ParseError::Malformed("one number as the Content-Length")),
+    }
+}
+
+/// Returns the comma-separated elements of all headers with this name, in lower case.
+fn header_elements(headers: &[httparse::Header<'_>], name: &str) -> Vec<String> {
+    let mut elements = Vec::new();
+    for header in headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name)) {
+        let value = String::from_utf8_lossy(header.value).to_ascii_lowercase();
+        elements.extend(value.split(',').map(|element| element.trim().to_string()));
+    }
+    elements
 }
 
 /// Parses a chunked HTTP body. Returns the decoded bytes and the encoded length, including
@@ -152,11 +233,46 @@ mod tests {
     }
 
     #[test]
+    fn body_without_a_length_ends_with_the_connection() {
+        let response = b"HTTP/1.0 200 OK\r\n\r\nhello";
+        assert_eq!(parse_response(response).err(), Some(ParseError::Incomplete));
+        assert_eq!(parse_close_delimited(response).map(|it| it.body), Some(b"hello".to_vec()));
+        assert!(parse_close_delimited(b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhi").is_none());
+        assert!(parse_close_delimited(b"HTTP/1.1 200 OK\r\n").is_none());
+    }
+
+    #[test]
+    fn interim_responses_are_skipped_and_some_statuses_have_no_body() {
+        for (text, status) in [
+            ("HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", 200),
+            ("HTTP/1.1 204 No Content\r\n\r\n", 204),
+            ("HTTP/1.1 304 Not Modified\r\nContent-Length: 7\r\n\r\n", 304),
+        ] {
+            let response = parse_response(text.as_bytes()).expect("the response is complete");
+            assert_eq!((response.status, response.length), (status, text.len()));
+        }
+    }
+
+    #[test]
+    fn version_and_connection_header_decide_persistence() {
+        for (head, expected) in [
+            ("HTTP/1.1 200 OK", true),
+            ("HTTP/1.1 200 OK\r\nConnection: TE, Close", false),
+            ("HTTP/1.0 200 OK", false),
+            ("HTTP/1.0 200 OK\r\nConnection: Keep-Alive", true),
+        ] {
+            assert_eq!(is_persistent(format!("{head}\r\n\r\n").as_bytes()), expected, "{head}");
+        }
+    }
+
+    #[test]
     fn malformed_responses_say_what_was_expected() {
         for (text, expected) in [
             ("-ERR unknown command\r\n", "an HTTP status line"),
             ("HTTP/1.1 200 OK\r\nno colon\r\n\r\n", "HTTP headers"),
             ("HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n", "an HTTP chunk size"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\n", "one number as the Content-Length"),
+            ("HTTP/1.1 200 OK\r\nContent-Length: 0, 1\r\n\r\n", "one number as the Content-Length"),
         ] {
             let decoded = decode_with(text.as_bytes(), |_| Outcome::Unknown);
             assert_eq!(decoded, Some((text.len(), Outcome::Malformed(expected))));

@@ -43,6 +43,16 @@ pub(crate) trait BuiltInClient {
     /// Parses the first response in `received` and returns its length in bytes and its outcome, or
     /// `None` if the response is incomplete.
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)>;
+
+    /// Parses a response that only the end of the connection completes.
+    fn decode_at_close(&self, _received: &[u8], _operation: &Operation) -> Option<Outcome> {
+        None
+    }
+
+    /// Returns false if the server accepts no further request after this complete response.
+    fn keeps_connection(&self, _response: &[u8]) -> bool {
+        true
+    }
 }
 
 /// Returns the built-in client of this kind, or `None` if the client is a program.

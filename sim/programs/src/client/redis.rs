@@ -11,6 +11,25 @@ const CAS_SCRIPT: &str = "if redis.call('get',KEYS[1])==ARGV[1] then \
 
 const EXPECTED: &str = "the reply that Redis gives to this command";
 
+/// Lower-case texts of the errors with which a proxy or a replicated server reports that it gave up
+/// waiting for a command, which may still take effect.
+const INDEFINITE_ERRORS: [&str; 14] = [
+    "timeout",
+    "timed out",
+    "deadline",
+    "canceled",
+    "cancelled",
+    "connection reset",
+    "connection closed",
+    "connection lost",
+    "broken pipe",
+    "unexpected eof",
+    "upstream failure",
+    "leadership lost",
+    "unblocked",
+    "unknown outcome",
+];
+
 pub(super) struct Redis;
 
 impl BuiltInClient for Redis {
@@ -91,8 +110,10 @@ impl BuiltInClient for Redis {
 /// temporarily unavailable allows a retry on another server.
 fn classify_error(error: &str) -> Outcome {
     let retryable = ["READONLY", "LOADING", "MASTERDOWN", "CLUSTERDOWN", "NOREPLICAS", "TRYAGAIN"];
+    let text = error.to_ascii_lowercase();
     match error.split(' ').next() {
         Some(code) if retryable.contains(&code) => Outcome::RetryElsewhere,
+        _ if INDEFINITE_ERRORS.iter().any(|part| text.contains(part)) => Outcome::Unknown,
         _ => Outcome::Refused,
     }
 }
@@ -101,6 +122,21 @@ fn classify_error(error: &str) -> Outcome {
 mod tests {
     use super::*;
     use squall::prelude::Key;
+
+    #[test]
+    fn errors_about_timeouts_and_lost_connections_leave_the_outcome_unknown() {
+        for (error, expected) in [
+            ("ERR Connection timed out", Outcome::Unknown),
+            ("TIMEOUT no reply from leader", Outcome::Unknown),
+            ("ERR leadership lost while committing log", Outcome::Unknown),
+            ("upstream failure", Outcome::Unknown),
+            ("ERR Connection refused", Outcome::Refused),
+            ("ERR unknown command 'SADD'", Outcome::Refused),
+            ("OOM command not allowed when used memory > 'maxmemory'.", Outcome::Refused),
+        ] {
+            assert_eq!(classify_error(error), expected, "{error}");
+        }
+    }
 
     #[test]
     fn only_complete_replies_are_decoded() {

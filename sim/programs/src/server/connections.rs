@@ -1,7 +1,7 @@
 //! The TCP connections between built-in clients and one node.
 
 use super::responses::{respond, sender};
-use super::{Program, Service, Shared};
+use super::{Operation, Program, Service, Shared};
 use crate::address::{address_of, connection_id, connection_owner};
 use crate::client::{BuiltInClient, Outcome};
 use crate::preview;
@@ -26,6 +26,11 @@ struct Connection {
     pending: VecDeque<Request<Service>>,
     /// The start of a response whose remaining bytes have not arrived yet.
     received: Vec<u8>,
+    last_answered: Option<Operation>,
+    /// Whether the server has announced that it closes the connection, so that the next request
+    /// needs a new one.
+    is_closing: bool,
+    is_closed: bool,
 }
 
 impl Connections {
@@ -89,8 +94,14 @@ impl Connections {
             ClientEvent::Data(bytes) => {
                 connection.received.extend_from_slice(bytes);
                 connection.deliver_responses(cx, self.client, process, shared);
+                connection.check_unsolicited(self.client, process);
+                if connection.is_closing {
+                    self.ids.retain(|_, other| other != id);
+                }
             }
             _ => {
+                connection.is_closed = true;
+                connection.deliver_responses(cx, self.client, process, shared);
                 // If the connection was never established, the server cannot have received the
                 // requests, so they are safe to retry.
                 let outcome = if connection.is_established {
@@ -117,7 +128,7 @@ impl Connection {
         shared: &Shared,
     ) {
         while let Some(request) = self.pending.front()
-            && let Some((length, outcome)) = client.decode(&self.received, request.operation())
+            && let Some((length, outcome)) = self.decode(client, request.operation())
         {
             let response = &self.received[..length];
             shared.errors.record(&process.name, &outcome, response);
@@ -128,8 +139,38 @@ impl Connection {
                 ));
             }
             respond::<Service>(cx, request, outcome);
+            self.is_closing |= !client.keeps_connection(response);
+            self.last_answered = Some(*request.operation());
             self.received.drain(..length);
             self.pending.pop_front();
+        }
+    }
+
+    fn decode(
+        &self,
+        client: &dyn BuiltInClient,
+        operation: &Operation,
+    ) -> Option<(usize, Outcome)> {
+        if self.is_closed {
+            return Some((self.received.len(), client.decode_at_close(&self.received, operation)?));
+        }
+        client.decode(&self.received, operation)
+    }
+
+    /// Keeps a response that no request awaits from answering the next request. Only an error is
+    /// valid there, such as the `408` with which an HTTP server closes an idle connection.
+    fn check_unsolicited(&mut self, client: &dyn BuiltInClient, process: &Process) {
+        if self.pending.is_empty()
+            && let Some(operation) = &self.last_answered
+            && let Some((length, outcome)) = client.decode(&self.received, operation)
+        {
+            self.is_closing = true;
+            if matches!(outcome, Outcome::Done(_) | Outcome::Malformed(_)) {
+                let response = preview::describe(&self.received[..length]);
+                process.reject_response(&format!(
+                    "sent `{response}` after its response to `{operation}`; expected nothing more"
+                ));
+            }
         }
     }
 }

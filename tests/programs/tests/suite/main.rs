@@ -20,6 +20,7 @@ mod disk;
 mod exits;
 mod extension;
 mod harness;
+mod http;
 mod imports;
 mod isolation;
 mod keep;
@@ -46,6 +47,7 @@ const MODULES: &[&[Test]] = &[
     disk::TESTS,
     exits::TESTS,
     extension::TESTS,
+    http::TESTS,
     imports::TESTS,
     isolation::TESTS,
     keep::TESTS,
