@@ -9,6 +9,7 @@ pub use crate::api::node_env::NodeEnv;
 use crate::api::protocol::{Boot, Protocol};
 use crate::base::ids::NodeId;
 use crate::base::teardown::Teardown;
+use crate::base::units::Span;
 use crate::env::disk::{DiskError, Ticket};
 use crate::env::network::NetworkModel;
 use squall_check::Model;
@@ -143,6 +144,13 @@ pub trait Host<P: Protocol> {
     #[doc(hidden)]
     fn request_stop(&mut self, node: NodeId) {
         let _ = node;
+    }
+
+    /// Returns how long a real program may take to shut down.
+    #[doc(hidden)]
+    fn stop_timeout(&mut self, node: NodeId) -> Span {
+        let _ = node;
+        Span::ZERO
     }
 
     /// Returns true if the machine of a real program handles `message` while the program is paused

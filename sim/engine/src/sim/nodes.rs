@@ -93,8 +93,8 @@ pub(super) struct NodeState {
     pub(super) deferred_entry: u64,
     /// Sequence number of the event queue entry that wakes the node's machine.
     pub(super) machine_entry: Option<u64>,
-    /// The fault that waits for the node to shut down, and the alarm that notifies it.
-    pub(super) stopping_for: Option<(u32, u32)>,
+    /// The faults that wait for the node to shut down, each with the alarm that notifies it.
+    pub(super) stopping_for: Vec<(u32, u32)>,
     /// Whether the node was asked to shut down, and has not booted since.
     pub(super) is_restarting: bool,
     /// Whether the machine has kept its power since the process last stopped.
@@ -132,7 +132,7 @@ impl NodeState {
             deferred: VecDeque::new(),
             deferred_entry: 0,
             machine_entry: None,
-            stopping_for: None,
+            stopping_for: Vec::new(),
             is_restarting: false,
             refuses_connections: false,
             power_losses: 0,

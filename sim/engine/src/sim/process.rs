@@ -113,8 +113,8 @@ impl Core {
         self.stats.lost += u64::from(std::mem::take(&mut state.queued_messages));
         let inbox = std::mem::take(&mut state.inbox);
         state.update_fast_path();
-        if let Some((fault, alarm)) = state.stopping_for.take() {
-            state.held_by.push(fault);
+        for (fault, alarm) in std::mem::take(&mut state.stopping_for) {
+            self.nodes[id.index()].held_by.push(fault);
             self.schedule(self.now, Scheduled::Storm(Alarm::GoOn { fault, alarm }));
         }
         (event, inbox)
@@ -141,7 +141,7 @@ impl Core {
 
     /// Releases a node from a fault. The node restarts or resumes once no fault holds it.
     pub(super) fn release_from_fault(&mut self, node: usize, fault: u32, cause: EventId) {
-        self.nodes[node].stopping_for.take_if(|(waiting, _)| *waiting == fault);
+        self.nodes[node].stopping_for.retain(|(waiting, _)| *waiting != fault);
         let holders = &mut self.nodes[node].held_by;
         let held = holders.len();
         holders.retain(|holder| *holder != fault);

@@ -1,4 +1,4 @@
-//! Asks a node to shut down for the fault `restart`, and kills a Rust node that takes too long.
+//! Asks a node to shut down for the fault `restart`, and kills it if it takes too long.
 
 use super::nodes::QueuedInput;
 use super::{Scheduled, Sim};
@@ -20,17 +20,28 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         cause: EventId,
     ) -> bool {
         let state = &mut self.core.nodes[id.index()];
-        if !state.is_running() || state.booting || state.stopping_for.is_some() {
+        if !state.up || state.booting {
             return false;
         }
+        let (is_paused, is_stopping) = (!state.is_running(), !state.stopping_for.is_empty());
         if let Some(processes) = P::PROCESSES {
-            (state.stopping_for, state.is_restarting) = (Some(waiter), true);
+            state.stopping_for.push(waiter);
+            state.is_restarting = true;
+            let expiry = Scheduled::StopTimeout { node: id.raw(), boot: state.boots };
             self.host.request_stop(id);
-            self.arm_timer(id.index(), (processes.wake_timer)(), Span::ZERO, cause);
+            if is_paused {
+                // The program gets SIGTERM when it resumes, and until then its timers do not fire.
+                self.core.schedule(self.core.now + self.host.stop_timeout(id), expiry);
+            } else {
+                self.arm_timer(id.index(), (processes.wake_timer)(), Span::ZERO, cause);
+            }
             return true;
         }
         let Some(timeout) = P::STOP_TIMEOUT else { return false };
-        state.stopping_for = Some(waiter);
+        if is_paused || is_stopping {
+            return false;
+        }
+        state.stopping_for.push(waiter);
         let expiry = Scheduled::StopTimeout { node: id.raw(), boot: state.boots };
         self.core.enqueue_input(id.index(), QueuedInput::Shutdown { cause });
         self.core.schedule(self.core.now + timeout, expiry);

@@ -121,6 +121,10 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         }
     }
 
+    fn stop_timeout(&mut self, node: NodeId) -> Span {
+        self.nodes[node.index()].as_mut().map_or(Span::ZERO, |it| P::process(it).stop_timeout())
+    }
+
     fn machine_receives(&self, node: NodeId, message: &MessageOf<P>) -> bool {
         !P::packets(message).is_empty() && self.run.machine(node).has_power()
     }

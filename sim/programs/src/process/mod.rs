@@ -308,7 +308,7 @@ impl Process {
         self.log.view(view);
     }
 
-    fn stop_timeout(&self) -> Span {
+    pub(crate) fn stop_timeout(&self) -> Span {
         self.supervisor.config.stop_timeout.unwrap_or(DEFAULT_STOP_TIMEOUT)
     }
 

@@ -8,6 +8,8 @@ use std::sync::LazyLock;
 tests![
     restart_lets_program_handle_sigterm,
     restart_kills_program_after_stop_timeout,
+    paused_program_gets_sigterm_when_it_resumes_and_is_killed_if_it_does_not,
+    second_restart_waits_for_the_shutdown,
     run_waits_for_a_restart_that_outlasts_it,
     restart_applies_changed_files,
     spares_join_in_any_order,
@@ -41,6 +43,26 @@ fn restart_kills_program_after_stop_timeout() {
     let probe = Probe { program: "stop_timeout = '1500ms'", ..RESTART };
     let expected = ["started", "SIGTERM", "stopping", "started"];
     assert_eq!(run("stop-timeout", probe, "slow-stop").lines("n1"), expected);
+}
+
+fn paused_program_gets_sigterm_when_it_resumes_and_is_killed_if_it_does_not() {
+    let lines = |pause: &str| {
+        let faults = format!(
+            "{{ at = '1s', nodes = 'n1', for = '{pause}', pause = {{}} }}, {}",
+            RESTART.faults
+        );
+        let probe = Probe { faults: &faults, program: "stop_timeout = '8s'", ..PROBE };
+        run("paused-restart", probe, "slow-stop").lines("n1")
+    };
+    assert_eq!(lines("2s"), ["started", "SIGTERM", "stopping", "stopping", "stopped", "started"]);
+    assert_eq!(lines("15s"), ["started", "started"]);
+}
+
+fn second_restart_waits_for_the_shutdown() {
+    let faults = format!("{}, {{ at = '2100ms', nodes = 'n1', restart = {{}} }}", RESTART.faults);
+    let expected = ["started", "SIGTERM", "stopping", "stopping", "stopped", "started"];
+    let run = run("second-restart", Probe { faults: &faults, ..PROBE }, "slow-stop");
+    assert_eq!(run.lines("n1"), expected);
 }
 
 fn run_waits_for_a_restart_that_outlasts_it() {
