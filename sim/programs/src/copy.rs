@@ -10,15 +10,23 @@ const MAX_BYTES: u64 = 256 << 20;
 /// The limit on the number of files and directories in one `copy` entry.
 const MAX_ENTRIES: usize = 50_000;
 
+/// A regular file or an empty directory.
 pub(crate) struct HostFile {
     /// The file's path relative to the source directory, with a leading slash. Empty if the source
-    /// is a single file.
+    /// is a single file. That of a directory also ends with a slash.
     pub(crate) suffix: String,
     pub(crate) path: PathBuf,
     pub(crate) is_executable: bool,
 }
 
-/// Returns the regular files at or below `source`, sorted by name. Symlinks are followed.
+impl HostFile {
+    pub(crate) fn is_directory(&self) -> bool {
+        self.suffix.ends_with('/')
+    }
+}
+
+/// Returns the regular files and empty directories at or below `source`, sorted by name. Symlinks
+/// are followed.
 pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
     let (mut files, mut bytes, mut entries) = (Vec::new(), 0, 0);
     let mut pending = vec![(String::new(), source.to_path_buf())];
@@ -32,9 +40,13 @@ pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
             return Err(io::Error::other(message));
         }
         if metadata.is_dir() {
+            let earlier = pending.len();
             for entry in fs::read_dir(&path).map_err(locate)? {
                 let entry = entry.map_err(locate)?;
                 pending.push((format!("{suffix}/{}", entry.file_name().display()), entry.path()));
+            }
+            if pending.len() == earlier {
+                files.push(HostFile { suffix: suffix + "/", path, is_executable: false });
             }
         } else if metadata.is_file() {
             files.push(HostFile { suffix, is_executable: is_executable(&path), path });
@@ -42,7 +54,7 @@ pub(crate) fn list_files(source: &Path) -> io::Result<Vec<HostFile>> {
             return Err(locate(io::Error::other("not a regular file or a directory")));
         }
     }
-    if files.is_empty() {
+    if files.iter().all(HostFile::is_directory) {
         return Err(io::Error::other(format!("{} contains no file", source.display())));
     }
     files.sort_by(|left, right| left.suffix.cmp(&right.suffix));

@@ -181,6 +181,7 @@ pub struct Boot {
     pub seed: u64,
     /// The files to install in `/srv`, as relative paths and contents. A new disk gets all of them.
     /// A later boot writes only the files that have changed in this list since the previous boot.
+    /// A path that ends with a slash is a directory.
     pub files: Vec<(String, Vec<u8>)>,
     /// The paths in `files` that get execute permission. Files that begin with `#!` always get it.
     pub executables: Vec<String>,

@@ -64,7 +64,8 @@ fn add_copy(boot: &mut Boot, name: &str, source: &str) -> io::Result<()> {
         if file.is_executable {
             boot.executables.push(path.clone());
         }
-        boot.files.push((path, fs::read(&file.path)?));
+        let contents = if file.is_directory() { Vec::new() } else { fs::read(&file.path)? };
+        boot.files.push((path, contents));
     }
     Ok(())
 }

@@ -66,7 +66,7 @@ fn cached_checksum(path: &str) -> String {
 fn checksum(path: &str) -> io::Result<String> {
     let (path, mut hasher, mut length) = (Path::new(path), crc32fast::Hasher::new(), 0);
     if path.is_dir() {
-        for file in copy::list_files(path)? {
+        for file in copy::list_files(path)?.iter().filter(|file| !file.is_directory()) {
             hasher.update(file.suffix.as_bytes());
             length += hash_file(&file.path, &mut hasher)?;
         }

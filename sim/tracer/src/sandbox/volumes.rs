@@ -234,12 +234,17 @@ impl Volumes {
                 continue;
             }
             let path = Path::new("srv").join(name);
+            let is_directory = name.ends_with('/');
+            let directory = if is_directory { Some(&*path) } else { path.parent() };
             let mut parent = PathBuf::new();
-            for component in path.parent().into_iter().flat_map(Path::components) {
+            for component in directory.into_iter().flat_map(Path::components) {
                 parent.push(component);
                 if self.disk.tree.create_directory(&parent, 0o755, owner).is_ok() {
                     changed.push(parent.clone());
                 }
+            }
+            if is_directory {
+                continue;
             }
             self.disk.tree.remove_file(&path);
             let is_executable = contents.starts_with(b"#!") || boot.executables.contains(name);

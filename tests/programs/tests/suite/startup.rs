@@ -12,6 +12,7 @@ tests![
     cycle_in_after_is_an_error,
     restart_policy_starts_a_failed_program_again,
     copy_keeps_binary_files_executable,
+    copy_keeps_empty_directories,
     kind_name_resolves_and_environment_takes_scalars,
     spare_of_a_single_kind_runs_its_program,
 ];
@@ -105,6 +106,15 @@ fn copy_keeps_binary_files_executable() {
         copy.tools = 'copy-source'
         command = ['./tools/sh', '-c', 'cat tools/text; exit 1']";
     assert_violated("copy", "nodes = 1", rest, "its last lines: {ip}");
+}
+
+fn copy_keeps_empty_directories() {
+    let directory = create_empty_dir("copy-tree");
+    fs::create_dir_all(directory.join("var/log")).expect("the scratch directory is writable");
+    fs::write(directory.join("conf"), "").expect("the scratch directory is writable");
+    let rest = program("node", "touch app/var/log/a; echo app/*/*/*; exit 1");
+    let rest = rest + "copy.app = 'copy-tree'";
+    assert_violated("copy-empty", "nodes = 1", &rest, "its last lines: app/var/log/a");
 }
 
 fn kind_name_resolves_and_environment_takes_scalars() {
