@@ -1,4 +1,4 @@
-//! Finds the reports of Go's race detector in the output of all commands.
+//! Finds the reports of Go's race detector and of ThreadSanitizer in the output of all commands.
 //!
 //! The detector prints a report in many writes, and virtual time can pass between them. A report
 //! only fails the run once it is complete, so that its stack traces are logged.
@@ -8,7 +8,9 @@ use squall::prelude::NodeId;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{JobId, Output, Stream};
 
-const HEADER: &str = "WARNING: DATA RACE\n";
+const GO_HEADER: &str = "WARNING: DATA RACE\n";
+/// The start of ThreadSanitizer's header line, and the longer of the two headers.
+const SANITIZER_HEADER: &str = "WARNING: ThreadSanitizer: data race (pid=";
 const FOOTER: &str = "==================\n";
 /// A report that has no footer after this many bytes counts as complete.
 const MAX_REPORT: usize = 64 << 10;
@@ -18,14 +20,15 @@ const MAX_FRAME_CHARS: usize = 200;
 #[derive(Default)]
 pub(crate) struct RaceReports {
     /// The last bytes of each stream in which no report has been found. They are kept to detect a
-    /// [`HEADER`] that is split across writes.
+    /// header that is split across writes.
     tails: VecMap<(JobId, Stream), Vec<u8>>,
     reports: VecMap<(JobId, Stream), Report>,
 }
 
 pub(crate) struct Report {
     pub(crate) node: NodeId,
-    /// The text of the report after its header line.
+    is_from_go: bool,
+    /// The text of the report after its header.
     text: String,
 }
 
@@ -49,10 +52,13 @@ impl RaceReports {
             }
             let tail = self.tails.entry(key).or_default();
             tail.extend_from_slice(&chunk.bytes);
-            if let Some((_, text)) = String::from_utf8_lossy(tail).split_once(HEADER) {
-                self.reports.insert(key, Report { node, text: text.to_string() });
+            let recent = String::from_utf8_lossy(tail);
+            for (header, is_from_go) in [(GO_HEADER, true), (SANITIZER_HEADER, false)] {
+                if let Some((_, text)) = recent.split_once(header) {
+                    self.reports.insert(key, Report { node, is_from_go, text: text.to_string() });
+                }
             }
-            tail.drain(..tail.len().saturating_sub(HEADER.len()));
+            tail.drain(..tail.len().saturating_sub(SANITIZER_HEADER.len()));
         }
     }
 
@@ -88,26 +94,45 @@ impl Report {
         format!("{node_name} reported a data race{separator}{}", accesses.join("; "))
     }
 
-    /// Parses the two racing accesses. Each is attributed to its innermost frame outside the Go
-    /// runtime, so that a race on a map points to the program's code.
+    /// Parses the two racing accesses. Each is attributed to its innermost frame outside the
+    /// runtime, so that a race on a map or in `memcpy` points to the program's code.
     fn accesses(&self) -> Vec<Access<'_>> {
-        let body = self.text.split(FOOTER).next().unwrap_or_default();
+        let mut body = self.text.split(FOOTER).next().unwrap_or_default();
+        if !self.is_from_go {
+            body = body.split_once('\n').unwrap_or_default().1;
+        }
         let mut accesses = Vec::new();
         for paragraph in body.split("\n\n").take(2) {
             let lines: Vec<&str> = paragraph.lines().map(str::trim).collect();
             let Some((title, stack)) = lines.split_first() else { continue };
             let Some((kind, _)) = title.split_once(" at 0x") else { continue };
-            let is_own = |frame: &&[&str]| {
-                !["runtime.", "internal/", "sync/atomic."].iter().any(|it| frame[0].starts_with(it))
-            };
-            let Some(frame) = stack.chunks_exact(2).find(is_own) else { continue };
-            let path = frame[1].split(" +0x").next().unwrap_or_default();
+            let frame = if self.is_from_go { go_frame(stack) } else { sanitizer_frame(stack) };
+            let Some((function, path)) = frame else { continue };
             accesses.push(Access {
                 kind: kind.to_lowercase(),
-                function: frame[0].trim_end_matches("()"),
+                function,
                 location: path.rsplit('/').next().unwrap_or_default(),
             });
         }
         accesses
     }
+}
+
+/// Returns the function and the source location of the innermost frame outside Go's runtime. A
+/// frame has two lines.
+fn go_frame<'r>(stack: &[&'r str]) -> Option<(&'r str, &'r str)> {
+    let is_own = |frame: &&[&str]| {
+        !["runtime.", "internal/", "sync/atomic."].iter().any(|it| frame[0].starts_with(it))
+    };
+    let frame = stack.chunks_exact(2).find(is_own)?;
+    Some((frame[0].trim_end_matches("()"), frame[1].split(" +0x").next()?))
+}
+
+/// Like [`go_frame`], for ThreadSanitizer's lines `#0 FUNCTION LOCATION (MODULE+OFFSET)`.
+fn sanitizer_frame<'r>(stack: &[&'r str]) -> Option<(&'r str, &'r str)> {
+    let is_own = |line: &&&str| !line.contains("(libtsan.") && !line.contains("/compiler-rt/");
+    let (_number, frame) = stack.iter().find(is_own)?.split_once(' ')?;
+    // Clang appends `(BuildId: …)`.
+    let frame = frame.split(" (BuildId: ").next()?;
+    frame.rsplit_once(" (")?.0.rsplit_once(' ')
 }

@@ -13,6 +13,7 @@ tests![
     invalid_limits_are_rejected,
     race_report_fails_a_program_that_keeps_running,
     race_report_fails_the_run_wherever_it_is_printed,
+    thread_sanitizer_report_fails_the_run,
     mention_of_a_data_race_is_no_report,
 ];
 
@@ -121,6 +122,26 @@ fn race_report_fails_the_run_wherever_it_is_printed() {
         let run = Probe { config, program, ..PROBE }.run("race-commands", &["sleep", "100"]);
         assert_reports_race(&run.outcome);
     }
+}
+
+fn thread_sanitizer_report_fails_the_run() {
+    let script = "echo '==================
+WARNING: ThreadSanitizer: data race (pid=2)
+  Read of size 4 at 0x555555558050 by main thread:
+    #0 main /src/r.c:5 (r+0x1232)
+
+  Previous write of size 4 at 0x555555558050 by thread T1:
+    #0 memcpy ../tsan_interceptors_posix.cpp:1001 (libtsan.so.2+0x5e686)
+    #1 put(int, int) /src/r.c:4 (r+0x11d8)
+
+==================' >&2; sleep 100";
+    let outcome = PROBE.run("race-sanitizer", &["sh", "-c", script]).outcome;
+    assert_reports_race(&outcome);
+    assert_eq!(
+        outcome["ending"]["violated"]["sentence"],
+        "n1 reported a data race: read of size 4 in main at r.c:5; \
+         previous write of size 4 in put(int, int) at r.c:4"
+    );
 }
 
 fn mention_of_a_data_race_is_no_report() {
