@@ -33,6 +33,7 @@ fn main() -> ExitCode {
         compose::services_are_renamed_only_if_their_names_are_ambiguous,
         compose::files_saved_on_windows_give_the_same_scenario,
         compose::bad_input_is_one_error_with_its_line_and_writes_nothing,
+        needs::another_version_in_the_cache_is_not_used,
         needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
         needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
     ];
@@ -45,6 +46,7 @@ fn main() -> ExitCode {
         keep::interrupted_run_keeps_files,
         maelstrom::maelstrom_test_writes_reproducible_scenario,
         needs::own_installation_is_used_and_repro_follows_it,
+        needs::plain_doctor_lists_absent_servers_and_succeeds,
         scaffold::new_command_generates_runnable_scenario_for_program,
     ];
     #[expect(clippy::disallowed_methods, reason = "configures the tests, not a run")]

@@ -38,6 +38,62 @@ pub(crate) fn missing_software_is_exit_2_with_the_command_that_doctor_prints() {
     assert!(report.contains(&format!("{} has no bin/consul", prefix.display())), "{report}");
 }
 
+pub(crate) fn another_version_in_the_cache_is_not_used() {
+    let dir = empty_dir("versions");
+    let install = |file: &str, text: &str| {
+        let path = dir.join("squall/needs").join(file);
+        fs::create_dir_all(path.parent().expect("the path has a parent"))
+            .and_then(|()| fs::write(path, text))
+            .expect("cannot write the file");
+    };
+    let script = |need: &str| {
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '1s' }}
+            cluster.nodes = 1
+            config.programs.node.command = ['sh']
+            config.needs.{need}"
+        );
+        fs::write(dir.join("it.toml"), scenario).expect("cannot write the file");
+        squall(&dir, &[], "doctor --script it.toml", 0).0
+    };
+    install("db/bin/db", "");
+    install("db/conda-meta/db-1.7.3-h0_0.json", "{}");
+    for (package, is_installed) in [
+        ("db", true),
+        ("db=1.7", true),
+        ("db==1.7.3", true),
+        ("db=1.7.30", false),
+        ("db=1.22", false),
+    ] {
+        let commands = script(&format!("db = {{ conda = '{package}', has = 'bin/db' }}"));
+        assert_eq!(commands.is_empty(), is_installed, "{package}: {commands}");
+    }
+    let (_, error) = squall(&dir, &[], "run it.toml --seed 1", 2);
+    assert!(error.contains("has another version"), "{error}");
+
+    let maven = |version| script(&format!("mq = {{ maven = ['a:mq:{version}'], has = '*.jar' }}"));
+    let commands = maven(1);
+    let pom = commands.split('\'').find(|part| part.starts_with("<project>"));
+    install("mq/pom.xml", &format!("{}\n", pom.expect("the command writes a POM")));
+    install("mq/mq-1.jar", "");
+    assert_eq!(maven(1), "");
+    assert!(maven(2).contains("<version>2</version>"));
+}
+
+pub(crate) fn plain_doctor_lists_absent_servers_and_succeeds() {
+    let dir = empty_dir("plain");
+    let (report, _) = squall(&dir, &[("SQUALL_NEEDS_ETCD", "nowhere")], "doctor", 0);
+    for expected in [
+        "ok      programs: programs run here",
+        "absent  programs/etcd: SQUALL_NEEDS_ETCD is nowhere",
+        "absent  programs/kafka-acks-all: kafka is not installed",
+    ] {
+        assert!(report.contains(expected), "{report}");
+    }
+    squall(&dir, &[("SQUALL_NEEDS_ETCD", "nowhere")], "doctor programs/etcd", 1);
+}
+
 pub(crate) fn patterns_skip_missing_software_and_all_skips_slow_scenarios() {
     let dir = empty_dir("skipped");
     let (_, notes) = squall(&dir, &[], "run programs/kafka-* raft/partition --seed 1", 0);

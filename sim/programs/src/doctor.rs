@@ -2,7 +2,7 @@
 
 use crate::address::address_of;
 use crate::config::Config;
-use crate::executable::{PACKAGES, check_installed, is_on_node};
+use crate::executable::{check_installed, is_on_node};
 use crate::needs;
 use squall::engine::scenario::Roster;
 use squall::engine::subject::Finding;
@@ -10,10 +10,6 @@ use squall::prelude::NodeId;
 use squall_tracer::ipc::{Boot, Command, Input, JobId, Request, Settings};
 use squall_tracer::{Error, Tracer};
 use std::fs;
-
-/// The programs that the shipped scenarios require, apart from optional ones.
-const SHIPPED_PROGRAMS: [&str; 6] =
-    ["etcd", "haproxy", "nginx", "python3", "redis-sentinel", "redis-server"];
 
 /// A sysctl that can prevent tracing: its path below `/proc/sys`, the problematic value, and the
 /// command that fixes it.
@@ -33,10 +29,6 @@ const PTRACE_SYSCTLS: [Sysctl; 2] = [
     ("kernel/yama/ptrace_scope", "2", "sudo sysctl kernel.yama.ptrace_scope=1"),
     ("kernel/yama/ptrace_scope", "3", "sudo sysctl kernel.yama.ptrace_scope=1, after a restart"),
 ];
-
-pub(crate) fn findings() -> Vec<Finding> {
-    vec![check_tracing(), check_shipped_programs()]
-}
 
 /// Reports each program in `config` that cannot be executed on this host. Skips programs that the
 /// scenario copies to the node or declares in `[config.needs]`.
@@ -70,18 +62,6 @@ fn trace_trivial_program() -> Result<(), Error> {
     let mut request = Request::default();
     request.inputs = vec![Input::Boot(Box::new(boot)), Input::Spawn(JobId(0), Box::new(command))];
     Tracer::start(&Settings::default())?.request(&request).map(drop)
-}
-
-fn check_shipped_programs() -> Finding {
-    let is_missing =
-        |name: &str| SHIPPED_PROGRAMS.contains(&name) && check_installed(name).is_err();
-    let (names, packages): (Vec<&str>, Vec<&str>) =
-        PACKAGES.into_iter().filter(|(name, _)| is_missing(name)).unzip();
-    if names.is_empty() {
-        return Finding::satisfied("the servers of the shipped scenarios are installed");
-    }
-    let remedy = format!("apt-get install {}", packages.join(" "));
-    Finding::missing(&format!("not installed: {}", names.join(", ")), &remedy)
 }
 
 fn remedy(error: &Error) -> &'static str {

@@ -12,7 +12,7 @@ const SEARCH_PATH: [&str; 6] =
     ["/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin"];
 
 /// Common programs and their Debian packages.
-pub(crate) const PACKAGES: [(&str, &str); 10] = [
+const PACKAGES: [(&str, &str); 10] = [
     ("etcd", "etcd-server"),
     ("haproxy", "haproxy"),
     ("java", "default-jre-headless"),

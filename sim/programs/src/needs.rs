@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall::engine::subject::Finding;
 use std::collections::BTreeMap;
+use std::fs;
 use std::path::{Path, PathBuf};
 
 const PLACEHOLDER_START: &str = "{needs.";
@@ -46,6 +47,7 @@ impl Need {
     fn locate(&self, name: &str) -> Option<PathBuf> {
         let mut candidates = match (user_installation(name), &self.debian, &self.dir) {
             (Some(dir), ..) => vec![dir],
+            (None, None, _) if self.has_other_version(&cache_dir(name)) => return None,
             (None, None, _) => vec![cache_dir(name)],
             (None, Some(_), Some(pattern)) => matching_paths(pattern),
             (None, Some(_), None) => {
@@ -61,6 +63,22 @@ impl Need {
         std::path::absolute(newest).ok()
     }
 
+    /// Returns true if the install command of another version has filled `dir`.
+    fn has_other_version(&self, dir: &Path) -> bool {
+        let Some(package) = &self.conda else {
+            let pom = fs::read_to_string(dir.join("pom.xml"));
+            return pom.is_ok_and(|pom| pom.trim_end() != self.pom());
+        };
+        let mut parts = package.split('=').filter(|part| !part.is_empty());
+        let (Some(package), Some(version)) = (parts.next(), parts.next()) else { return false };
+        // Conda records each installed package as `NAME-VERSION-BUILD.json`, and `NAME=1.7` also
+        // selects 1.7.3.
+        let records = dir.join("conda-meta");
+        let prefix = glob::Pattern::escape(&records.to_string_lossy());
+        records.is_dir()
+            && matching_paths(&format!("{prefix}/{package}-{version}[-.]*.json")).is_empty()
+    }
+
     pub(crate) fn finding(&self, name: &str) -> Finding {
         if let Some(dir) = self.locate(name) {
             return Finding::satisfied(&format!("{name} is in {}", dir.display()));
@@ -71,7 +89,9 @@ impl Need {
             return Finding::missing(&what, &format!("unset {variable}"));
         }
         let (dir, has) = (cache_dir(name), &self.has);
-        let what = if self.debian.is_none() && dir.is_dir() {
+        let what = if self.debian.is_none() && self.has_other_version(&dir) {
+            format!("{name} is not installed: {} has another version", dir.display())
+        } else if self.debian.is_none() && dir.is_dir() {
             format!("{name} is not installed, or `has` is wrong: {} has no {has}", dir.display())
         } else {
             format!("{name} is not installed (or set {variable} to your own directory with {has})")
@@ -90,8 +110,9 @@ impl Need {
             );
         }
         format!(
-            "mkdir -p {dir} && echo '{}' >{dir}/pom.xml && mvn --quiet --file {dir}/pom.xml \
-             dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory={dir}",
+            "mkdir -p {dir} && rm -f {dir}/*.jar && echo '{}' >{dir}/pom.xml && \
+             mvn --quiet --file {dir}/pom.xml dependency:copy-dependencies \
+             -DincludeScope=runtime -DoutputDirectory={dir}",
             self.pom()
         )
     }

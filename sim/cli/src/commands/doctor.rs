@@ -22,14 +22,9 @@ pub(crate) fn run_doctor(
     args: &DoctorArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let findings = if args.scenarios.is_empty() {
-        let named = |(name, findings): (&str, Vec<Finding>)| {
-            findings.into_iter().map(|finding| (name.to_string(), finding)).collect::<Vec<_>>()
-        };
-        catalogue.subjects().flat_map(|(name, it)| named((name, it.findings()))).collect()
-    } else {
-        scenario_findings(catalogue, args)?
-    };
+    let is_general = args.scenarios.is_empty();
+    let findings =
+        if is_general { protocol_findings(catalogue) } else { scenario_findings(catalogue, args)? };
     let mut exit = Exit::Fine;
     for (name, Finding { what, remedy }) in findings {
         match (remedy, args.script) {
@@ -47,7 +42,59 @@ pub(crate) fn run_doctor(
             }
         }
     }
+    if is_general {
+        print_absent_software(catalogue, console)?;
+    }
     Ok(exit)
+}
+
+fn protocol_findings(catalogue: &Catalogue) -> Vec<(String, Finding)> {
+    let mut findings = Vec::new();
+    for (name, subject) in catalogue.subjects() {
+        findings.extend(subject.findings().into_iter().map(|it| (name.to_string(), it)));
+    }
+    findings
+}
+
+/// Lists the software that the catalogue's scenarios lack. It does not affect the exit code, since
+/// a user may need none of those scenarios.
+fn print_absent_software(catalogue: &Catalogue, console: &mut Console<'_>) -> Result<(), CliError> {
+    let mut findings = Vec::new();
+    for (name, _) in catalogue.scenarios() {
+        // The commands that run a scenario report its errors.
+        let Ok(selected) = select_scenarios(catalogue, &[name.to_string()], &[]) else { continue };
+        for scenario in selected {
+            let subject = scenario.planner.subject();
+            if subject.capabilities().external_processes
+                && let Ok(plan) = scenario.planner.plan(0)
+            {
+                add_new_findings(&mut findings, name, subject.needs(&plan));
+            }
+        }
+    }
+    if findings.is_empty() {
+        return Ok(());
+    }
+    findings.retain(|(_, finding)| finding.remedy.is_some());
+    if findings.is_empty() {
+        let head = console.paint.success("ok");
+        return console
+            .print_line(&format!("{head}      all shipped scenarios have their software"));
+    }
+    console.print_line("")?;
+    console.print_line("Only shipped scenarios need the following software.")?;
+    for (name, finding) in findings {
+        console.print_line(&format!("absent  {name}: {}", finding.what))?;
+    }
+    console.print_line("`squall doctor SCENARIO` prints the commands that install it.")
+}
+
+fn add_new_findings(findings: &mut Vec<(String, Finding)>, scenario: &str, found: Vec<Finding>) {
+    for finding in found {
+        if findings.iter().all(|(_, other)| *other != finding) {
+            findings.push((scenario.to_string(), finding));
+        }
+    }
 }
 
 /// Returns each finding once, with the first scenario that it concerns.
@@ -65,11 +112,7 @@ fn scenario_findings(
         if found.is_empty() {
             found.push(Finding::satisfied("needs no other software"));
         }
-        for finding in found {
-            if findings.iter().all(|(_, other)| *other != finding) {
-                findings.push((scenario.name.clone(), finding));
-            }
-        }
+        add_new_findings(&mut findings, &scenario.name, found);
     }
     Ok(findings)
 }

@@ -210,7 +210,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn findings(&self) -> Vec<Finding> {
-        doctor::findings()
+        vec![doctor::check_tracing()]
     }
 
     fn needs(&self, plan: &Plan) -> Vec<Finding> {
