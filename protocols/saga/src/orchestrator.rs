@@ -189,6 +189,7 @@ impl Orchestrator {
                 match open.phase {
                     // A recovered saga may have made its deposit before the crash.
                     Phase::Withdrawing | Phase::Depositing if timed_out => {
+                        cx.mark("timed-out");
                         self.start_rollback(cx, saga, Phase::BarringDeposit);
                     }
                     Phase::Withdrawing
@@ -319,7 +320,6 @@ impl Orchestrator {
     }
 
     fn start_rollback(&mut self, cx: &mut Cx<'_>, saga: u64, phase: Phase) {
-        cx.mark("timed-out");
         self.last_rollback = Some(saga);
         cx.disk().log(LOG).append(&Record::TurnedBack(saga));
         cx.disk().sync();

@@ -1,11 +1,18 @@
 //! Runs the saga scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
 use squall_protocols::saga::Saga;
 
 #[test]
 fn properties_hold_without_faults() {
     scenario::<Saga>("steady").seeds(0..10).holds();
+}
+
+#[test]
+fn refused_deposit_is_no_timeout() {
+    let steady = scenario::<Saga>("steady").seeds(0..2);
+    assert_eq!(count_runs_reaching(&steady, "compensated"), 2);
+    assert_eq!(count_runs_reaching(&steady, "timed-out"), 0);
 }
 
 #[test]
