@@ -261,6 +261,21 @@ fn relative_links_name_existing_pages() {
     }
 }
 
+/// `.ci/run` checks the files, and a page needs a copy because Markdown cannot include one.
+#[test]
+fn yaml_in_the_guide_equals_the_recipe_files() {
+    let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);
+    let read = |name: &str| fs::read_to_string(guide.join(name)).expect("cannot read the file");
+    for (page, recipe) in
+        [("services.md", "recipes/github-workflow.yml"), ("ci.md", "recipes/kubernetes-job.yml")]
+    {
+        let text = read(page);
+        let blocks: Vec<&str> =
+            text.split("```").filter_map(|it| it.strip_prefix("yaml\n")).collect();
+        assert_eq!(blocks, [read(recipe)], "{page} differs from {recipe}");
+    }
+}
+
 /// The failure output in the README must be copied from the tutorial, whose own test verifies that
 /// output.
 #[test]
