@@ -273,6 +273,11 @@ impl Core {
         self.check_event_limit();
     }
 
+    /// Allows another `limits.events` events from now on.
+    pub(super) fn renew_event_limit(&mut self) {
+        self.events_max = self.last_event.0.saturating_add(self.plan.limits.events);
+    }
+
     #[inline]
     fn check_event_limit(&mut self) {
         if self.last_event.0 >= self.events_max && self.overflow.is_none() {

@@ -2,8 +2,9 @@
 
 use super::checks::bounds;
 use super::checks::cause::{Cause, UndecidedCheck};
+use super::checks::progress::ProbeResult;
 use super::core::Core;
-use super::{BoundSeries, Overflow, Sim};
+use super::{BoundSeries, Overflow, Progress, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::Event;
 use crate::api::host::Host;
@@ -13,6 +14,7 @@ use crate::api::protocol::Protocol;
 use crate::base::handler_tracker::Callback;
 use crate::base::ids::Time;
 use crate::base::readable;
+use crate::config::scenario::protocol_info::PROGRESS;
 use crate::faults::storm::Storm;
 use crate::run::{Ending, Outcome};
 use std::any::Any;
@@ -78,7 +80,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Builds the outcome of a run that ended at `end`.
     pub(crate) fn build_outcome(&mut self, end: Time, checks: FinalChecks) -> Outcome {
-        self.core.build_outcome(end, checks, &self.storm, H::REPRODUCIBLE)
+        let mut outcome = self.core.build_outcome(end, checks, &self.storm, H::REPRODUCIBLE);
+        if self.core.needs_progress_probes() {
+            apply_probe_result(&mut outcome, self.probe_progress());
+        }
+        outcome
     }
 
     /// Takes the last step's events, so that the caller can borrow them and the run at the same
@@ -102,6 +108,25 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// exceeded the effect limit.
     pub(crate) fn record_panic(&mut self, panic: Box<dyn Any + Send>) {
         self.core.record_panic(panic);
+    }
+}
+
+fn apply_probe_result(outcome: &mut Outcome, result: ProbeResult) {
+    match result {
+        ProbeResult::Stuck(violation) => {
+            let statuses = outcome.standings.iter_mut();
+            for status in statuses.filter(|status| status.name == violation.property) {
+                status.progress = Progress::Failed;
+            }
+            (outcome.ending, outcome.cause) = (Ending::Violated(violation), None);
+        }
+        ProbeResult::Stopped if outcome.ending == Ending::Passed => {
+            let message = "a client was unanswered at the end, and a panic or a limit stopped its \
+                           retries; make the calm longer";
+            outcome.ending = Ending::Undecided(message.to_string());
+            outcome.cause = Some(PROGRESS.name.to_string());
+        }
+        ProbeResult::Stopped | ProbeResult::Answered => {}
     }
 }
 

@@ -78,7 +78,7 @@ impl<P: Protocol> ProtocolSubject<P> {
         let (faults, unapplied) = (clone_faults(sim.pinned_faults()), sim.unapplied_plan_entries());
         // A destructor's panic must not hide the violation, which probably caused it.
         let mut teardown = Teardown::after_run(outcome.violation().is_some());
-        sim.drop_nodes(outcome.simulated, &mut teardown);
+        sim.drop_nodes(outcome.simulated.max(sim.now()), &mut teardown);
         teardown.finish();
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {

@@ -50,7 +50,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.blame_outage_on_ended_tasks(&mut all, now, had_faults);
         }
         self.core.warn_of_stopped_nodes(&all);
-        if is_stuck {
+        if is_stuck || !self.core.progress.suspects.is_empty() {
             self.core.append_waits(all);
         }
     }
@@ -122,8 +122,8 @@ impl Core {
         }
     }
 
-    /// Appends the lists to the violation's message. Nodes that stopped serving come first, and
-    /// then those that the clients contacted last.
+    /// Appends the lists to the message of the violation, and to those of clients that may be
+    /// stuck. Nodes that stopped serving come first, and then those that clients contacted last.
     fn append_waits(&mut self, mut all: Vec<(NodeId, Waits)>) {
         let contacted = self.last_contacted_nodes();
         all.retain(|(_, waits)| !waits.lines.is_empty());
@@ -147,9 +147,11 @@ impl Core {
         if unlisted > 0 {
             text += &format!("\n  Nodes not listed: {unlisted}.");
         }
-        if let Some(violation) = &mut self.violation
-            && !text.is_empty()
-        {
+        if text.is_empty() {
+            return;
+        }
+        let suspected = self.progress.suspects.iter_mut().map(|suspect| &mut suspect.violation);
+        for violation in self.violation.iter_mut().chain(suspected) {
             violation.sentence = format!("{}.{text}", violation.sentence.trim_end_matches('.'));
         }
     }

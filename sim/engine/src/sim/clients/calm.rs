@@ -2,33 +2,46 @@
 //! reserves one operation for that phase and keeps issuing operations until it gets a response.
 //! Operations listed in a plan are invoked exactly as listed.
 
-use super::Clients;
+use super::{Client, Clients};
 use crate::base::ids::Time;
+use crate::base::units::Span;
 use crate::sim::checks::progress::WaitingOperation;
 use crate::sim::core::Core;
 
+impl Client {
+    /// Returns the wait for the abandoned operations, with the idle time up to `now`.
+    fn abandoned_wait(&self, now: Time) -> Option<WaitingOperation> {
+        let waiting = self.abandoned?;
+        let idle = self.idle_since.map_or(Span::ZERO, |since| now.since(since));
+        Some(WaitingOperation { idle: waiting.idle + idle, ..waiting })
+    }
+}
+
 impl Clients {
-    /// Returns the operations that are waiting for a response. `calm` is the start of the
-    /// fault-free final phase. Time spent waiting before then is not counted.
+    /// Returns the operations that are waiting for a response at `now`, ordered by client. `calm`
+    /// is the start of the fault-free final phase. Time spent waiting before then is not counted.
     pub(in crate::sim) fn awaiting_response(
         &self,
         calm: Time,
+        now: Time,
     ) -> impl Iterator<Item = WaitingOperation> {
-        self.clients.iter().enumerate().flat_map(move |(client, state)| {
+        self.clients.iter().flat_map(move |state| {
             let lanes = state.lanes.iter().filter_map(|lane| lane.waiting);
-            let waiting = lanes.chain(state.abandoned);
-            waiting.map(move |(since, index)| WaitingOperation {
-                since: since.max(calm),
-                client: client as u32,
-                index,
-            })
+            lanes.chain(state.abandoned_wait(now)).map(move |waiting| waiting.starting_at(calm))
         })
     }
 
-    /// Clears a client's abandoned operations after it gets a response, because they no longer
-    /// indicate a lack of progress.
-    pub(in crate::sim) fn clear_abandoned(&mut self, client: u32) {
-        self.clients[client as usize].abandoned = None;
+    /// Removes the wait for a client's abandoned operations. A new operation continues that wait,
+    /// and a response ends it.
+    pub(in crate::sim) fn take_abandoned(
+        &mut self,
+        client: u32,
+        now: Time,
+    ) -> Option<WaitingOperation> {
+        let state = &mut self.clients[client as usize];
+        let waiting = state.abandoned_wait(now)?;
+        (state.abandoned, state.idle_since) = (None, None);
+        Some(waiting)
     }
 
     /// Returns the history position of the first operation invoked at or after `at`, or `u64::MAX`
@@ -60,14 +73,20 @@ impl Core {
             && state.abandoned.is_some()
     }
 
-    /// Records an abandoned operation. In the fault-free final phase, the client then counts as
-    /// waiting until it gets a response.
+    /// Records an abandoned operation. In the fault-free final phase, the client's next operations
+    /// continue its wait until one gets a response.
     pub(super) fn record_abandoned(&mut self, waiting: WaitingOperation) {
-        if self.is_calm() {
-            let state = &mut self.clients.clients[waiting.client as usize];
-            let since =
-                state.abandoned.map_or(waiting.since, |(since, _)| since.min(waiting.since));
-            state.abandoned = Some((since, waiting.index));
+        if !self.is_calm() {
+            return;
         }
+        let (client, now) = (waiting.client, self.now);
+        let earlier = self.clients.take_abandoned(client, now);
+        let waiting = waiting.starting_at(self.storm_end()).merge(earlier, now);
+        // A wait that exceeded the limit in one piece keeps running, so that its deadline is exact.
+        let Some(within) = self.progress.within else { return };
+        let can_pause = waiting.idle > Span::ZERO || waiting.waited(now) <= within;
+        let is_idle = can_pause && !self.clients.is_busy(client as usize);
+        let state = &mut self.clients.clients[client as usize];
+        (state.abandoned, state.idle_since) = (Some(waiting), is_idle.then_some(now));
     }
 }

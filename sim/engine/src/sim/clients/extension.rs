@@ -8,7 +8,7 @@ use crate::sim::core::Core;
 impl Clients {
     /// Marks the end of the workload in the history.
     pub(in crate::sim) fn stop_workload(&mut self) {
-        self.workload_calls = Some(self.calls.len());
+        self.workload_calls.get_or_insert(self.calls.len());
     }
 
     /// Returns the number of operations that the workload invoked. Final reads and probes follow

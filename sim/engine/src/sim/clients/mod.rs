@@ -63,9 +63,11 @@ struct Client {
     /// The node to which the client sent its most recent request.
     last_contacted: Option<NodeId>,
     /// Set if the client abandoned operations in the fault-free final phase and has had no response
-    /// since. Holds the time at which the first abandoned operation began waiting, and the history
-    /// index of the last one.
-    abandoned: Option<(Time, usize)>,
+    /// since. The wait starts with the first abandoned operation, and has the history index of the
+    /// last one.
+    abandoned: Option<WaitingOperation>,
+    /// Set while `abandoned` is, if the client has had no operation in flight since this time.
+    idle_since: Option<Time>,
 }
 
 /// A client concurrency slot: a sequential process within a client, with at most one operation in
@@ -74,9 +76,9 @@ struct Client {
 struct Lane {
     number: u64,
     pending: Option<PendingOperation>,
-    /// The time at which this slot began waiting for a response, and the history index of its
-    /// in-flight operation. The wait includes time spent on earlier operations that were abandoned.
-    waiting: Option<(Time, usize)>,
+    /// The wait for the in-flight operation, which includes time spent on earlier operations that
+    /// were abandoned.
+    waiting: Option<WaitingOperation>,
     /// Sequence number of the queue entry that starts the next operation, or 0 if there is none.
     start_entry: u64,
     /// Time of the next wake-up for the in-flight operation. `wake_sequence` is its queue sequence
@@ -211,6 +213,7 @@ impl Clients {
                 preferred_node: None,
                 last_contacted: None,
                 abandoned: None,
+                idle_since: None,
             }
         });
         Clients { clients: clients.collect(), calls: PooledVec::default(), workload_calls: None }
@@ -428,10 +431,11 @@ impl Core {
         self.stats.called += 1;
         self.on_operation_started();
         let deadline = now + self.plan.workload.timeout;
-        let abandoned = self.clients.clients[client as usize].abandoned.take();
+        let abandoned = self.clients.take_abandoned(client, now);
+        let own = WaitingOperation { since: now, idle: Span::ZERO, client, index };
         let state = self.clients.lane(client, lane);
         state.number += 1;
-        state.waiting = Some((abandoned.map_or(now, |(since, _)| since), index));
+        state.waiting = Some(WaitingOperation { index, ..abandoned.unwrap_or(own) });
         state.pending = Some(PendingOperation {
             index,
             invoked_at: now,
@@ -552,8 +556,7 @@ impl Core {
         }
         let state = &mut state.lanes[lane as usize];
         let pending = state.pending.take().expect("only an in-flight operation can end");
-        if let Some((since, index)) = state.waiting.take() {
-            let waiting = WaitingOperation { since, client, index };
+        if let Some(waiting) = state.waiting.take() {
             match outcome {
                 OperationOutcome::Abandoned => self.record_abandoned(waiting),
                 OperationOutcome::Ok(_) | OperationOutcome::Failed | OperationOutcome::Unknown => {

@@ -63,6 +63,15 @@ impl Core {
         self.progress.stop_recording();
     }
 
+    /// Prepares a run whose outcome has been built for the probes of the progress check. Faults
+    /// that last through the calm stay active.
+    pub(super) fn begin_probes(&mut self) {
+        let now = self.now;
+        self.begin_extension();
+        self.now = self.now.max(now);
+        self.renew_event_limit();
+    }
+
     /// Restores the statistics that were saved at the planned end of the run.
     pub(super) fn restore_statistics(&mut self) {
         if let Some(frozen) = self.extension.frozen.take() {

@@ -243,3 +243,71 @@ fn invalid_progress_settings_are_rejected() {
          but `operations` is 1"
     );
 }
+
+/// A client that invokes an operation every 300 ms and gives it up after 20 ms.
+const SPARSE_CLIENT: &str = "
+    set scenario.calm=990ms\nset cluster.clients=1\nset cluster.nodes=1
+    set workload.arrivals={ even = \"200/m\" }\nset workload.timeout=20ms";
+
+fn run_sparse_client(rest: &str) -> script::ScriptRun {
+    script::run(&format!("{SPARSE_CLIENT}\nset checks.progress_within=100ms\n{rest}"))
+}
+
+/// Returns a fault that takes the only node down, also in the calm.
+fn outage(down: &str) -> String {
+    let fault = r#"at = "0s", nodes = "n1", through_calm = true"#;
+    format!("* ask: reply\nfault {{ {fault}, crash = {{ down = \"{down}\" }} }}")
+}
+
+#[test]
+fn idle_time_between_operations_is_not_counted() {
+    for (down, timeouts) in [("5ms", 1), ("700ms", 3)] {
+        let outcome = run_sparse_client(&outage(down)).outcome;
+        assert_eq!((outcome.ending, outcome.stats.unknown), (Ending::Passed, timeouts));
+    }
+}
+
+#[test]
+fn waits_add_up_across_idle_time() {
+    let run = run_sparse_client(&format!("{}\nset workload.timeout=60ms", outage("400ms")));
+    assert_eq!(
+        run.outcome.violation().expect("the client waited for 112 ms").sentence,
+        "c1 got no response to any operation from 10.000 ms to 602.060 ms, 12ms over the limit of \
+         100ms, not counting 480ms of idle time"
+    );
+}
+
+#[test]
+fn client_that_is_mostly_idle_is_still_reported_if_stuck() {
+    let run = run_sparse_client("* ask: work 1ms");
+    let violation = run.outcome.violation().expect("the node never responds");
+    assert_eq!(
+        format!("{}: {}", violation.signature(), violation.sentence),
+        "progress/deadlock: c1 got no response to any operation from 10.000 ms to 1000.000 ms, nor \
+         when it retried after the end of the run: no node has a message in flight, and no timer \
+         is set"
+    );
+    assert_eq!(run.outcome.standings.last().map(|it| it.progress), Some(Progress::Failed));
+}
+
+#[test]
+fn lost_last_operation_passes_and_its_probes_leave_no_trace() {
+    let checked = run_sparse_client(&outage("950ms"));
+    let unchecked = script::run(&format!("{SPARSE_CLIENT}\n{}", outage("950ms")));
+    assert_eq!((&checked.outcome.ending, checked.outcome.stats.ok), (&Ending::Passed, 0));
+    assert_eq!(checked.outcome.digest, unchecked.outcome.digest);
+    assert_eq!((checked.transcript, checked.history), (unchecked.transcript, unchecked.history));
+}
+
+#[test]
+fn probes_last_only_for_the_rest_of_the_limit() {
+    // The client has waited for 70 ms at the end, and its probes start at 1000 ms and 1020 ms.
+    assert_eq!(run_sparse_client(&outage("1015ms")).outcome.ending, Ending::Passed);
+    assert!(run_sparse_client(&outage("1025ms")).outcome.violation().is_some());
+}
+
+#[test]
+fn operation_abandoned_after_the_limit_is_reported() {
+    let run = run_sparse_client(&format!("{}\nset workload.timeout=200ms", outage("5ms")));
+    assert_eq!(run.outcome.violation().map(Violation::signature).as_deref(), Some("progress/slow"));
+}

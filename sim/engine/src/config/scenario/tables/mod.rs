@@ -343,8 +343,8 @@ pub struct Checks {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub eventually: Option<Vec<String>>,
     /// In the calm, every operation must complete within this time, counted from its invocation or
-    /// from the start of the calm, whichever is later. After a timeout, the time keeps running
-    /// until the client gets a response. Default: not checked.
+    /// from the start of the calm, whichever is later. After a timeout, the client's next
+    /// operations add to that time until it gets a response. Default: not checked.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
     #[schemars(with = "Option<NonZeroSpan>")]
     pub progress_within: Option<Span>,

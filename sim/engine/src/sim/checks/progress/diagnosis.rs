@@ -2,18 +2,19 @@
 //! earliest deadline is reported. An operation that completed late is reported only if no operation
 //! is stuck.
 
-use super::{ActivityLog, LateOperation, WaitingOperation, stable_hash};
+use super::{ActivityLog, LateOperation, Suspect, WaitingOperation, stable_hash};
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
+use crate::base::readable;
 use crate::base::units::Span;
 use crate::config::scenario::protocol_info::PROGRESS;
 use crate::sim::core::Core;
 use crate::sim::nodes::NodeState;
 use crate::sim::queue::Entry;
-use crate::sim::{Scheduled, Sim};
+use crate::sim::{Scheduled, Sim, Violation};
 use squall_check::markup::format_count;
 
 /// Number of times that a timer must fire without effect before the diagnosis assumes that it will
@@ -59,30 +60,50 @@ impl Core {
     fn check_progress(&mut self, queries: &ProtocolQueries<'_>) {
         let Some(within) = self.progress.within else { return };
         let end = Time::ZERO + self.plan.scenario.duration;
-        let overdue = |waiting: &WaitingOperation| waiting.since + within < end;
-        let waiting = self.clients.awaiting_response(self.storm_end()).filter(overdue);
+        let waiting = self.clients.awaiting_response(self.storm_end(), end);
+        let mut unanswered: Vec<_> = waiting.filter(|it| it.since + within < end).collect();
         // An operation counts as stuck only if it has waited longer than the slowest operation that
         // completed. Otherwise it may merely be slow.
-        let longest = self.progress.slowest.map_or(Span::ZERO, |late| late.overrun + within);
-        let stuck = waiting.filter(|waiting| end.since(waiting.since) > longest);
-        if let Some(waiting) = stuck.min_by_key(|waiting| waiting.since) {
-            let deadline = waiting.since + within;
-            let observed = self.progress.overdue.filter(|(at, _)| *at == deadline);
-            let (at, event) = observed.unwrap_or((deadline, self.last_event));
-            let mut failure = self.diagnose_stuck_operation(waiting, deadline, queries);
-            if let Some(BlockedNodes { nodes, events }) =
-                self.blocked_nodes(waiting.since + within / 2)
-            {
-                failure.sentence = format!("{}; {nodes}", failure.sentence);
-                failure.witnesses = events;
-            }
-            failure.sentence += &self.describe_down_nodes();
-            self.report_progress_violation(failure, (event, at), waiting.index);
+        let longest = within + self.progress.slowest.map_or(Span::ZERO, |late| late.overrun);
+        let stuck = unanswered.iter().filter(|waiting| waiting.waited(end) > longest);
+        let violation = if let Some(waiting) = stuck.min_by_key(|waiting| waiting.since) {
+            self.build_stuck_violation(*waiting, within, queries)
         } else if let Some(late) = self.progress.slowest {
             let failure =
                 PropertyFailure::new("slow", self.describe_slow_operation(late, within, queries));
-            self.report_progress_violation(failure, (late.event, late.at), late.index);
+            self.build_progress_violation(failure, (late.event, late.at), late.waiting.index)
+        } else {
+            unanswered.dedup_by_key(|waiting| waiting.client);
+            for waiting in unanswered {
+                readable::begin_callback();
+                let mut violation = self.build_stuck_violation(waiting, within, queries);
+                violation.sentence = readable::substitute(&self.roster, violation.sentence);
+                self.progress.suspects.push(Suspect { waiting, violation });
+            }
+            return;
+        };
+        self.progress.failed = true;
+        self.violation.get_or_insert(violation);
+    }
+
+    fn build_stuck_violation(
+        &self,
+        waiting: WaitingOperation,
+        within: Span,
+        queries: &ProtocolQueries<'_>,
+    ) -> Violation {
+        let end = Time::ZERO + self.plan.scenario.duration;
+        let deadline = if waiting.idle == Span::ZERO { waiting.since + within } else { end };
+        let observed = self.progress.overdue.filter(|(at, _)| *at == deadline);
+        let (at, event) = observed.unwrap_or((deadline, self.last_event));
+        let mut failure = self.diagnose_stuck_operation(waiting, deadline, queries);
+        if let Some(BlockedNodes { nodes, events }) = self.blocked_nodes(waiting.since + within / 2)
+        {
+            failure.sentence = format!("{}; {nodes}", failure.sentence);
+            failure.witnesses = events;
         }
+        failure.sentence += &self.describe_down_nodes();
+        self.build_progress_violation(failure, (event, at), waiting.index)
     }
 
     /// Returns a message suffix that lists the nodes that are still down, such as
@@ -98,16 +119,17 @@ impl Core {
         }
     }
 
-    fn report_progress_violation(
-        &mut self,
+    fn build_progress_violation(
+        &self,
         failure: PropertyFailure,
         (event, at): (EventId, Time),
         index: usize,
-    ) {
-        self.progress.failed = true;
+    ) -> Violation {
         let called = self.clients.calls()[index].called;
         let witnesses = std::iter::once(called).chain(failure.witnesses.clone());
-        self.record_violation_at(PROGRESS.name, failure.with_witnesses(witnesses), event, at);
+        let PropertyFailure { reason, sentence, witnesses, .. } = failure.with_witnesses(witnesses);
+        let (property, reason) = (PROGRESS.name.to_string(), reason.to_string());
+        Violation { property, reason, sentence, event, at, witnesses }
     }
 
     fn describe_slow_operation(
@@ -116,15 +138,19 @@ impl Core {
         within: Span,
         queries: &ProtocolQueries<'_>,
     ) -> String {
-        let LateOperation { index, since, at, .. } = late;
+        let LateOperation { waiting: WaitingOperation { since, idle, index, .. }, at, .. } = late;
         let by = truncate_to_millis(late.overrun);
         let call = &self.clients.calls()[index];
         if call.called_at > since {
             // This operation was fast, but its client had abandoned earlier operations.
             let process = call.process;
+            let idle = match idle {
+                Span::ZERO => String::new(),
+                _ => format!(", not counting {} of idle time", truncate_to_millis(idle)),
+            };
             return format!(
                 "{process} got no response to any operation from {since} ms to {at} ms, {by} \
-                 over the limit of {within}"
+                 over the limit of {within}{idle}"
             );
         }
         let (operation, waited) =
@@ -160,7 +186,10 @@ impl Core {
         deadline: Time,
         queries: &ProtocolQueries<'_>,
     ) -> PropertyFailure {
-        let summary = self.describe_missed_deadline(waiting, deadline, queries);
+        let mut summary = self.describe_missed_deadline(waiting, deadline, queries);
+        if waiting.idle > Span::ZERO && self.progress.within >= Some(waiting.waited(deadline)) {
+            summary += ", nor when it retried after the end of the run";
+        }
         let Some(record) = &self.progress.activity else {
             return PropertyFailure::new(
                 "stalled",
@@ -249,8 +278,8 @@ impl Core {
         record: &ActivityLog,
         queries: &ProtocolQueries<'_>,
     ) -> ClusterActivity {
-        if self.queue.entries().iter().any(queries.is_in_flight)
-            || self.total_sent_by_nodes() > record.sent
+        if self.total_sent_by_nodes() > record.sent
+            || self.queue.entries().iter().any(queries.is_in_flight)
         {
             return ClusterActivity::Active;
         }

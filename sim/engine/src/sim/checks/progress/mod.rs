@@ -1,9 +1,10 @@
 //! The progress check: every operation in the fault-free final phase must complete within a time
 //! limit. Node activity is recorded only while some operation has been waiting for at least half of
-//! that limit.
+//! that limit. Time in which a client has no operation in flight does not count.
 
 mod cycles;
 mod diagnosis;
+mod probes;
 
 use crate::api::decider::Decider;
 use crate::api::host::{Host, TimerOf};
@@ -19,6 +20,8 @@ use crate::sim::{Progress, PropertyStatus};
 use crate::sim::{Scheduled, Sim};
 use cycles::CycleDetector;
 pub(in crate::sim) use diagnosis::BlockedNodes;
+pub(in crate::sim) use probes::ProbeResult;
+use probes::Suspect;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 
@@ -38,6 +41,8 @@ pub(in crate::sim) struct ProgressCheck {
     last_completed_at: Time,
     /// Number of operations that each client completed in the fault-free final phase.
     completed: Vec<u64>,
+    /// The clients that ended the run unanswered, but had not yet waited for the whole limit.
+    pub(in crate::sim) suspects: Vec<Suspect>,
     failed: bool,
     /// Whether the fault-free final phase has ended and its checks have run.
     pub(in crate::sim) is_checked: bool,
@@ -46,8 +51,7 @@ pub(in crate::sim) struct ProgressCheck {
 /// An operation that completed after its deadline.
 #[derive(Clone, Copy, Debug)]
 struct LateOperation {
-    index: usize,
-    since: Time,
+    waiting: WaitingOperation,
     overrun: Span,
     event: EventId,
     at: Time,
@@ -71,9 +75,33 @@ pub(in crate::sim) struct WaitingOperation {
     /// The time at which the client started waiting, or the start of the fault-free final phase if
     /// that is later.
     pub(in crate::sim) since: Time,
+    /// The time since then in which the client had no operation in flight.
+    pub(in crate::sim) idle: Span,
     pub(in crate::sim) client: u32,
     /// The operation's index in the history.
     pub(in crate::sim) index: usize,
+}
+
+impl WaitingOperation {
+    /// Returns the time up to `now` that counts against the limit.
+    pub(in crate::sim) fn waited(self, now: Time) -> Span {
+        now.since(self.since).saturating_sub(self.idle)
+    }
+
+    /// Returns the wait without its part before `start`.
+    pub(in crate::sim) fn starting_at(self, start: Time) -> WaitingOperation {
+        WaitingOperation { since: self.since.max(start), ..self }
+    }
+
+    /// Returns this operation with the longer of its own wait and `other`.
+    pub(in crate::sim) fn merge(self, other: Option<WaitingOperation>, now: Time) -> Self {
+        match other {
+            Some(other) if other.waited(now) > self.waited(now) => {
+                WaitingOperation { index: self.index, ..other }
+            }
+            _ => self,
+        }
+    }
 }
 
 impl ProgressCheck {
@@ -125,8 +153,8 @@ impl Core {
     /// schedules the next poll.
     pub(in crate::sim) fn poll_progress(&mut self) {
         let Some(within) = self.progress.within else { return };
-        let oldest =
-            self.clients.awaiting_response(self.storm_end()).min_by_key(|waiting| waiting.since);
+        let waiting = self.clients.awaiting_response(self.storm_end(), self.now);
+        let oldest = waiting.min_by_key(|waiting| waiting.since);
         let waited = oldest.map_or(Span::ZERO, |waiting| self.now.since(waiting.since));
         if waited < within / 2 {
             self.progress.activity = None;
@@ -152,18 +180,18 @@ impl Core {
 
     /// Records a completed operation for the progress check.
     pub(in crate::sim) fn record_completion(&mut self, waiting: WaitingOperation, event: EventId) {
-        self.clients.clear_abandoned(waiting.client);
+        let abandoned = self.clients.take_abandoned(waiting.client, self.now);
         let Some(within) = self.progress.within else { return };
+        self.progress.suspects.retain(|suspect| suspect.waiting.client != waiting.client);
         if !self.is_calm() || self.progress.is_checked {
             return;
         }
-        let since = waiting.since.max(self.storm_end());
+        let waiting = waiting.starting_at(self.storm_end()).merge(abandoned, self.now);
         self.progress.last_completed_at = self.now;
         self.progress.completed[waiting.client as usize] += 1;
-        let overrun = self.now.since(since).saturating_sub(within);
+        let overrun = waiting.waited(self.now).saturating_sub(within);
         if overrun > self.progress.slowest.map_or(Span::ZERO, |late| late.overrun) {
-            let (index, at) = (waiting.index, self.now);
-            self.progress.slowest = Some(LateOperation { index, since, overrun, event, at });
+            self.progress.slowest = Some(LateOperation { waiting, overrun, event, at: self.now });
         }
     }
 
