@@ -1,9 +1,16 @@
-//! Implements `--initial` by generating operations that establish the initial state.
+//! Implements `--initial`, with operations that establish the initial state, or by renaming the
+//! initial value to nil. A level that ignores real time could order such an operation late, so it
+//! is used only where real time or the reads themselves put it first.
 
 use super::CheckError;
 use crate::Process;
 use crate::codec::is_delete;
 use crate::format::{Call, Datum, Outcome, Recording};
+use crate::internal::FixedMap;
+use crate::txn::{Transactions, Txn, TxnOp, TxnOutcome, Versions};
+
+/// The name that nil gets where nil stands for the initial value.
+const ABSENT: &str = "absent";
 
 /// Returns the writes that set registers to `initial`, which is either a map from keys to values or
 /// a single value for all keys.
@@ -36,8 +43,8 @@ pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Resul
         let rebase = |value: &mut Datum| {
             if value == initial {
                 *value = Datum::Nil;
-            } else if *value == Datum::Nil {
-                *value = Datum::Text(String::from("absent"));
+            } else if is_empty(value) && !is_empty(initial) {
+                *value = Datum::Text(String::from(ABSENT));
             }
         };
         if is_delete(call) {
@@ -50,6 +57,81 @@ pub(super) fn rebase_on_nil(initial: &Datum, recording: &mut Recording) -> Resul
         }
     }
     Ok(())
+}
+
+/// Returns true if a register with this value holds nothing.
+fn is_empty(value: &Datum) -> bool {
+    *value == Datum::Nil || value.text() == Some("")
+}
+
+/// Renames the values that `setup` writes to nil, the version that precedes all others at every
+/// isolation level. On those keys, a nil in the file becomes an ordinary value.
+pub(super) fn rebase_registers(setup: &Txn, history: &mut Transactions, versions: &mut Versions) {
+    let nil = history.values.iter().position(|name| name == "nil").unwrap_or_else(|| {
+        history.values.push(String::from("nil"));
+        history.values.len() - 1
+    }) as u32;
+    let absent = history.values.len() as u32;
+    history.values.push(String::from(ABSENT));
+    // The initial value of each key, and the number of committed transactions that write it again.
+    let mut initial: FixedMap<u32, (u32, usize)> = FixedMap::default();
+    for op in &setup.ops {
+        if let TxnOp::Write { key, value } = *op {
+            initial.insert(key, (value, 0));
+        }
+    }
+    let rename = |value: u32, first: u32| match value {
+        _ if value == first => nil,
+        _ if value == nil => absent,
+        _ => value,
+    };
+    for txn in &mut history.txns {
+        for op in &mut txn.ops {
+            let (TxnOp::Write { key, .. } | TxnOp::Read { key, .. }) = *op else { continue };
+            let Some((first, rewrites)) = initial.get_mut(&key) else { continue };
+            match op {
+                TxnOp::Write { value, .. } => {
+                    *rewrites +=
+                        usize::from(value == first && txn.outcome == TxnOutcome::Committed);
+                    *value = rename(*value, *first);
+                }
+                TxnOp::Read { value: Some(read), .. } => {
+                    *read = Some(rename(read.unwrap_or(nil), *first)).filter(|it| *it != nil);
+                }
+                _ => {}
+            }
+        }
+    }
+    for (key, order) in versions {
+        let Some(&(first, rewrites)) = initial.get(key) else { continue };
+        // A version order may begin with the initial value, which no transaction wrote.
+        let listed = order.iter().filter(|value| **value == first).count();
+        if order.first() == Some(&first) && listed > rewrites {
+            order.remove(0);
+        }
+        order.iter_mut().for_each(|value| *value = rename(*value, first));
+    }
+}
+
+/// Makes each read that does not begin with the initial elements of its list an anomaly, by giving
+/// it an element that nobody appended. All other reads order the first transaction, which appends
+/// the initial elements, before them.
+pub(super) fn require_initial_elements(history: &mut Transactions) {
+    let marker = history.values.len() as u32;
+    history.values.push(String::from("a beginning other than the initial elements"));
+    let mut initial: FixedMap<u32, Vec<u32>> = FixedMap::default();
+    for op in &history.txns[0].ops {
+        if let TxnOp::Append { key, value } = *op {
+            initial.entry(key).or_default().push(value);
+        }
+    }
+    for op in history.txns.iter_mut().flat_map(|txn| &mut txn.ops) {
+        if let TxnOp::List { key, values: Some(values) } = op
+            && initial.get(key).is_some_and(|first| !values.starts_with(first))
+        {
+            values.insert(0, marker);
+        }
+    }
 }
 
 pub(super) fn unsupported_level_error() -> CheckError {
@@ -77,8 +159,10 @@ pub(super) fn setup_transaction(initial: &Datum, has_lists: bool) -> Result<Call
             Datum::List(vec![Datum::Text(name.to_owned()), key.clone(), value.clone()])
         };
         match value.list() {
-            Some(items) if has_lists => ops.extend(items.iter().map(|item| op("append", item))),
-            _ => ops.push(op("w", value)),
+            _ if !has_lists => ops.push(op("w", value)),
+            Some(items) => ops.extend(items.iter().map(|item| op("append", item))),
+            None if *value == Datum::Nil => {}
+            None => ops.push(op("append", value)),
         }
     }
     let value = Datum::List(ops);

@@ -5,6 +5,7 @@
 //! files, the order of precedence is 1, 2, 4, 0.
 
 mod batch;
+mod completions;
 mod consistency;
 mod drain;
 mod echo;

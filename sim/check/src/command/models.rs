@@ -9,7 +9,7 @@ use super::operations::{
     check_set_full, check_specialized, check_total_queue,
 };
 use super::reporter::Reporter;
-use super::{CheckError, ConsistencyModel, drain};
+use super::{CheckError, ConsistencyModel, completions, drain};
 use crate::codec::value_names::{InternMode, ValueNames};
 use crate::codec::{Codec, independent, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
@@ -433,10 +433,11 @@ impl FileModel {
         mut transcript: Transcript,
         nil_is_unknown: bool,
     ) -> Result<PreparedTranscript, FormatError> {
-        let (mut names, mut notes) = (ValueNames::default(), Vec::new());
-        if !matches!(self.kind, ModelKind::Logs | ModelKind::Other)
-            && independent::has_keyed_values(&transcript.recording)
-        {
+        let is_keyed = !matches!(self.kind, ModelKind::Logs | ModelKind::Other)
+            && independent::has_keyed_values(&transcript.recording);
+        let mut notes = self.check_completions(&transcript, is_keyed)?;
+        let mut names = ValueNames::default();
+        if is_keyed {
             for call in &mut transcript.recording.calls {
                 *call = independent::extract_key(call)?;
             }
@@ -472,6 +473,21 @@ impl FileModel {
             names.intern_call(call, mode);
         }
         Ok(PreparedTranscript { transcript, names, notes })
+    }
+
+    /// Checks that completions agree with their invocations. Returns notes for the user.
+    fn check_completions(
+        &self,
+        transcript: &Transcript,
+        is_keyed: bool,
+    ) -> Result<Vec<String>, FormatError> {
+        let exempt = match self.name {
+            "kafka" => return completions::check_steps(transcript).map(|()| Vec::new()),
+            "log" => "append",
+            "lease" => "acquire",
+            _ => "",
+        };
+        completions::check_arguments(transcript, is_keyed, exempt)
     }
 
     /// Returns the operations that establish the state given by `--initial`.

@@ -4,7 +4,8 @@ use super::isolation::RequiredLevel;
 use super::reporter::Reporter;
 use super::screen::RankedLine;
 use super::{
-    CheckError, CheckOptions, CheckResult, CheckVerdict, format_thousands, initial, long_fork,
+    CheckError, CheckOptions, CheckResult, CheckVerdict, completions, format_thousands, initial,
+    long_fork,
 };
 use crate::format::{Call, Datum, Format, FormatError, Outcome};
 use crate::internal::{ClientNames, SourceLocation, Transcript};
@@ -42,6 +43,7 @@ pub(super) fn check_transactions(
     reporter: &mut Reporter<'_>,
 ) -> Result<CheckResult, CheckError> {
     transcript.recording.calls.iter_mut().for_each(normalize_names);
+    completions::check_steps(&transcript)?;
     let model = options.model.as_deref();
     validate_micro_ops(model, &transcript.recording.calls)?;
     if model == Some(long_fork::NAME) && required.is_empty() {
@@ -49,7 +51,9 @@ pub(super) fn check_transactions(
         transactions(&transcript.recording, format)?;
         return long_fork::check_long_fork(&transcript.recording, clients, options, reporter);
     }
-    let has_lists = transcript.recording.calls.iter().any(has_append);
+    let is_list = |(_, value): &(Datum, Datum)| value.list().is_some();
+    let has_lists = transcript.recording.calls.iter().any(uses_lists)
+        || matches!(&options.initial, Some(Datum::Map(pairs)) if pairs.iter().any(is_list));
     let mut locations: Vec<[SourceLocation; 2]> =
         (0..transcript.recording.calls.len()).map(|call| transcript.locations(call)).collect();
     if let Some(initial) = &options.initial {
@@ -57,8 +61,13 @@ pub(super) fn check_transactions(
         locations.insert(0, [SourceLocation::default(); 2]);
     }
     let mut history = transactions(&transcript.recording, format)?;
+    let has_initial_registers = options.initial.is_some() && !has_lists;
+    let registers = has_initial_registers.then(|| {
+        locations.remove(0);
+        history.txns.remove(0)
+    });
     assign_txn_names(&mut history, &locations, clients);
-    let operations = transcript.recording.calls.len();
+    let operations = history.txns.len();
     let is_committed = |call: &Call| call.line > 0 && matches!(call.outcome, Outcome::Ok { .. });
     let committed = transcript.recording.calls.iter().filter(|call| is_committed(call)).count();
     if committed == 0 {
@@ -68,8 +77,15 @@ pub(super) fn check_transactions(
     let versions = versions
         .transpose()
         .map_err(|problem| CheckError::Option(format!("--versions: {problem}")))?;
-    let versions = versions.unwrap_or_default();
-    let is_traceable = has_lists && describe_ambiguity(&history).is_none();
+    let mut versions = versions.unwrap_or_default();
+    if let Some(setup) = registers {
+        initial::rebase_registers(&setup, &mut history, &mut versions);
+        reporter.read_as += "\nthe initial value of each key is shown as nil";
+    } else if options.initial.is_some() {
+        initial::require_initial_elements(&mut history);
+    }
+    let has_appends = transcript.recording.calls.iter().any(|call| has_step(call, "append"));
+    let is_traceable = has_appends && describe_ambiguity(&history).is_none();
     let case =
         TransactionCheck { history, versions, locations, clients, required, is_traceable, options };
     case.check_and_report(operations, committed, reporter)
@@ -109,8 +125,12 @@ fn validate_micro_ops(model: Option<&str>, calls: &[Call]) -> Result<(), FormatE
     Err(FormatError::in_field(call.line, "value", problem))
 }
 
-fn has_append(call: &Call) -> bool {
+/// Returns true if a transaction appends to a list or reads one.
+fn uses_lists(call: &Call) -> bool {
+    let reads_list = |op: &Datum| matches!(op.list(), Some([_, _, Datum::List(_)]));
+    let reads_lists = |value: &Datum| value.list().is_some_and(|ops| ops.iter().any(reads_list));
     has_step(call, "append")
+        || matches!(&call.outcome, Outcome::Ok { value, .. } if reads_lists(value))
 }
 
 fn has_step(call: &Call, function: &str) -> bool {

@@ -201,7 +201,6 @@ fn entries_are_ordered_by_timestamp_when_all_have_one() {
         // An operation that completes at the instant another starts is concurrent with it.
         (at(["1", "2", "3", "4", "4", "5"]), "ordered by `at`", 0),
         (joined([""; 6]), "ordered by line", 1),
-        (joined(["\"at\":1,", "\"at\":2,", "", "", "", ""]), "ordered by line", 1),
     ] {
         let output = run_check(text.as_bytes(), &CheckOptions::default());
         assert!(
@@ -210,6 +209,11 @@ fn entries_are_ordered_by_timestamp_when_all_have_one() {
         );
     }
     for (text, want) in [
+        (
+            joined(["\"at\":1,", "\"at\":2,", "", "", "", ""]),
+            "line 3: field `at`: is missing, but line 1 has a time; give every entry a time, or \
+             none",
+        ),
         (
             at(["5", "2", "7", "8", "3", "4"]),
             "line 2: field `at`: 2 is before 5, when c1 invoked the call (line 1)",

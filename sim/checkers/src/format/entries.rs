@@ -139,6 +139,11 @@ impl Entries<'_> {
         &self.processes.names
     }
 
+    /// Returns true if the entries so far are Porcupine's, whose outputs never repeat the input.
+    pub(super) fn is_porcupine(&self) -> bool {
+        self.processes.is_porcupine
+    }
+
     /// Returns the next entry along with its index and timestamp.
     pub(crate) fn next_event(&mut self) -> Option<Result<Event, FormatError>> {
         if let Err(error) = self.fill_buffer() {

@@ -88,6 +88,8 @@ pub(super) struct ProcessAllocator {
     /// The id, process and function name of each Porcupine call that has not returned. Concurrent
     /// calls from one client use separate lanes.
     pending_calls: Vec<(i64, Process, String)>,
+    /// Whether the file has had one of Porcupine's operations or events.
+    pub(super) is_porcupine: bool,
 }
 
 impl ProcessAllocator {
@@ -141,11 +143,13 @@ impl EntryFields {
         ready: &mut VecDeque<Event>,
     ) -> Result<(), FormatError> {
         if self.0[Field::Input as usize].is_some() && self.0[Field::Call as usize].is_some() {
+            processes.is_porcupine = true;
             let events = self.parse_porcupine_operation(line, processes)?;
             ready.extend(events.into_iter().flatten());
             return Ok(());
         }
         if self.0[Field::Kind as usize].is_some() && self.0[Field::Id as usize].is_some() {
+            processes.is_porcupine = true;
             return self.parse_porcupine_event(line, processes).map(|event| ready.extend(event));
         }
         let kind = match self.take(Field::Type) {
@@ -223,17 +227,18 @@ impl EntryFields {
         let called = Instant::parse(&call, "Call", line)?;
         let key = get_ignore_case(&input, "key").cloned();
         let value = get_ignore_case(&input, "value").cloned().unwrap_or(Datum::Nil);
-        let event = |kind, value, instant| {
-            let (function, key) = (function.clone(), key.clone());
+        let event = |kind, key, value, instant| {
+            let function = function.clone();
             let entry = Entry { line, process, kind, function, key, value };
             Some(Event { entry, index: None, instant: Some(instant), is_final: false })
         };
-        let invocation = event(EntryKind::Invoke, value, called);
+        let invocation = event(EntryKind::Invoke, key, value, called);
         if returned == Datum::Nil {
             return Ok([invocation, None]);
         }
         let returned = Instant::parse(&returned, "Return", line)?;
-        Ok([invocation, event(EntryKind::Ok, porcupine_result(output), returned)])
+        let key = porcupine_result_key(&output);
+        Ok([invocation, event(EntryKind::Ok, key, porcupine_result(output), returned)])
     }
 
     /// Parses a Porcupine `Event`. `Kind` is false for a call and true for a return, and a call and
@@ -269,8 +274,8 @@ impl EntryFields {
             }
             (Datum::Bool(true), Some(open)) => {
                 let (_, process, function) = processes.pending_calls.swap_remove(open);
-                let (kind, value) = (EntryKind::Ok, porcupine_result(value));
-                Entry { line, process, kind, function, key: None, value }
+                let (key, value) = (porcupine_result_key(&value), porcupine_result(value));
+                Entry { line, process, kind: EntryKind::Ok, function, key, value }
             }
             (Datum::Bool(is_return), _) => {
                 let problem = if is_return { "returns without a call" } else { "is called twice" };
@@ -310,6 +315,12 @@ fn porcupine_result(output: Datum) -> Datum {
         Datum::Map(_) => get_ignore_case(&output, "value").cloned().unwrap_or(Datum::Nil),
         answer => answer,
     }
+}
+
+/// Returns the key in a Porcupine output, unless it is Go's zero value of an unset field.
+fn porcupine_result_key(output: &Datum) -> Option<Datum> {
+    let is_set = |key: &&Datum| key.text() != Some("") && **key != Datum::Number(0);
+    get_ignore_case(output, "key").filter(is_set).cloned()
 }
 
 /// Looks up `name` in a map, ignoring case because Go capitalises exported fields.

@@ -78,7 +78,7 @@ impl Recording {
 ///
 /// # Errors
 /// Returns an error if an entry is an error, if a process invokes an operation while another is
-/// pending, or if a completion has no matching invocation.
+/// pending, or if a completion has no invocation with its function and key.
 pub fn pair(
     entries: impl IntoIterator<Item = Result<Entry, FormatError>>,
 ) -> Result<Recording, FormatError> {
@@ -107,6 +107,21 @@ pub struct Transcript {
     pub clock: Option<&'static str>,
     /// Whether some reads are marked as final reads, which must observe every write.
     pub has_final_reads: bool,
+    /// Whether the format lets a completion repeat the argument of its invocation.
+    pub may_repeat_arguments: bool,
+    /// The `info` entries whose value is not the argument, with the calls that they end.
+    unknown_completions: Vec<(Call, Datum, u64)>,
+}
+
+/// A call, with the value and the line number of the entry that ended it.
+#[derive(Clone, Copy, Debug)]
+pub struct CompletedCall<'t> {
+    /// The call, whose `value` is that of the invocation.
+    pub call: &'t Call,
+    /// The value of the completion.
+    pub value: &'t Datum,
+    /// The line number of the completion.
+    pub line: u64,
 }
 
 /// The location of an entry in a history file.
@@ -145,6 +160,9 @@ struct TranscriptBuilder {
     last_completions: FixedMap<Process, usize>,
     /// The first timestamp in the file, and its line number.
     first_instant: Option<(Instant, u64)>,
+    /// The line number of the first entry that needs a timestamp and has none.
+    first_untimed_line: Option<u64>,
+    unknown_completions: Vec<(Call, Datum, u64)>,
     has_final_reads: bool,
 }
 
@@ -156,7 +174,9 @@ impl Transcript {
         pairing: PairingMode,
         clock_error: f64,
     ) -> Result<Transcript, FormatError> {
-        Transcript::new(std::iter::from_fn(|| entries.next_event()), pairing, clock_error)
+        let events = std::iter::from_fn(|| entries.next_event());
+        let transcript = Transcript::new(events, pairing, clock_error)?;
+        Ok(Transcript { may_repeat_arguments: !entries.is_porcupine(), ..transcript })
     }
 
     fn new(
@@ -172,12 +192,30 @@ impl Transcript {
             pending_calls: FixedMap::default(),
             last_completions: FixedMap::default(),
             first_instant: None,
+            first_untimed_line: None,
+            unknown_completions: Vec::new(),
             has_final_reads: false,
         };
         for event in events {
             builder.add_event(event?)?;
         }
+        builder.check_all_timed()?;
         Ok(builder.finish(clock_error))
+    }
+
+    /// Returns the `ok` and `fail` completions, and then the `info` entries that differ from their
+    /// invocation.
+    #[doc(hidden)]
+    pub fn completions(&self) -> impl Iterator<Item = CompletedCall<'_>> {
+        let calls = self.recording.calls.iter().zip(&self.locations);
+        let known = calls.filter_map(|(call, [_, completion])| match &call.outcome {
+            Outcome::Ok { value, .. } | Outcome::Fail { value, .. } => {
+                Some(CompletedCall { call, value, line: completion.line })
+            }
+            Outcome::Unknown => None,
+        });
+        let unknown = self.unknown_completions.iter();
+        known.chain(unknown.map(|(call, value, line)| CompletedCall { call, value, line: *line }))
     }
 
     /// Returns the source locations of a call's invocation and completion.
@@ -264,6 +302,16 @@ impl TranscriptBuilder {
             (false, Some(call), _) => call,
             (true, ..) | (false, None, PairingMode::Lenient) => self.calls.len(),
         };
+        if let Some(invoked) = self.calls.get(call) {
+            check_same_operation(invoked, &function, key.as_ref(), line)?;
+        }
+        // An `info` entry orders nothing, so it may lack a time.
+        let instant = match self.entries.get(call) {
+            Some([invoked, _]) if kind == EntryKind::Info => {
+                instant.or(self.entry_infos[invoked - 1].instant)
+            }
+            _ => instant,
+        };
         self.check_time_notation(instant, line)?;
         self.check_timestamp_order(instant, is_invocation, process, call, line)?;
         self.entry_infos.push(EntryInfo {
@@ -288,18 +336,33 @@ impl TranscriptBuilder {
         self.pending_calls.remove(&process);
         self.last_completions.insert(process, number);
         self.entries[call][1] = number;
-        if self.calls[call].function != function && self.pairing == PairingMode::Strict {
-            let problem =
-                format!("`{function}` does not match the invoked `{}`", self.calls[call].function);
-            return Err(FormatError::in_field(line, "f", problem));
-        }
-        let at = number as u64;
-        self.calls[call].outcome = match kind {
-            EntryKind::Ok => Outcome::Ok { at, value },
-            EntryKind::Fail => Outcome::Fail { at, value },
-            EntryKind::Invoke | EntryKind::Info => Outcome::Unknown,
-        };
+        self.record_outcome(call, kind, value, line);
         Ok(())
+    }
+
+    /// Ends a call with the most recent entry.
+    fn record_outcome(&mut self, call: usize, kind: EntryKind, value: Datum, line: u64) {
+        let (call, at) = (&mut self.calls[call], self.entry_infos.len() as u64);
+        match kind {
+            EntryKind::Ok => call.outcome = Outcome::Ok { at, value },
+            EntryKind::Fail => call.outcome = Outcome::Fail { at, value },
+            EntryKind::Info if value != call.value => {
+                self.unknown_completions.push((call.clone(), value, line));
+            }
+            EntryKind::Invoke | EntryKind::Info => {}
+        }
+    }
+
+    /// Rejects a file in which only some entries have a time. Neither its times nor its lines give
+    /// a reliable order.
+    fn check_all_timed(&self) -> Result<(), FormatError> {
+        let (Some((instant, timed)), Some(line)) = (self.first_instant, self.first_untimed_line)
+        else {
+            return Ok(());
+        };
+        let problem =
+            format!("is missing, but line {timed} has a time; give every entry a time, or none");
+        Err(FormatError::in_field(line, instant.field, problem))
     }
 
     fn check_time_notation(
@@ -307,7 +370,10 @@ impl TranscriptBuilder {
         instant: Option<Instant>,
         line: u64,
     ) -> Result<(), FormatError> {
-        let Some(now) = instant else { return Ok(()) };
+        let Some(now) = instant else {
+            self.first_untimed_line.get_or_insert(line);
+            return Ok(());
+        };
         let (first, first_line) = *self.first_instant.get_or_insert((now, line));
         if now.notation == first.notation {
             return Ok(());
@@ -355,7 +421,14 @@ impl TranscriptBuilder {
     }
 
     fn finish(self, clock_error: f64) -> Transcript {
-        let TranscriptBuilder { mut calls, entries, entry_infos, has_final_reads, .. } = self;
+        let TranscriptBuilder {
+            mut calls,
+            entries,
+            entry_infos,
+            has_final_reads,
+            unknown_completions,
+            ..
+        } = self;
         let clock = find_timestamp_field(&entry_infos);
         if clock.is_some()
             && let Some(positions) = chronological_positions(&entry_infos, clock_error)
@@ -379,7 +452,40 @@ impl TranscriptBuilder {
             both.sort_by_key(|(call, _)| call.invoked);
             (calls, locations) = both.into_iter().unzip();
         }
-        Transcript { recording: Recording { calls }, locations, clock, has_final_reads }
+        Transcript {
+            recording: Recording { calls },
+            locations,
+            clock,
+            has_final_reads,
+            may_repeat_arguments: true,
+            unknown_completions,
+        }
+    }
+}
+
+/// Checks that the completion on `line` has the function of `call`, and its key or none.
+pub(crate) fn check_same_operation(
+    call: &Call,
+    function: &str,
+    key: Option<&Datum>,
+    line: u64,
+) -> Result<(), FormatError> {
+    // A transaction without `f` is read as `txn`, whatever its other entry calls it.
+    let is_unnamed =
+        [function, &call.function].contains(&"txn") && call.value.first_step().is_some();
+    if function != call.function && !is_unnamed {
+        let problem = format!("`{function}` does not match the invoked `{}`", call.function);
+        return Err(FormatError::in_field(line, "f", problem));
+    }
+    match key {
+        None | Some(Datum::Nil) => Ok(()),
+        Some(key) if call.key.as_ref() == Some(key) => Ok(()),
+        Some(key) => {
+            let own = call.key.as_ref().map_or(String::from("none"), Datum::to_string);
+            let problem =
+                format!("found {key}, but the invocation on line {} has {own}", call.line);
+            Err(FormatError::in_field(line, "key", problem))
+        }
     }
 }
 

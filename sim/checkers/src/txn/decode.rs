@@ -4,6 +4,7 @@
 //! Keys and values are assigned ids in order of first appearance.
 
 use super::{NIL, Transactions, Txn, TxnName, TxnOp, TxnOutcome, Versions};
+use crate::format::pair::check_same_operation;
 use crate::format::{Call, Datum, Entry, EntryKind, Format, FormatError, Outcome, Recording};
 use crate::hashing::FixedMap;
 use crate::hashing::Interner;
@@ -16,7 +17,8 @@ use std::collections::BTreeMap;
 /// operation is unknown.
 ///
 /// # Errors
-/// Returns the first error in `entries`, if there is one.
+/// Returns the first error in `entries`, or an error if a completion has another function or key
+/// than its invocation.
 pub fn pair_leniently(
     entries: impl IntoIterator<Item = Result<Entry, FormatError>>,
 ) -> Result<Recording, FormatError> {
@@ -25,6 +27,9 @@ pub fn pair_leniently(
     for (at, entry) in (1..).zip(entries) {
         let Entry { line, process, kind, function, key, value } = entry?;
         let found = if kind == EntryKind::Invoke { None } else { open.remove(&process) };
+        if let Some(index) = found {
+            check_same_operation(&calls[index], &function, key.as_ref(), line)?;
+        }
         let index = found.unwrap_or_else(|| {
             let value = value.clone();
             let outcome = Outcome::Unknown;

@@ -8,6 +8,7 @@ mod closure;
 mod convergence;
 mod evidence;
 mod grow_only;
+pub(crate) mod unconfirmed;
 
 pub use convergence::{check_convergence, check_convergence_since};
 
