@@ -61,6 +61,10 @@ pub(super) struct Core {
     pub(super) last_event: EventId,
     /// The id of the last event that the event limit allows.
     events_max: u64,
+    /// Number of informational events so far.
+    remarks: u64,
+    /// The last position at which a step produced no event, and the number of such steps there.
+    silence: ((Time, u64), i64),
     digest: FixedHasher,
     pub(super) events: Vec<Event>,
     /// Whether events are recorded for an observer. `text_enabled` controls whether they include
@@ -113,6 +117,8 @@ impl Core {
             queue: Queue::new(),
             last_event: EventId::BEGINNING,
             events_max: plan.limits.events,
+            remarks: 0,
+            silence: ((Time::ZERO, 0), 0),
             digest: FixedHasher::new(),
             events: Vec::new(),
             events_enabled: true,
@@ -311,10 +317,24 @@ impl Core {
         text: Option<Box<str>>,
     ) -> EventId {
         self.last_event = EventId(self.last_event.0 + 1);
+        self.remarks += 1;
         // Informational events do not count against the event limit.
         self.events_max = self.events_max.saturating_add(1);
         self.publish_event(None, kind, EventId::BEGINNING, text);
         self.last_event
+    }
+
+    /// Returns the number of steps at the current time that have produced no event since the last
+    /// one. Informational events are ignored, because a pinned plan omits them.
+    #[inline]
+    pub(super) fn silent_steps(&self) -> i64 {
+        let (position, steps) = self.silence;
+        if position == (self.now, self.last_event.0 - self.remarks) { steps } else { 0 }
+    }
+
+    #[inline]
+    pub(super) fn add_silent_steps(&mut self, steps: i64) {
+        self.silence = ((self.now, self.last_event.0 - self.remarks), self.silent_steps() + steps);
     }
 
     /// Appends `note` to the text of an event in the current step, if event text is enabled.

@@ -275,8 +275,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 self.core.take_snapshot(self.core.now);
             }
             self.execute_next_entry();
+            if self.core.last_event == before {
+                self.end_silent_step();
+            }
         }
         true
+    }
+
+    /// Counts a step that produced no event, and starts a pinned fault that waited for it.
+    #[inline(never)]
+    fn end_silent_step(&mut self) {
+        self.core.add_silent_steps(1);
+        if self.storm.has_deferred_faults() {
+            self.with_storm(|storm, sim| storm.begin_next_deferred(sim));
+        }
     }
 
     /// Runs until nothing is due at or before `until`, a property is violated or a limit is
@@ -378,7 +390,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 }
             }
             Scheduled::Storm(alarm) => {
+                let before = self.core.last_event;
                 self.with_storm(|storm, sim| storm.handle_alarm(sim, alarm, sequence));
+                // A pinned plan has other alarms, so this cancels the count in `end_silent_step`.
+                if self.core.last_event == before {
+                    self.core.add_silent_steps(-1);
+                }
             }
             Scheduled::Calm => self.begin_calm(),
         }

@@ -60,6 +60,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         tied.then_some(self.core.last_event)
     }
 
+    fn silent_steps(&self) -> u64 {
+        self.core.silent_steps().cast_unsigned()
+    }
+
     fn schedule(&mut self, at: Time, alarm: Alarm) -> u64 {
         self.core.schedule(at, Scheduled::Storm(alarm))
     }
@@ -91,6 +95,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     fn remark(&mut self, kind: EventKind, description: fmt::Arguments<'_>) -> EventId {
         let text = self.core.text_enabled.then(|| description.to_string().into_boxed_str());
         self.core.emit_informational(kind, text)
+    }
+
+    fn warn(&mut self, reason: &str, message: String) {
+        self.core.warn(reason, message);
     }
 
     fn fault_ended(&mut self, name: &str) {

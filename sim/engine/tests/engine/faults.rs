@@ -49,6 +49,30 @@ fn role_resolves_to_first_live_node_on_equal_terms() {
 }
 
 #[test]
+fn role_that_cannot_be_ranked_gets_a_warning() {
+    for fault in [
+        "nodes = 'leader', crash = {}",
+        "partition = { isolate = 'leader' }",
+        "partition = { groups = [['leader'], ['others']] }",
+        "partition = { shape = 'isolate-one', among = 'leader' }",
+        "lag = { from = 'leader', by = '1ms' }",
+    ] {
+        let warnings = |term: u32| {
+            let roles = format!("n1 start: role leader 0\nn3 start: role leader {term}");
+            run(&format!("{roles}\nfault {{ at = '5ms', {fault} }}")).outcome.oversights
+        };
+        assert_eq!(warnings(1), [], "{fault}");
+        let [warning] = &warnings(0)[..] else { panic!("{fault} should warn once") };
+        assert!(warning.is_advisory());
+        assert_eq!(
+            warning.sentence,
+            "`leader` matches n1, n3, and no view has a higher number in a field `term` or \
+             `epoch`, so the fault selects only n1"
+        );
+    }
+}
+
+#[test]
 fn fault_is_skipped_if_no_node_has_role() {
     assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = "leader", crash = {} }

@@ -3,6 +3,8 @@
 
 use crate::script::{assert_transcript, plan, run, run_plan};
 use expect_test::expect;
+use squall_engine::scenario::Document;
+use squall_engine::subject::{Planner, ProtocolSubject, Subject};
 use std::collections::{BTreeMap, BTreeSet};
 
 type Connectivity = BTreeMap<String, BTreeSet<String>>;
@@ -180,13 +182,17 @@ fn zone_name_as_fault_target_selects_its_nodes() {
 }
 
 #[test]
-fn node_in_several_groups_reaches_each_group() {
-    assert_transcript(
-        r#"set cluster.nodes=4
-           * start: all a
-           fault { name = "cut", at = "0s",
-           + partition = { groups = [["n1", "n2"], ["n2", "n3"], ["n3", "n4"]] } }"#,
-        expect![[r#"
+fn node_in_several_groups_of_a_plan_reaches_each_group() {
+    let script = r#"set cluster.nodes=4
+        * start: all a
+        fault { name = "cut", at = "0s", partition = { groups = [["n1"], ["n2"]] } }"#;
+    let mut plan = crate::script::plan(script, 1);
+    let groups = [["n1", "n2"], ["n2", "n3"], ["n3", "n4"]].map(|it| it.map(String::from).to_vec());
+    plan.faults[0].partition.as_mut().expect("a partition").groups = groups.to_vec();
+    assert_eq!(ProtocolSubject::<crate::script::Script>::new().check("plan", &plan), Ok(()));
+    let run = crate::script::run_plan(plan);
+    assert_eq!(run.outcome.oversights, []);
+    expect![[r#"
             0 + partition n1, n2 | n2, n3 | n3, n4 ("cut")
             0 n1 a from n1 to n3 lost: cut off
             0 n1 a from n1 to n4 lost: cut off
@@ -200,8 +206,52 @@ fn node_in_several_groups_reaches_each_group() {
             1 n2 gets a from n3
             1 n4 gets a from n3
             1 n3 gets a from n4
-        "#]],
+        "#]]
+    .assert_eq(&run.transcript);
+}
+
+fn validate_groups(partition: &str) -> String {
+    let text = format!(
+        "[cluster]\nnodes = 4\nclients = 1\nzones = {{ a = ['n1', 'n2'], b = ['n3', 'n4'] }}
+         [[faults]]\nat = '1ms'\npartition = {{ {partition} }}"
     );
+    let document = Document::parse_in_test("s.toml", &text, "script").expect("valid TOML");
+    let planner =
+        Planner::new(const { &ProtocolSubject::<crate::script::Script>::new() }, document);
+    planner.err().map_or("fine".to_string(), |error| error.message)
+}
+
+#[test]
+fn overlapping_groups_are_rejected_in_a_scenario() {
+    for (partition, want) in [
+        ("groups = [['n1', 'n2'], ['n2', 'n3']]", "`n2` is in groups 1 and 2"),
+        ("groups = [['n1'], ['n2'], ['n1', 'others']]", "`n1` is in groups 1 and 3"),
+        ("one_way = [['n1', 'n2'], ['n2']]", "`n2` is in groups 1 and 2"),
+        ("groups = [['n3'], ['all']]", "`n3` is in groups 1 and 2"),
+        ("groups = [['a'], ['n2', 'n3']]", "`n2` is in groups 1 and 2"),
+        ("groups = [['a'], ['a', 'n3']]", "`n1` is in groups 1 and 2"),
+        ("groups = [['n1', 'c1'], ['n2', 'c1']]", "`c1` is in groups 1 and 2"),
+        ("groups = [['leader'], ['leader', 'n2']]", "`leader` is in groups 1 and 2"),
+        ("groups = [['a', 'n1'], ['others']]", "fine"),
+        ("groups = [['n1', 'b'], ['n2', 'b']]", "fine"),
+        ("groups = [['leader'], ['n2']]", "fine"),
+    ] {
+        assert_eq!(validate_groups(partition).split(';').next(), Some(want), "{partition}");
+    }
+}
+
+#[test]
+fn overlap_that_only_the_run_reveals_gets_a_warning() {
+    let warnings = |groups: &str| {
+        let fault = format!("fault {{ at = '1ms', partition = {{ groups = {groups} }} }}");
+        let run = crate::script::run(&format!("n2 start: role leader 1\n{fault}"));
+        run.outcome.oversights.into_iter().map(|it| it.sentence).collect::<String>()
+    };
+    let want = "several groups of a partition select n2, so it reaches all of them";
+    assert!(warnings("[['leader'], ['n2', 'n3']]").starts_with(want));
+    assert!(warnings("[['n2'], ['random 3']]").starts_with(want));
+    assert_eq!(warnings("[['leader'], ['n1', 'n3']]"), "");
+    assert_eq!(warnings("[['leader'], ['others']]"), "");
 }
 
 #[test]

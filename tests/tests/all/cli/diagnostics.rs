@@ -290,3 +290,32 @@ fn watchdog_stays_active_while_nodes_are_dropped() {
     subject.judge(&plan, Some(last.clone())).expect("run succeeds");
     assert_eq!(last.0.get(), "nodes are dropped");
 }
+
+#[test]
+fn convergence_beside_a_lost_write_warns_and_names_final_reads() {
+    let dir = super::harness::TempDir::new("convergent-lost");
+    let scenario = dir.write_file(
+        "lost.toml",
+        "format = 1
+         scenario = { protocol = 'redis', duration = '20s', calm = '10s' }
+         cluster = { nodes = { redis = 1, sentinel = 3 }, clients = 1 }
+         workload = { arrivals = { even = '2/s' }, keys = 200, mix = { set = 1, get = 1 } }
+         [[faults]]
+         name = 'loss'
+         at = '5s'
+         nodes = 'redis1'
+         crash = { down = '1s', unsynced = 'drop' }",
+    );
+    let run = |settings: &str| {
+        let output = super::released::run_squall(&format!("run {scenario} --seed 1 {settings}"));
+        (output.exit, output.out.split_whitespace().collect::<Vec<_>>().join(" "))
+    };
+    let (exit, lost) = run("");
+    assert!(exit == 0 && lost.contains("held, but `lost-acknowledged-writes` is "), "{lost}");
+    assert!(lost.contains("set `checks.final_reads = true`"), "{lost}");
+    let (_, unread) = run("--set faults.loss.nodes=sentinel1");
+    assert!(unread.contains("held, but it never read back the last write of"), "{unread}");
+    let (exit, read) = run("--set faults.loss.nodes=sentinel1 --set checks.final_reads=true");
+    assert!(exit == 0 && !read.contains("warnings"), "{read}");
+    assert_eq!(run("--set checks.final_reads=true").0, 1);
+}

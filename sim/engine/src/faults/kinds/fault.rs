@@ -29,7 +29,8 @@ macro_rules! fault_kinds {
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(range(min = 1))]
             pub step: Option<u64>,
-            /// The fault begins just after the node's n-th step (disk effect or send).
+            /// The fault begins just after the node's n-th step (disk effect or send). With `past`,
+            /// it counts the simulator's steps after that event, which produce no event.
             #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
             #[schemars(range(min = 1))]
             pub after_step: Option<u64>,

@@ -63,9 +63,9 @@ pub struct Storm {
     /// Faults that start when a given event's handler returns, as (event, fault) pairs in
     /// descending order.
     after_handler: Vec<(u64, u32)>,
-    /// Faults deferred until a given event with the same timestamp has happened, as (event, fault)
-    /// pairs in descending order.
-    deferred: Vec<(u64, u32)>,
+    /// Faults deferred until the run reaches a position with the same timestamp, in descending
+    /// order.
+    deferred: Vec<(Position, u32)>,
     /// The events that record skipped faults.
     skips: Vec<EventId>,
     /// The injected faults, with their times and targets resolved.
@@ -73,6 +73,9 @@ pub struct Storm {
     operator: Operator,
     speeds: ActiveSlowdowns,
 }
+
+/// A position in a run: the number of events, and that of the silent steps after the last one.
+type Position = (u64, u64);
 
 /// The runtime state of one fault.
 struct FaultState {
@@ -295,17 +298,18 @@ impl Storm {
         }
     }
 
-    /// Returns the number that the last event would have without the events for skipped faults. A
-    /// pinned plan omits those faults, so it uses this numbering.
-    fn event_count_without_skips(&self, system: &dyn System) -> u64 {
-        system.last_event().0 - self.skips.len() as u64
+    /// Returns the current position without the events for skipped faults. A pinned plan omits
+    /// those faults, so it uses this numbering.
+    fn position(&self, system: &dyn System) -> Position {
+        (system.last_event().0 - self.skips.len() as u64, system.silent_steps())
     }
 
     /// Starts a fault. If the fault must follow an event with the same timestamp, and that event
     /// has not happened yet, defers the fault instead.
     fn begin_or_defer(&mut self, system: &mut dyn System, fault: u32) {
-        let past = self.faults[fault as usize].fault.past.unwrap_or(0);
-        if self.event_count_without_skips(system) >= past {
+        let Fault { past, after_step, .. } = *self.faults[fault as usize].fault;
+        let past = past.map_or((0, 0), |event| (event, after_step.unwrap_or(0)));
+        if self.position(system) >= past {
             return self.begin_fault(system, fault);
         }
         self.deferred.push((past, fault));
@@ -317,8 +321,8 @@ impl Storm {
     /// Starts the next deferred fault whose preceding event has happened. Returns true if this
     /// produced an event.
     pub fn begin_next_deferred(&mut self, system: &mut dyn System) -> bool {
-        let events = self.event_count_without_skips(system);
-        let Some((_, fault)) = self.deferred.pop_if(|(past, _)| *past <= events) else {
+        let position = self.position(system);
+        let Some((_, fault)) = self.deferred.pop_if(|(past, _)| *past <= position) else {
             return false;
         };
         let before = system.last_event();
@@ -400,17 +404,16 @@ impl Storm {
     fn try_inject(&mut self, system: &mut dyn System, index: u32) -> bool {
         let state = &mut self.faults[index as usize];
         let fault = state.fault.clone();
-        let targets = fault.behaviour().resolve_targets(
-            &fault,
-            &mut TargetResolver {
-                system,
-                operator: &self.operator,
-                rng: &mut state.target_rng,
-                bound: &self.bound,
-                trigger_node: state.trigger_node,
-            },
-        );
-        let Some(targets) = targets else { return false };
+        let mut resolver = TargetResolver {
+            system,
+            operator: &self.operator,
+            rng: &mut state.target_rng,
+            bound: &self.bound,
+            trigger_node: state.trigger_node,
+            warnings: Vec::new(),
+        };
+        let targets = fault.behaviour().resolve_targets(&fault, &mut resolver);
+        let (Some(targets), warnings) = (targets, resolver.warnings) else { return false };
         if let Some(reason) = budget::check_budget(&self.budget, system, &fault, &targets) {
             self.skip_fault(system, index, &reason);
             return true;
@@ -421,6 +424,9 @@ impl Storm {
         let mut pinned = self.pin_fault(system, index, &targets);
         let target_text = targets.describe(system);
         let begin_event = self.record_begin(system, index, target_text);
+        for (reason, message) in warnings {
+            system.warn(reason, message);
+        }
         let state = &mut self.faults[index as usize];
         // Sample the duration before injecting. The number of random values that the injection
         // consumes depends on the nodes' disks, and must not affect the duration.

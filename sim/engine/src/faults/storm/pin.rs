@@ -62,7 +62,9 @@ impl Storm {
         match state.start_point {
             StartPoint::Between => {
                 pinned.at = Some(SpanRange::exactly(system.now().since(Time::ZERO)));
-                pinned.past = system.tied_with().map(without_skips);
+                pinned.after_step = Some(system.silent_steps()).filter(|steps| *steps > 0);
+                let silent_since = pinned.after_step.map(|_| system.last_event());
+                pinned.past = system.tied_with().or(silent_since).map(without_skips);
             }
             StartPoint::Handler(event) => pinned.handler = Some(without_skips(event)),
             StartPoint::BeforeStep(step) => (pinned.step, pinned.of) = (Some(step), step_node()),

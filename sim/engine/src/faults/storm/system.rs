@@ -71,6 +71,12 @@ pub trait System {
     /// Returns the most recent event if the previous simulation step had the same timestamp as the
     /// current step.
     fn tied_with(&self) -> Option<EventId>;
+    /// Returns the number of steps at the current time since the last event. Such a step produces
+    /// no event, as when a message joins the inbox of a paused node. Alarms are not counted, and
+    /// the default implementation has no such steps.
+    fn silent_steps(&self) -> u64 {
+        0
+    }
     /// Schedules an alarm and returns the sequence number of its queue entry.
     fn schedule(&mut self, at: Time, alarm: Alarm) -> u64;
     /// Schedules [`Alarm::BeginLast`] after all other events at the current time.
@@ -88,6 +94,11 @@ pub trait System {
     ) -> EventId;
     /// Records an informational event that does not affect the run and is excluded from the digest.
     fn remark(&mut self, kind: EventKind, description: fmt::Arguments<'_>) -> EventId;
+    /// Warns that the fault that has just begun may not do what its scenario intends. The default
+    /// implementation discards the warning.
+    fn warn(&mut self, reason: &str, message: String) {
+        let _ = (reason, message);
+    }
     /// Reports that the named fault has ended, so that metrics can be timed from this point.
     fn fault_ended(&mut self, name: &str);
 

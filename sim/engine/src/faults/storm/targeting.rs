@@ -7,6 +7,7 @@ use super::{Operator, System};
 use crate::base::ids::NodeId;
 use crate::base::sorted::VecMap;
 use crate::base::stream::Stream;
+use crate::base::warning_reasons::AMBIGUOUS_ROLE;
 use crate::config::scenario::target::Selector;
 use crate::env::network::{Cut, LinkSet};
 
@@ -63,6 +64,8 @@ pub(crate) struct TargetResolver<'a> {
     pub(super) bound: &'a VecMap<String, Vec<NodeId>>,
     /// The node that fired the fault's trigger.
     pub(super) trigger_node: Option<NodeId>,
+    /// The reason and message of each warning to report if the fault begins.
+    pub(crate) warnings: Vec<(&'static str, String)>,
 }
 
 impl TargetResolver<'_> {
@@ -149,9 +152,7 @@ impl TargetResolver<'_> {
                     let members = roster.zone_members(zone).into_iter();
                     members.filter(|id| !id.is_client() && pool(*id)).collect()
                 }
-                Selector::Role(role) => {
-                    find_node_with_role(self.system, role).into_iter().collect()
-                }
+                Selector::Role(role) => self.resolve_role(role).into_iter().collect(),
             };
             if members.is_empty() {
                 return None;
@@ -169,14 +170,31 @@ impl TargetResolver<'_> {
         found.dedup();
         (!found.is_empty()).then_some(found)
     }
-}
 
-/// Returns the node that has `role`. If several do, returns the node with the highest term or
-/// epoch.
-fn find_node_with_role(system: &dyn System, role: &str) -> Option<NodeId> {
-    let views = system.roster().nodes().map(|node| (node, system.view(node)));
-    let holders = views.filter(|(_, view)| view.shown_role() == role);
-    holders.max_by_key(|(node, view)| (view.term(), std::cmp::Reverse(*node))).map(|(id, _)| id)
+    /// Returns the node that has `role` with the highest term or epoch. If several do, warns and
+    /// returns the first.
+    fn resolve_role(&mut self, role: &str) -> Option<NodeId> {
+        const MAX_LISTED_NODES: usize = 5;
+        let system = self.system;
+        let views = system.roster().nodes().map(|node| (node, system.view(node)));
+        let holders = views.filter(|(_, view)| view.shown_role() == role);
+        let terms: Vec<(NodeId, u64)> = holders.map(|(node, view)| (node, view.term())).collect();
+        let highest = terms.iter().map(|(_, term)| *term).max()?;
+        let tied: Vec<NodeId> = terms.iter().filter(|it| it.1 == highest).map(|it| it.0).collect();
+        if tied.len() > 1 {
+            let mut names = format_node_names(system, &tied[..tied.len().min(MAX_LISTED_NODES)]);
+            if tied.len() > MAX_LISTED_NODES {
+                names += " and more";
+            }
+            let message = format!(
+                "`{role}` matches {names}, and no view has a higher number in a field `term` or \
+                 `epoch`, so the fault selects only {}",
+                system.roster().name(tied[0])
+            );
+            self.warnings.push((AMBIGUOUS_ROLE, message));
+        }
+        Some(tied[0])
+    }
 }
 
 /// Formats nodes as a comma-separated list of names.

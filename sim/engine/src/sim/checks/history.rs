@@ -7,12 +7,16 @@ use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
+use crate::base::warning_reasons::UNCONFIRMED_WRITES;
 use crate::config::consistency::settled_phase_start;
 use crate::config::scenario::protocol_info::ISOLATION;
 use crate::config::scenario::tables::{Consistency, Isolation};
+use crate::faults::storm::Injection;
 use crate::sim::Sim;
 use crate::sim::clients::CallRecord;
 use crate::sim::core::Core;
+use squall_check::internal::{UnconfirmedWrites, find_unconfirmed_writes};
+use squall_check::markup::format_count;
 use squall_check::txn::{
     Anomaly, Assumptions, Level, LevelVerdict, Transactions, check_level, describe_ambiguity,
     from_history,
@@ -23,6 +27,9 @@ use std::cell::RefCell;
 /// Maximum number of conflicting operations to report as witnesses.
 const MAX_WITNESS_OPERATIONS: usize = 4;
 
+/// The conventional name of a measure in which a protocol counts the writes that it lost.
+const LOST_WRITES: &str = "lost-acknowledged-writes";
+
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Checks the client history. Returns the first check that was undecided, if any.
     pub(in crate::sim) fn check_history(&mut self) -> Option<UndecidedCheck> {
@@ -32,6 +39,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let budget = Budget(self.core.plan.limits.check);
         let converged_from = self.core.convergence_position();
         let verdict = consistency.check_history::<P::Model>(self.history(), budget, converged_from);
+        if consistency == Consistency::Convergent && matches!(verdict, Some(Verdict::Ok(_))) {
+            let writes =
+                find_unconfirmed_writes::<P::Model>(self.history(), converged_from.unwrap_or(0));
+            self.core.warn_of_unconfirmed_writes(&writes, self.storm.injections());
+        }
         let undecided = self.core.record_consistency_verdict(consistency, verdict, budget);
         let undecided = match self.core.violation {
             None => undecided.or(self
@@ -53,6 +65,36 @@ impl Core {
     fn convergence_position(&self) -> Option<u64> {
         settled_phase_start(&self.plan)
             .map(|from| self.clients.history_position_at(Time::ZERO + from))
+    }
+
+    /// Warns if `convergent` held although a write was lost, or although a fault may have lost one
+    /// that was never read back.
+    fn warn_of_unconfirmed_writes(&mut self, writes: &UnconfirmedWrites, faults: &[Injection]) {
+        let bounds = self.plan.measures.get(LOST_WRITES);
+        let is_bounded = bounds.is_some_and(|bounds| bounds.min.or(bounds.max).is_some());
+        let measured = self.stats.measures.iter().find(|measure| measure.name == LOST_WRITES);
+        let had_faults = faults.iter().any(|it| it.skipped.is_none() && it.no_effect.is_none());
+        let finding = match (measured.map_or(0, |measure| measure.count), writes.lost) {
+            _ if is_bounded => return,
+            (count @ 1.., _) => format!("`{LOST_WRITES}` is {count}"),
+            (0, Some((write, read))) => format!(
+                "the write at {} was lost: the read at {} returned an older value",
+                self.call_at(write).called,
+                self.call_at(read).called
+            ),
+            (0, None) if had_faults && !writes.unread.is_empty() => format!(
+                "it never read back the last write of {}, such as that at {}",
+                format_count(writes.unread.len() as u64, "key"),
+                self.call_at(writes.unread[0]).called
+            ),
+            (0, None) => return,
+        };
+        let remedy = if writes.unread.is_empty() {
+            "it accepts any written value that all readers agree on, even with `checks.final_reads`"
+        } else {
+            "set `checks.final_reads = true` to read every key at the end"
+        };
+        self.warn(UNCONFIRMED_WRITES, format!("`convergent` held, but {finding}; {remedy}"));
     }
 
     fn record_consistency_verdict(

@@ -127,3 +127,18 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn pinned_fault_follows_the_messages_that_were_queued_at_its_time() {
+    let script = r#"
+        n1 start: set t 2ms
+        n1 timer t: send n2 a; send n2 b
+        fault { at = "1ms", nodes = "n2", pause = {} }
+        fault { name = "held", at = "1ms", for = "9ms", nodes = "n2", hold = {} }
+        fault { after = "held", nodes = "leader", pause = {} }
+        fault { after = "held", nodes = "n2", crash = {} }
+    "#;
+    let (_, pinned) = run_and_pin(plan(script, 1));
+    assert_eq!(pinned.faults.last().and_then(|crash| crash.after_step), Some(2));
+    assert_eq!(check_pinning(plan(script, 1)).map_err(|error| error.to_string()), Ok(3));
+}

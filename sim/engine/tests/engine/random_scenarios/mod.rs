@@ -117,7 +117,14 @@ fn check_scenario(
     // Skipped faults count towards the event limit. A pinned plan omits them, so its run gets
     // further before it hits the limit.
     let hit_event_limit = matches!(outcome.ending, Ending::OutOfSteps(_));
-    if rerun.digest != outcome.digest && !hit_event_limit {
+    // A missed deadline ends a run at its next event. If that is a skipped fault, the pinned run
+    // ends at a later one.
+    let ended_at_skip = outcome.violation().is_some()
+        && outcome
+            .strikes
+            .last()
+            .is_some_and(|it| it.skipped.is_some() && it.event.0 == outcome.events);
+    if rerun.digest != outcome.digest && !hit_event_limit && !ended_at_skip {
         let injected_kinds =
             outcome.strikes.iter().map(|it| it.kind.as_str()).collect::<BTreeSet<_>>();
         return Err(classify_failure("pinning changes the digest", format!("{injected_kinds:?}")));

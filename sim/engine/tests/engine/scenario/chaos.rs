@@ -205,6 +205,14 @@ proptest! {
             scenario.chaos = Chaos::default();
             scenario.faults = faults;
             let written = toml::to_string(&scenario).expect("the scenario serializes");
+            let document = squall_engine::scenario::Document::parse("s.toml", &written).expect("valid TOML");
+            prop_assert_eq!(document.scenario(), Ok(scenario.clone()));
+            // Only a plan may have the overlapping groups of a bridge.
+            let is_bridge = |cut: &squall_engine::scenario::fault::Partition| {
+                cut.groups.len() == 2 && cut.groups[0].iter().any(|it| cut.groups[1].contains(it))
+            };
+            scenario.faults.retain(|fault| !fault.partition.as_ref().is_some_and(is_bridge));
+            let written = toml::to_string(&scenario).expect("the scenario serializes");
             prop_assert_eq!(parse_valid_scenario(&written), scenario);
         }
     }

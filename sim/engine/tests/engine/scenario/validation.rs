@@ -321,7 +321,6 @@ fn partition_groups_are_validated() {
         "s.toml:11:24: `groups` needs at least two groups; `others` selects all unlisted nodes",
     );
     cut("groups = [[\"n1\"], []]", "s.toml:11:33: a group needs at least 1 member");
-    cut("groups = [[\"n1\", \"n2\"], [\"n3\", \"n1\"]]", "fine");
     cut(
         "groups = [[\"n1\", \"n2\", \"n1\"], [\"n3\"]]",
         "s.toml:11:38: `n1` is in the group twice",

@@ -13,6 +13,11 @@ use crate::faults::kinds::TargetSpec;
 /// (before it) and `2 * n + 1` (after it), and both must fit in a `u64`.
 const STEP_MAX: u64 = i64::MAX as u64;
 
+/// Returns `after_step` if it counts the steps of a node. Beside `past`, it only refines that key.
+fn node_after_step(fault: &Fault) -> Option<u64> {
+    if fault.past.is_some() && fault.at.is_some() { None } else { fault.after_step }
+}
+
 impl Validator<'_> {
     pub(super) fn validate_faults(&self) -> Result<(), ScenarioError> {
         for (index, fault) in self.scenario.faults.iter().enumerate() {
@@ -97,7 +102,7 @@ impl Validator<'_> {
     fn validate_fault_start(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let at = fault.at.map(|_| "at");
         let step = fault.step.map(|_| "step");
-        let after_step = fault.after_step.map(|_| "after_step");
+        let after_step = node_after_step(fault).map(|_| "after_step");
         let handler = fault.handler.map(|_| "handler");
         let when = fault.when.as_ref().map(|_| "when");
         let after = fault.after.as_ref().map(|_| "after");
@@ -147,7 +152,7 @@ impl Validator<'_> {
     }
 
     fn validate_fault_step(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
-        let (key, step) = match (fault.step, fault.after_step) {
+        let (key, step) = match (fault.step, node_after_step(fault)) {
             (Some(step), _) => ("step", step),
             (None, Some(step)) => ("after_step", step),
             (None, None) => {

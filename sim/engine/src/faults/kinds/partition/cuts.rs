@@ -1,5 +1,6 @@
 //! Builds a partition's cut (its set of blocked links) by assigning each participant to a side.
 
+use super::overlap::warn_of_overlap;
 use super::{ClientSide, Partition, Shape};
 use crate::base::ids::NodeId;
 use crate::base::stream::Stream;
@@ -222,6 +223,7 @@ pub(super) fn assign_group_sides(
             sides[roster.participant_index(member)] |= 1 << group;
         }
     }
+    warn_of_overlap(search, groups, &sides);
     for server in roster.servers() {
         let side = &mut sides[server.index()];
         if *side == 0 {

@@ -2,6 +2,7 @@
 
 mod cuts;
 mod generator;
+mod overlap;
 mod phases;
 
 pub use generator::ChaosPartition;
@@ -33,7 +34,8 @@ pub struct Partition {
     /// Separates these nodes from all others.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub isolate: Option<Target>,
-    /// Separates these groups from each other. A member of several groups reaches all of them.
+    /// Separates these groups from each other. A member of several groups reaches all of them, but
+    /// a scenario allows that only for a kind or zone that every group lists.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<Vec<String>>,
     /// Two groups. Messages from the first to the second are lost, but the reverse direction works.
@@ -188,7 +190,7 @@ struct PartitionTable {
     /// Separates these nodes from all others.
     isolate: Option<Target>,
     /// Separates these groups from each other. `others` selects every node that is not listed in a
-    /// group. A member of several groups reaches all of them.
+    /// group. Groups must not overlap, except for a kind or zone that all of them list.
     groups: Option<Vec<Vec<String>>>,
     /// Two groups. Messages from the first to the second are lost, but the reverse direction works.
     one_way: Option<Vec<Vec<String>>>,
@@ -430,7 +432,7 @@ fn check_groups(
             seen.push(parsed);
         }
     }
-    Ok(())
+    if table.is_in_plan() { Ok(()) } else { overlap::check_disjoint(table, key, groups) }
 }
 
 #[cfg(test)]
