@@ -20,6 +20,7 @@ use squall_explore::repro::{Origin, StoredRepro};
 use squall_explore::shrink::{
     ShrinkError, ShrinkLimits, ShrinkOutcome, ShrinkResult, Size, StopReason,
 };
+use squall_explore::symptom::group_signature;
 
 /// Arguments of `squall shrink`.
 #[derive(Clone, Debug, clap::Args)]
@@ -68,7 +69,7 @@ pub(crate) fn shrink(
     let shrunk = &outcome.result;
     let wall = (console.clock)().saturating_sub(start);
     let repro = limits.executor(subject, console).record_repro(shrunk.plan.clone(), origin)?;
-    if repro.signature.as_ref() != Some(&shrunk.signature) {
+    if repro.signature.as_deref().map(group_signature) != Some(&shrunk.signature) {
         console.eprint_line(&nondeterminism_error(&shrunk.signature, repro.signature.as_deref()));
         Cause::find(subject, None).eprint(console);
         if !options.limit.isolation.isolate && !subject.capabilities().external_processes {
@@ -170,7 +171,7 @@ fn format_size(size: &Size) -> String {
     format!(
         "{}, {}, {}, {} simulated",
         format_count(size.events, "event"),
-        format_count(size.faults, "fault"),
+        format_count(size.all_faults(), "fault"),
         format_count(size.operations, "operation"),
         format_duration(size.simulated_ns)
     )

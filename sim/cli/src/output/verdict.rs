@@ -12,7 +12,7 @@ use crate::output::program_logs::ProgramLogs;
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
-use squall_engine::plan::Plan;
+use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
@@ -324,10 +324,23 @@ fn format_counts_and_latency(
 }
 
 fn fault_items(run: &FinishedRun) -> Vec<String> {
-    match run.plan.faults.is_empty() {
-        true => Vec::new(),
-        false => describe_injections(&run.report.outcome),
+    let mut items = Vec::new();
+    if !run.plan.faults.is_empty() {
+        items = describe_injections(&run.report.outcome);
     }
+    let overrides = &run.plan.overrides;
+    let dropped = overrides.iter().filter(|it| it.fate == NamedDelivery::Drop).count();
+    let duplicated =
+        overrides.iter().filter(|it| it.fate != NamedDelivery::Drop && it.copy.is_some()).count();
+    let delayed = overrides.len() - dropped - duplicated;
+    for (count, noun) in [
+        (dropped, "dropped message"),
+        (duplicated, "duplicated message"),
+        (delayed, "delayed message"),
+    ] {
+        items.extend((count > 0).then(|| format_count(count as u64, noun)));
+    }
+    items
 }
 
 /// Groups the properties into rows by status: failed, held, reached, not reached and not due.

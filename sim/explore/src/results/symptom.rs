@@ -15,6 +15,18 @@ pub use crate::compat::symptom::*;
 /// Maximum number of characters of a message that are included in a cause.
 const CAUSE_CHARS_MAX: usize = 120;
 
+/// Signatures that are grouped under another one. The linearizability checker names this anomaly
+/// differently depending on which of its algorithms finds it.
+const MERGED_SIGNATURES: [(&str, &str); 1] =
+    [("linearizable/two-values-at-once", "linearizable/no-order")];
+
+/// Returns the signature under which a violation is grouped, shrunk and fingerprinted.
+#[doc(hidden)]
+#[must_use]
+pub fn group_signature(signature: &str) -> &str {
+    MERGED_SIGNATURES.iter().find(|(own, _)| *own == signature).map_or(signature, |(_, to)| to)
+}
+
 /// The signature and cause shared by all runs that fail in the same way.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Symptom {
@@ -45,7 +57,7 @@ impl Symptom {
                     panicked_at.map(|location| format!(" at {location}")).unwrap_or_default();
                 let cause =
                     panic_message(violation).map(|message| normalize_message(message) + &location);
-                (violation.signature(), cause)
+                (group_signature(&violation.signature()).to_string(), cause)
             }
             Ending::Undecided(reason) => ("undecided".to_string(), Some(normalize_message(reason))),
             Ending::OutOfSteps(reason) => {

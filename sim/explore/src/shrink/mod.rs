@@ -204,6 +204,13 @@ impl Size {
         }
     }
 
+    /// Returns the number of injected faults plus that of the messages which the plan drops, delays
+    /// or duplicates.
+    #[must_use]
+    pub fn all_faults(&self) -> u64 {
+        self.faults + self.messages
+    }
+
     /// Returns true if `self` is larger than `other` in any dimension. Message overrides are
     /// ignored, because they replace random losses and latencies.
     fn exceeds(&self, other: &Size) -> bool {
@@ -507,7 +514,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             for index in indices {
                 let fault = &mut candidate.faults[index];
                 if fault.handler.is_some() || fault.past.is_some() {
-                    (fault.handler, fault.past) = (None, None);
+                    (fault.handler, fault.past, fault.after_step) = (None, None, None);
                     fault.at = at(fault, &self.report);
                 }
             }

@@ -2,7 +2,7 @@
 
 use super::Finding;
 use crate::results::fingerprint::Fingerprint;
-use crate::results::symptom::{is_same_cause, strip_line_and_column};
+use crate::results::symptom::{group_signature, is_same_cause, strip_line_and_column};
 use serde::{Deserialize, Serialize};
 use squall_engine::sorted::VecSet;
 
@@ -50,7 +50,7 @@ impl KnownFailures {
             |stored: &str| finding.cause.as_deref().is_some_and(|own| is_same_cause(stored, own));
         self.0.iter().filter(move |known| {
             known.scenario == finding.scenario
-                && known.signature == finding.signature
+                && group_signature(&known.signature) == group_signature(&finding.signature)
                 && known.cause.as_deref().is_none_or(is_same)
         })
     }

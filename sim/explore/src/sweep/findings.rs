@@ -6,7 +6,7 @@
 use super::KnownFailures;
 use super::file_stem::file_stem;
 use crate::results::fingerprint::Fingerprint;
-use crate::results::symptom::is_same_cause;
+use crate::results::symptom::{group_signature, is_same_cause};
 use crate::shrink::{SettingChange, Size};
 use crate::store::repro::Repro;
 use crate::{FinishedRun, RunVerdict, Symptom};
@@ -126,7 +126,7 @@ impl Finding {
     pub fn is_reproduced_by(&self, run: &FinishedRun) -> bool {
         let Some(Symptom { signature, cause }) = run.symptom() else { return false };
         let is_same = |own: &str| cause.as_deref().is_some_and(|cause| is_same_cause(own, cause));
-        signature == self.signature && self.cause.as_deref().is_none_or(is_same)
+        signature == group_signature(&self.signature) && self.cause.as_deref().is_none_or(is_same)
     }
 
     fn group_key(&self, fingerprint: Option<Fingerprint>) -> GroupKey {

@@ -1,5 +1,5 @@
-//! Shrinks a run of a failure group and looks it up in the baseline using the fingerprint format of
-//! version 0.1.0.
+//! Shrinks a run of a failure group and looks it up in the baseline under the fingerprints that
+//! earlier versions gave it.
 
 use super::Sample;
 use crate::results::causal_history::CausalHistoryReader;
@@ -8,6 +8,7 @@ use crate::results::fingerprint::legacy::LegacyCandidates;
 use crate::shrink::{Obstacle, Run, ShrinkLimits, ShrinkResult, shrink_with_obstacles};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
+use squall_engine::sim::Violation;
 use squall_engine::sorted::VecSet;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
@@ -16,13 +17,45 @@ use squall_engine::trace::Reader;
 pub(super) struct ShrunkSample {
     pub(super) shrunk: ShrinkResult,
     pub(super) obstacles: Vec<Obstacle>,
-    /// Whether the baseline contains this run under a version 0.1.0 fingerprint.
+    /// Whether the baseline contains this run under the fingerprint of an earlier version.
     pub(super) has_legacy_entry: bool,
 }
 
 /// Shrinks a run, or returns `None` if it no longer reproduces its failure. `known` holds the
 /// baseline's fingerprints for the run's symptom.
 pub(super) fn shrink_sample(
+    subject: &dyn Subject,
+    sample: &Sample,
+    known: &VecSet<Fingerprint>,
+    limits: ShrinkLimits<'_>,
+    run: &mut Run<'_>,
+) -> Option<ShrunkSample> {
+    let mut seen = VecSet::new();
+    let mut shrunk = shrink_and_look_up(subject, sample, known, limits, &mut |plan, reader| {
+        let finished = run(plan, reader)?;
+        if sample.finding.is_reproduced_by(&finished) {
+            seen.extend(finished.report.outcome.violation().map(Violation::signature));
+        }
+        Ok(finished)
+    })?;
+    let is_known = shrunk.has_legacy_entry || known.contains(&shrunk.shrunk.fingerprints.1);
+    if seen.len() > 1 && !known.is_empty() && !is_known {
+        // Earlier versions did not merge signatures, so their shrinker kept that of the first run.
+        let mut first = None;
+        let strict = shrink_and_look_up(subject, sample, known, limits, &mut |plan, reader| {
+            let mut finished = run(plan, reader)?;
+            let own = finished.report.outcome.violation().map(Violation::signature);
+            if own.is_some() && *first.get_or_insert_with(|| own.clone()) != own {
+                finished.report.outcome.ending = Ending::Passed;
+            }
+            Ok(finished)
+        });
+        shrunk.has_legacy_entry = strict.is_some_and(|strict| strict.has_legacy_entry);
+    }
+    Some(shrunk)
+}
+
+fn shrink_and_look_up(
     subject: &dyn Subject,
     Sample { finding, repro }: &Sample,
     known: &VecSet<Fingerprint>,
@@ -53,7 +86,10 @@ pub(super) fn shrink_sample(
         let finished = run(&shrunk.plan, Some(&mut history)).ok()?;
         if let Ending::Violated(violation) = &finished.report.outcome.ending {
             let possible = variants.fingerprints(&shrunk.plan, violation, &history);
-            has_legacy_entry = !possible.is_disjoint(known);
+            let signature = violation.signature();
+            let unmerged =
+                Fingerprint::with_signature(&signature, &shrunk.plan, violation, &history);
+            has_legacy_entry = !possible.is_disjoint(known) || known.contains(&unmerged);
         }
     }
     Some(ShrunkSample { shrunk, obstacles, has_legacy_entry })

@@ -258,7 +258,8 @@ fn find_violation(report: &Report) -> Option<&Violation> {
 
 /// Formats the size of a run, such as `13 events, 1 fault and 2 operations`.
 fn size_summary(size: &Size) -> String {
-    let (events, faults) = (format_count(size.events, "event"), format_count(size.faults, "fault"));
+    let (events, faults) =
+        (format_count(size.events, "event"), format_count(size.all_faults(), "fault"));
     format!("{events}, {faults} and {}", format_count(size.operations, "operation"))
 }
 

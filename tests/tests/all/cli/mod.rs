@@ -21,6 +21,7 @@ mod help;
 mod info_commands;
 mod internal_errors;
 mod invalid_input;
+mod merged_signatures;
 mod mirror_protocol;
 mod multiple_runs;
 mod mutator;

@@ -11,6 +11,7 @@ use crate::ops::recording::load_run;
 use crate::options::SourceArgs;
 use crate::output::formatting::{format_count, to_single_line};
 use squall_explore::sweep::{Finding, read_summary};
+use squall_explore::symptom::group_signature;
 use squall_explore::{RunVerdict, files};
 use squall_replay::{GroupReport, render_sweep_index};
 use std::path::{Path, PathBuf};
@@ -97,7 +98,8 @@ fn render_group(
         options.no_shrink |= group.shrunk.is_some();
         let page = load_run(catalogue, &options.source, console).and_then(|run| {
             let signature = run.recording.violation().map(|violation| violation.signature());
-            if is_violation && signature.as_ref() != Some(&group.signature) {
+            let signature = signature.as_deref().map(group_signature);
+            if is_violation && signature != Some(group_signature(&group.signature)) {
                 return Err(CliError::Usage("its run no longer fails in this way".to_string()));
             }
             render_report(run, &options, limits, console)

@@ -16,6 +16,7 @@ use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
     SweepStatus, Variant, VariantSummary,
 };
+use squall_explore::symptom::group_signature;
 use squall_explore::{Executor, MissingCoverage};
 
 /// The parts of a sweep summary that stay constant during the sweep.
@@ -128,7 +129,7 @@ fn write_trace(
     let path = dir.file_path(&format!("{}.trace", group.stem));
     let mut executor = Executor::new(subject, host.clock, host.watchdog(0));
     let run = executor.write_trace(plan, &path, None)?;
-    let reproduced = run.signature().as_ref() == Some(&group.signature)
+    let reproduced = run.signature().as_deref() == Some(group_signature(&group.signature))
         && run.report.outcome.events == group.events;
     Ok((!reproduced).then(|| Cause::find(subject, Some(&run.report.outcome))))
 }

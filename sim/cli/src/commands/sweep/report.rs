@@ -191,7 +191,7 @@ fn describe_shortest_run(group: &Finding) -> String {
         "seed {}, {}, {}, {}{shrink_note}{cause_note}",
         group.seed,
         after.describe_reduction(before),
-        format_count(after.faults, "fault"),
+        format_count(after.all_faults(), "fault"),
         format_count(after.operations, "operation"),
     )
 }

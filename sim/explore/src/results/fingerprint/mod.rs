@@ -6,7 +6,7 @@
 pub(crate) mod legacy;
 
 use crate::results::causal_history::CausalHistoryReader;
-use crate::results::symptom::panic_message;
+use crate::results::symptom::{group_signature, panic_message};
 use crate::shrink::Run;
 use serde::{Deserialize, Serialize};
 use squall_engine::digest::FixedHasher;
@@ -74,11 +74,21 @@ impl Fingerprint {
     /// runs of the same bug.
     #[must_use]
     pub fn from_run(plan: &Plan, violation: &Violation, run: &CausalHistoryReader) -> Fingerprint {
+        Fingerprint::with_signature(group_signature(&violation.signature()), plan, violation, run)
+    }
+
+    /// Like [`Fingerprint::from_run`], but hashes `signature` in place of that of the group.
+    pub(crate) fn with_signature(
+        signature: &str,
+        plan: &Plan,
+        violation: &Violation,
+        run: &CausalHistoryReader,
+    ) -> Fingerprint {
         let faults: VecSet<&str> = faults_before_violation(plan, violation, run)
             .map(|(fault, _)| fault.kind().name())
             .collect();
         let mut hasher = FixedHasher::new();
-        hasher.write(violation.signature().as_bytes());
+        hasher.write(signature.as_bytes());
         hasher.write_usize(faults.len());
         faults.iter().for_each(|kind| hasher.write(kind.as_bytes()));
         if !is_missed_deadline(violation)
