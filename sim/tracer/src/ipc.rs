@@ -260,6 +260,9 @@ pub enum Stream {
     Stderr,
     /// The JSON Lines file to which a program that uses an Antithesis SDK writes its assertions.
     Sdk,
+    /// The records of an Antithesis SDK in a file or a pipe that the program has chosen itself.
+    /// The tracer recognises these lines by their beginning, so they may be something else.
+    DetectedSdk,
 }
 
 /// Bytes that a command wrote to an output stream. They may end in the middle of a line or of a
@@ -336,6 +339,9 @@ pub struct Response {
     pub lost: Vec<String>,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
+    /// Whether a program has ever started an Antithesis SDK whose output the tracer has not
+    /// received. A later response can withdraw this, since an SDK takes a moment to begin.
+    pub has_unread_sdk: bool,
 }
 
 /// The tracer's reply to its settings or to a request.

@@ -1,7 +1,8 @@
 //! Routing, binding and the choice of ports.
 
 use super::socket::{Socket, State};
-use super::{NetError, Protocol, SocketId, Stack};
+use super::tcp_timer::has_timed_out_in_fin_wait;
+use super::{NetError, Protocol, SocketId, Stack, dns};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::ops::RangeInclusive;
 
@@ -13,19 +14,60 @@ pub(crate) fn is_group_address(address: Ipv4Addr) -> bool {
     address.is_multicast() || address.is_broadcast() || address.octets() == [10, 255, 255, 255]
 }
 
-fn addresses_overlap(socket: &Socket, address: Ipv4Addr, other: &Socket) -> bool {
-    let other_address = *other.local.ip();
-    if socket.options.v6_only || other.options.v6_only {
-        let wildcards = address.is_unspecified() && other_address.is_unspecified();
-        return socket.ipv6 && other.ipv6 && wildcards;
-    }
-    address.is_unspecified() || other_address.is_unspecified() || address == other_address
+/// A node's network interface. The discriminant is the interface index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Device {
+    Loopback = 1,
+    Ethernet = 2,
 }
 
-fn may_share_port(socket: &Socket, other: &Socket) -> bool {
-    let (ours, theirs) = (&socket.options, &other.options);
-    (ours.reuse_port && theirs.reuse_port)
-        || (ours.reuse_address && theirs.reuse_address && other.state != State::Listen)
+impl Device {
+    /// Returns the interface whose network contains `address`.
+    pub(crate) fn of(address: Ipv4Addr) -> Device {
+        if address.is_loopback() { Device::Loopback } else { Device::Ethernet }
+    }
+}
+
+/// The properties of a socket that decide whether another socket may bind the same port.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Binding {
+    address: Ipv4Addr,
+    device: Option<Device>,
+    ipv6: bool,
+    v6_only: bool,
+    reuse_address: bool,
+    reuse_port: bool,
+    is_listening: bool,
+}
+
+impl Binding {
+    pub(super) fn of(socket: &Socket) -> Binding {
+        Binding {
+            address: *socket.local.ip(),
+            device: socket.options.device,
+            ipv6: socket.ipv6,
+            v6_only: socket.options.v6_only,
+            reuse_address: socket.options.reuse_address,
+            reuse_port: socket.options.reuse_port,
+            is_listening: socket.state == State::Listen,
+        }
+    }
+
+    fn overlaps(self, other: Binding) -> bool {
+        let wildcards = (self.address.is_unspecified(), other.address.is_unspecified());
+        if self.device.zip(other.device).is_some_and(|(ours, theirs)| ours != theirs) {
+            false
+        } else if self.v6_only || other.v6_only {
+            self.ipv6 && other.ipv6 && wildcards == (true, true)
+        } else {
+            wildcards != (false, false) || self.address == other.address
+        }
+    }
+
+    fn may_share_port(self, other: Binding) -> bool {
+        (self.reuse_port && other.reuse_port)
+            || (self.reuse_address && other.reuse_address && !other.is_listening)
+    }
 }
 
 impl Stack {
@@ -72,12 +114,44 @@ impl Stack {
         self.ports.contains(&(socket.protocol, socket.local.port(), id))
     }
 
+    /// Returns the bindings of the node's connections that have this local port. They include
+    /// accepted and orphaned connections and those in TIME_WAIT, none of which is in `ports`.
+    fn connections_on(&self, protocol: Protocol, port: u16) -> Vec<Binding> {
+        if protocol != Protocol::Tcp {
+            return Vec::new();
+        }
+        let mut bindings: Vec<Binding> = self.time_waits.bindings(port).collect();
+        for (_, &id) in self.tuples.iter().filter(|((local, _), _)| local.port() == port) {
+            if !has_timed_out_in_fin_wait(&self.sockets[id], self.now) {
+                bindings.push(Binding::of(&self.sockets[id]));
+            }
+        }
+        bindings.retain(|binding| self.is_own(binding.address));
+        bindings
+    }
+
     pub(super) fn is_in_use(&self, id: SocketId, address: SocketAddrV4) -> bool {
         let socket = &self.sockets[id];
-        self.bound_to(socket.protocol, address.port()).filter(|&other| other != id).any(|other| {
-            let other = &self.sockets[other];
-            addresses_overlap(socket, *address.ip(), other) && !may_share_port(socket, other)
-        })
+        let ours = Binding { address: *address.ip(), ..Binding::of(socket) };
+        let bound = self.bound_to(socket.protocol, address.port()).filter(|&other| other != id);
+        bound
+            .map(|other| Binding::of(&self.sockets[other]))
+            .chain(self.connections_on(socket.protocol, address.port()))
+            .any(|other| ours.overlaps(other) && !ours.may_share_port(other))
+    }
+
+    /// Like [`Stack::route`], for a socket that `SO_BINDTODEVICE` may restrict to one interface.
+    pub(super) fn route_socket(
+        &self,
+        id: SocketId,
+        from: Ipv4Addr,
+        to: Ipv4Addr,
+    ) -> Result<(Ipv4Addr, Ipv4Addr), NetError> {
+        let (from, to) = self.route(from, to)?;
+        if self.sockets[id].options.device.is_some_and(|device| device != Device::of(to)) {
+            return Err(NetError::NetworkUnreachable);
+        }
+        Ok((from, to))
     }
 
     /// Returns the next ephemeral port that no socket has reserved and for which `usable` returns
@@ -120,8 +194,10 @@ impl Stack {
     pub(super) fn reserve(&mut self, id: SocketId, mut at: SocketAddrV4) -> Result<(), NetError> {
         let protocol = self.sockets[id].protocol;
         if at.port() == 0 {
-            at.set_port(self.ephemeral_port(protocol, |_, _| true).ok_or(NetError::AddressInUse)?);
+            let is_free = |stack: &Stack, port| stack.connections_on(protocol, port).is_empty();
+            at.set_port(self.ephemeral_port(protocol, is_free).ok_or(NetError::AddressInUse)?);
         }
+        self.name_server.is_replaced |= (protocol, at.port()) == (Protocol::Udp, dns::PORT);
         self.sockets[id].local = at;
         self.ports.insert((protocol, at.port(), id));
         Ok(())
@@ -158,9 +234,13 @@ impl Stack {
                 Protocol::Tcp => socket.state == State::Listen,
                 Protocol::Udp => socket.peer.is_none_or(|peer| peer == remote),
             };
-            if receives && !socket.options.v6_only && (exact || socket.local.ip().is_unspecified())
+            let device = socket.options.device;
+            if receives
+                && !socket.options.v6_only
+                && (exact || socket.local.ip().is_unspecified())
+                && device.is_none_or(|device| device == Device::of(*local.ip()))
             {
-                matches.push(((socket.peer.is_some(), exact, !socket.ipv6), id));
+                matches.push(((socket.peer.is_some(), exact, device.is_some(), !socket.ipv6), id));
             }
         }
         let (best, newest) = *matches.iter().max()?;

@@ -6,6 +6,7 @@
 
 mod address;
 mod client;
+mod dns;
 mod errno;
 mod outbox;
 mod packet;
@@ -22,10 +23,10 @@ mod tcp_timer;
 mod tests;
 mod udp;
 
-pub(crate) use address::is_group_address;
+pub(crate) use address::{Device, is_group_address};
 pub(crate) use errno::NetError;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
-pub(crate) use socket::{ERR, Options, Protocol, RDHUP, SocketId};
+pub(crate) use socket::{BUFFER_MAX, ERR, Options, Protocol, RDHUP, SocketId};
 pub(crate) use stack::{Stack, Status};
 
 /// One second, in nanoseconds.

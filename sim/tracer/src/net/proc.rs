@@ -81,7 +81,8 @@ impl Stack {
             });
         }
         if protocol == Protocol::Tcp && !v6 {
-            rows.extend(self.time_waits.tuples().map(|(local, remote)| Row {
+            let tuples = self.time_waits.tuples().filter(|(local, _)| self.is_own(*local.ip()));
+            rows.extend(tuples.map(|(local, remote)| Row {
                 local,
                 remote,
                 state: TIME_WAIT,

@@ -3,7 +3,7 @@
 use super::packet::{ConnectionId, Datagram, Segment, SegmentKind};
 use super::receiver::Receiver;
 use super::sender::Sender;
-use super::{NetError, SECOND};
+use super::{Device, NetError, SECOND};
 use crate::ipc::ClientId;
 use std::collections::{BTreeMap, VecDeque};
 use std::net::{Ipv4Addr, SocketAddrV4};
@@ -19,7 +19,9 @@ pub(super) const UNBOUND: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::UNSPECIFIED
 
 /// The maximum socket buffer size (`net.core.rmem_max` and `wmem_max`), which is also the default
 /// for UDP.
-const BUFFER_MAX: usize = 212_992;
+pub(crate) const BUFFER_MAX: usize = 212_992;
+/// The largest buffer size whose double fits into an `int`.
+const FORCED_BUFFER_MAX: usize = i32::MAX as usize / 2;
 
 /// Identifies a socket within one network stack. Ids are not reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,6 +40,8 @@ pub(crate) struct Options {
     pub(crate) reuse_address: bool,
     pub(crate) reuse_port: bool,
     pub(crate) v6_only: bool,
+    /// The interface of `SO_BINDTODEVICE`.
+    pub(crate) device: Option<Device>,
     pub(crate) keepalive: bool,
     pub(crate) keepalive_idle: u64,
     pub(crate) keepalive_interval: u64,
@@ -61,6 +65,7 @@ impl Options {
             reuse_address: false,
             reuse_port: false,
             v6_only: false,
+            device: None,
             keepalive: false,
             keepalive_idle: 7200 * SECOND,
             keepalive_interval: 75 * SECOND,
@@ -77,12 +82,22 @@ impl Options {
 
     /// Sets `SO_SNDBUF`. As in Linux, the requested size is capped and then doubled.
     pub(crate) fn request_send_buffer(&mut self, size: usize) {
-        self.send_buffer = (size.min(BUFFER_MAX) * 2).max(4608);
+        self.force_send_buffer(size.min(BUFFER_MAX));
+    }
+
+    /// Sets `SO_SNDBUFFORCE`, which `wmem_max` does not limit.
+    pub(crate) fn force_send_buffer(&mut self, size: usize) {
+        self.send_buffer = (size.min(FORCED_BUFFER_MAX) * 2).max(4608);
     }
 
     /// Sets `SO_RCVBUF`. As in Linux, the requested size is capped and then doubled.
     pub(crate) fn request_receive_buffer(&mut self, size: usize) {
-        self.receive_buffer = (size.min(BUFFER_MAX) * 2).max(2304);
+        self.force_receive_buffer(size.min(BUFFER_MAX));
+    }
+
+    /// Sets `SO_RCVBUFFORCE`, which `rmem_max` does not limit.
+    pub(crate) fn force_receive_buffer(&mut self, size: usize) {
+        self.receive_buffer = (size.min(FORCED_BUFFER_MAX) * 2).max(2304);
     }
 }
 

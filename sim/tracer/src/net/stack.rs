@@ -2,6 +2,7 @@
 //! TCP and UDP.
 
 use super::client::Clients;
+use super::dns::NameServer;
 use super::outbox::Outbox;
 use super::socket::{Owner, Socket, State};
 use super::tcp_output::DelayedAcks;
@@ -78,7 +79,7 @@ pub(crate) struct Stack {
     pub(super) now: u64,
     pub(super) sockets: Sockets,
     /// The sockets that reserve a local port. Accepted sockets and closed (orphaned) sockets
-    /// reserve none.
+    /// occupy theirs through `tuples`.
     pub(super) ports: BTreeSet<(Protocol, u16, SocketId)>,
     pub(super) port_counter: u64,
     pub(super) tuples: BTreeMap<Tuple, SocketId>,
@@ -92,6 +93,7 @@ pub(crate) struct Stack {
     /// delivers it before returning.
     loopback: VecDeque<Packet>,
     pub(super) clients: Clients,
+    pub(super) name_server: NameServer,
     events: Vec<(SocketId, u32)>,
     pub(super) listening: Vec<u16>,
     connections: BTreeMap<SocketId, Connection>,
@@ -124,11 +126,17 @@ impl Stack {
             outbox: Outbox::default(),
             loopback: VecDeque::new(),
             clients: Clients::default(),
+            name_server: NameServer::default(),
             events: Vec::new(),
             listening: Vec::new(),
             connections: BTreeMap::new(),
             connections_changed: false,
         }
+    }
+
+    /// Sets the names that the node's name server knows, in the format of `/etc/hosts`.
+    pub(crate) fn set_hosts(&mut self, hosts: &str) {
+        hosts.clone_into(&mut self.name_server.hosts);
     }
 
     pub(crate) fn address(&self) -> Ipv4Addr {

@@ -84,7 +84,7 @@ impl Stack {
     /// Chooses the local address and port for an outgoing connection, and returns the peer's
     /// address after routing.
     fn choose_tuple(&mut self, id: SocketId, to: SocketAddrV4) -> Result<SocketAddrV4, NetError> {
-        let (from, host) = self.route(*self.sockets[id].requested.ip(), *to.ip())?;
+        let (from, host) = self.route_socket(id, *self.sockets[id].requested.ip(), *to.ip())?;
         let peer = SocketAddrV4::new(host, to.port());
         let is_free = |stack: &Stack, port| {
             let local = SocketAddrV4::new(from, port);

@@ -133,9 +133,10 @@ impl Stack {
         }
         let socket = &mut self.sockets[id];
         if socket.sender.is_finished() && socket.receiver.finished {
+            if socket.closed_first {
+                self.time_waits.insert(socket, self.now);
+            }
             if socket.closed_first && !socket.loopback {
-                let (tuple, ack) = ((socket.local, socket.remote()), socket.receiver.next() + 1);
-                self.time_waits.insert(tuple, socket.connection, ack, self.now);
                 self.send_control(id, SegmentKind::Ack);
             }
             return self.end_connection(id, None);

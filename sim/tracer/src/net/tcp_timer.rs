@@ -1,7 +1,8 @@
 //! The timers of TCP: retransmission, probes, timeouts and TIME_WAIT.
 
+use super::address::Binding;
 use super::packet::ConnectionId;
-use super::socket::{Owner, Socket, State};
+use super::socket::{Owner, Socket, State, UNBOUND};
 use super::stack::Tuple;
 use super::{NetError, SECOND, SocketId, Stack};
 use std::collections::{BTreeMap, VecDeque};
@@ -21,38 +22,49 @@ struct TimeWait {
     connection: ConnectionId,
     ack: u64,
     expiry: u64,
+    binding: Binding,
 }
 
-/// The connections in TIME_WAIT. Such a connection only repeats its last ACK. Entries expire
-/// lazily, so they need no timer.
+/// The connections in TIME_WAIT. Such a connection only repeats its last ACK and occupies its
+/// port. Entries expire lazily, so they need no timer.
 #[derive(Debug, Default)]
 pub(super) struct TimeWaits {
-    entries: BTreeMap<Tuple, TimeWait>,
-    expiries: VecDeque<(u64, Tuple)>,
+    /// The key begins with the local port, by which `bind` searches.
+    entries: BTreeMap<(u16, Tuple), TimeWait>,
+    expiries: VecDeque<(u64, (u16, Tuple))>,
 }
 
 impl TimeWaits {
-    pub(super) fn insert(&mut self, tuple: Tuple, connection: ConnectionId, ack: u64, now: u64) {
-        self.entries.insert(tuple, TimeWait { connection, ack, expiry: now + LINGER });
-        self.expiries.push_back((now + LINGER, tuple));
+    pub(super) fn insert(&mut self, socket: &Socket, now: u64) {
+        let key = (socket.local.port(), (socket.local, socket.remote()));
+        let (connection, ack, expiry) =
+            (socket.connection, socket.receiver.next() + 1, now + LINGER);
+        self.entries
+            .insert(key, TimeWait { connection, ack, expiry, binding: Binding::of(socket) });
+        self.expiries.push_back((expiry, key));
+    }
+
+    pub(super) fn bindings(&self, port: u16) -> impl Iterator<Item = Binding> {
+        let entries = self.entries.range((port, (UNBOUND, UNBOUND))..);
+        entries.take_while(move |(key, _)| key.0 == port).map(|(_, entry)| entry.binding)
     }
 
     pub(super) fn final_ack(&self, tuple: Tuple, connection: ConnectionId) -> Option<u64> {
-        let entry = self.entries.get(&tuple)?;
+        let entry = self.entries.get(&(tuple.0.port(), tuple))?;
         (entry.connection == connection).then_some(entry.ack)
     }
 
     pub(super) fn tuples(&self) -> impl Iterator<Item = Tuple> {
-        self.entries.keys().copied()
+        self.entries.keys().map(|(_, tuple)| *tuple)
     }
 
     pub(super) fn expire(&mut self, now: u64) {
-        while let Some(&(expiry, tuple)) = self.expiries.front()
+        while let Some(&(expiry, key)) = self.expiries.front()
             && expiry <= now
         {
             self.expiries.pop_front();
-            if self.entries.get(&tuple).is_some_and(|entry| entry.expiry == expiry) {
-                self.entries.remove(&tuple);
+            if self.entries.get(&key).is_some_and(|entry| entry.expiry == expiry) {
+                self.entries.remove(&key);
             }
         }
     }
@@ -75,6 +87,14 @@ fn give_up_time(socket: &Socket, default_timeout: u64) -> Option<u64> {
         _ => socket.options.user_timeout.unwrap_or(default_timeout),
     };
     Some(socket.sender.stalled_since?.saturating_add(timeout))
+}
+
+/// Returns true if Linux would have freed this orphaned connection, whose peer never closes. A
+/// loopback connection has no timer, so it stays in the stack.
+pub(super) fn has_timed_out_in_fin_wait(socket: &Socket, now: u64) -> bool {
+    matches!(socket.owner, Owner::Orphan { .. })
+        && socket.sender.is_finished()
+        && give_up_time(socket, 0).is_some_and(|time| time <= now)
 }
 
 fn keepalive_time(socket: &Socket) -> Option<u64> {

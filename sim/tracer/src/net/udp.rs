@@ -17,7 +17,7 @@ impl Stack {
         peer: SocketAddrV4,
     ) -> Result<(), NetError> {
         self.autobind(id)?;
-        let (from, to) = self.route(*self.sockets[id].local.ip(), *peer.ip())?;
+        let (from, to) = self.route_socket(id, *self.sockets[id].local.ip(), *peer.ip())?;
         let socket = &mut self.sockets[id];
         socket.local.set_ip(from);
         socket.peer = Some(SocketAddrV4::new(to, peer.port()));
@@ -42,7 +42,7 @@ impl Stack {
         }
         let local = self.sockets[id].local;
         let peer = to.or(self.sockets[id].peer).ok_or(NetError::DestinationRequired)?;
-        let (from, to) = self.route(from.unwrap_or(*local.ip()), *peer.ip())?;
+        let (from, to) = self.route_socket(id, from.unwrap_or(*local.ip()), *peer.ip())?;
         if payload.len() > MAX_PAYLOAD {
             return Err(NetError::MessageSize);
         }
@@ -82,7 +82,10 @@ impl Stack {
     pub(super) fn receive_datagram(&mut self, datagram: Datagram) {
         let (local, remote) = (datagram.destination, datagram.source);
         let Some(id) = self.find_bound(Protocol::Udp, local, remote) else {
-            self.emit(Packet::PortUnreachable { source: local, destination: remote });
+            self.emit(match self.name_server.answer(&datagram) {
+                Some(answer) => Packet::Udp(answer),
+                None => Packet::PortUnreachable { source: local, destination: remote },
+            });
             return;
         };
         let socket = &mut self.sockets[id];

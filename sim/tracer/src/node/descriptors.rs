@@ -20,7 +20,7 @@ use crate::syscall::socket::Socket;
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, major, minor};
 use rustix::net::{SocketAddrUnix, SocketFlags, accept_with, connect};
 use std::collections::BTreeMap;
-use std::os::fd::OwnedFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::net::UnixListener;
 use std::path::Path;
 
@@ -41,6 +41,7 @@ pub(crate) enum File {
     Stream {
         nonblocking: bool,
         is_socket: bool,
+        is_inotify: bool,
     },
     /// The standard output or error of a command.
     Output(JobId, Stream),
@@ -186,9 +187,12 @@ impl Node {
             }
             FileType::CharacterDevice => {
                 self.warn(Warning::NotRepeatable("a pseudo-terminal".to_string()));
-                File::Stream { nonblocking, is_socket: false }
+                File::Stream { nonblocking, is_socket: false, is_inotify: false }
             }
-            _ => File::Stream { nonblocking, is_socket: kind == FileType::Socket },
+            FileType::Socket | FileType::Fifo => {
+                File::Stream { nonblocking, is_socket: kind == FileType::Socket, is_inotify: false }
+            }
+            _ => File::Stream { nonblocking, is_socket: false, is_inotify: is_inotify(copy) },
         })
     }
 
@@ -309,6 +313,11 @@ impl Node {
             }
         }
     }
+}
+
+fn is_inotify(copy: &OwnedFd) -> bool {
+    let link = std::fs::read_link(format!("/proc/self/fd/{}", copy.as_raw_fd()));
+    link.is_ok_and(|link| link == Path::new("anon_inode:inotify"))
 }
 
 /// Returns true for message queues, pidfds and anonymous inodes, which can block although `fstat`

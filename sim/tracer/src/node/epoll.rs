@@ -40,6 +40,10 @@ impl Interest {
         (self.event, self.is_armed) = (event, true);
     }
 
+    pub(crate) fn has_flag(&self, flag: u32) -> bool {
+        self.event.events & flag != 0
+    }
+
     /// Returns the subset of `events` that this interest list entry reports.
     fn select(&self, events: u32) -> u32 {
         let has = |flag: i32| events & flag as u32 != 0;

@@ -139,7 +139,7 @@ impl Node {
             Ok(())
         })?;
         self.process_mut(pid).sweeper_trap = sweeper_trap;
-        Ok(())
+        self.restore_sdk_variables(pid)
     }
 
     /// Lets the kernel execute a syscall that ends a thread or its process.

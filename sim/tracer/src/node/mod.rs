@@ -5,13 +5,15 @@ mod descriptors;
 mod dispatch;
 mod epoll;
 mod go_sweeper;
+mod host_locks;
 mod jobs;
 mod lifecycle;
 mod preemption;
 mod process;
 mod run;
 mod scheduler;
-mod sdk;
+pub(crate) mod sdk;
+mod sdk_environment;
 mod signals;
 mod timers;
 mod watch;
@@ -21,6 +23,7 @@ pub(crate) use descriptors::{
     WRITABLE,
 };
 pub(crate) use epoll::{Epoll, EpollEvent, Interest};
+pub(crate) use host_locks::{HostLock, HostLocks, LockOwner};
 pub(crate) use process::{AddressSpace, Suspension, Tid};
 pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
 pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
@@ -85,6 +88,9 @@ pub(crate) struct Node {
     pub(crate) watch: watch::Watch,
     /// The number of times that each FIFO has been opened for writing, by host inode number.
     pub(crate) fifo_writers: BTreeMap<u64, u64>,
+    pub(crate) host_locks: HostLocks,
+    /// The cookies of inotify's rename events that programs see, by the kernel's cookie.
+    pub(crate) inotify_cookies: BTreeMap<u32, u32>,
     address_spaces: u64,
     /// Whether any two processes share a descriptor table (`CLONE_FILES`).
     pub(crate) shares_descriptor_tables: bool,
@@ -136,6 +142,8 @@ impl Node {
             timers: timers::Timers::default(),
             watch: watch::Watch::new()?,
             fifo_writers: BTreeMap::new(),
+            host_locks: HostLocks::default(),
+            inotify_cookies: BTreeMap::new(),
             address_spaces: 0,
             shares_descriptor_tables: false,
             has_signal_driven_io: false,
@@ -213,6 +221,7 @@ impl Node {
         response.packets = self.network.take_packets();
         response.listening = self.network.take_listening();
         response.connections = self.network.take_connections();
+        response.has_unread_sdk = self.sdk_files.has_unread_sdk();
         response.syncs = self.storage.take_started_syncs();
         let timeouts =
             [self.scheduler.next_timeout(self.clock), self.timers.next_timeout(self.clock)];
@@ -235,6 +244,7 @@ impl Node {
             self.boot_id = [self.random.next(), self.random.next()];
             self.network = Stack::new(boot.address, shared.settings.tcp, self.random.next());
             self.network.set_time(self.clock.monotonic);
+            self.network.set_hosts(&shared.settings.hosts);
         }
         if std::mem::take(&mut self.is_wiped) {
             self.volumes.reset_disk(&shared.host, &boot)?;
@@ -245,7 +255,8 @@ impl Node {
             self.storage.adopt(&changes.files, Numbering::Sequential)?;
             self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
-        self.sdk_files = sdk::SdkFiles::new(&self.volumes);
+        self.sdk_files.reset(&self.volumes);
+        (self.host_locks, self.inotify_cookies) = Default::default();
         let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         (self.sandbox, self.boot) = (Some(sandbox), boot);

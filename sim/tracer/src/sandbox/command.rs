@@ -20,15 +20,13 @@ use std::os::unix::process::CommandExt;
 /// to the tracer.
 pub(super) const FAILED: i32 = 127;
 
-const ENVIRONMENT: [(&str, &str); 7] = [
+const ENVIRONMENT: [(&str, &str); 5] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
     ("HOME", "/srv"),
     ("LANG", "C.UTF-8"),
     ("PYTHONUNBUFFERED", "1"),
     // LeakSanitizer needs ptrace, and fails the program without it.
     ("LSAN_OPTIONS", "detect_leaks=0"),
-    ("ANTITHESIS_OUTPUT_DIR", super::SDK_DIRECTORY),
-    ("ANTITHESIS_SDK_LOCAL_OUTPUT", super::SDK_FILE),
 ];
 
 /// The resource limits of a command, both soft and hard. A lower hard limit on the host takes
@@ -97,7 +95,7 @@ impl Launcher<'_> {
         };
         let mut process = std::process::Command::new(program);
         process.args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
-        process.env_clear().envs(ENVIRONMENT);
+        process.env_clear().envs(ENVIRONMENT).envs(super::SDK_VARIABLES);
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
         reset_attributes().during("prepare a process")?;

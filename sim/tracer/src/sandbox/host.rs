@@ -118,8 +118,7 @@ impl Host {
     }
 
     fn replace_etc_files(&self, hosts: &str) -> Result<(), Error> {
-        // The name server is 127.0.0.1, where nothing listens, so that lookups of unknown names
-        // fail without a timeout.
+        // The node's network stack answers the queries to 127.0.0.1.
         let files = [("hostname", ""), ("hosts", hosts), ("resolv.conf", "nameserver 127.0.0.1\n")];
         let etc = self.root().join("etc");
         if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {

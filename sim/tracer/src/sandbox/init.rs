@@ -7,7 +7,8 @@ use super::volumes::Volumes;
 use super::{CLOCK_PATH, mounts, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
-use crate::ipc;
+use crate::ipc::{self, Boot};
+use crate::random::Random;
 use rustix::mount::{MountFlags, UnmountFlags};
 use rustix::process::{self, Signal};
 use std::fs::File;
@@ -16,10 +17,21 @@ use std::os::fd::{AsRawFd, IntoRawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
+/// Returns the files that distinguish a node from the others, each with its only line.
+pub(super) fn identity(boot: &Boot) -> [(&'static str, String); 3] {
+    let mut random = Random::new(boot.address.to_bits().into());
+    let [a, b, c, d] = boot.address.octets();
+    [
+        ("etc/hostname", boot.name.clone()),
+        ("etc/machine-id", format!("{:016x}{:016x}", random.next(), random.next())),
+        ("sys/class/net/eth0/address", format!("02:00:{a:02x}:{b:02x}:{c:02x}:{d:02x}")),
+    ]
+}
+
 pub(super) struct Init<'a> {
     pub(super) host: &'a Host,
     pub(super) volumes: &'a Volumes,
-    pub(super) name: &'a str,
+    pub(super) boot: &'a Boot,
     pub(super) cpus: CpuSet,
     pub(super) launcher: Launcher<'a>,
 }
@@ -54,7 +66,7 @@ impl Init<'_> {
         }
         process::setsid().during("create a session")?;
         rustix::thread::set_name(c"init").during("name init")?;
-        rustix::system::sethostname(self.name.as_bytes())
+        rustix::system::sethostname(self.boot.name.as_bytes())
             .and_then(|()| rustix::system::setdomainname(b"(none)"))
             .during("set the host name")?;
 
@@ -91,8 +103,13 @@ impl Init<'_> {
         mounts::bind(&volumes.memory().join("run"), &root.join("run"))?;
         mounts::bind(&volumes.memory().join("shm"), &root.join("dev/shm"))?;
         mounts::bind(&volumes.directory.join("clock"), &root.join(&CLOCK_PATH[1..]))?;
-        mounts::bind(&volumes.directory.join("hostname"), &root.join("etc/hostname"))?;
-        mounts::restrict(&root.join("etc/hostname"))?;
+        for (path, _) in identity(self.boot) {
+            // Not every host has `/etc/machine-id`.
+            if root.join(path).symlink_metadata().is_ok() {
+                mounts::bind(&volumes.identity_file(path), &root.join(path))?;
+                mounts::restrict(&root.join(path))?;
+            }
+        }
         for source in volumes.binds() {
             let target = root.join(source.components().skip(1).collect::<PathBuf>());
             // The bind mount fails if the file has been removed on the host, or if the node has

@@ -23,7 +23,9 @@ pub(crate) use volumes::Volumes;
 
 /// The path at which a node sees [`Sandbox::clock_file`].
 pub(crate) const CLOCK_PATH: &str = "/dev/.clock";
-/// The default directory and file for Antithesis SDK output: the values of `ANTITHESIS_OUTPUT_DIR`
-/// and `ANTITHESIS_SDK_LOCAL_OUTPUT`.
-pub(crate) const SDK_DIRECTORY: &str = "/run/.sdk";
+/// The default directory and file for Antithesis SDK output.
+const SDK_DIRECTORY: &str = "/run/.sdk";
 pub(crate) const SDK_FILE: &str = "/run/.sdk/sdk.jsonl";
+/// The environment variables that select the output of the Antithesis SDKs, with their defaults.
+pub(crate) const SDK_VARIABLES: [(&str, &str); 2] =
+    [("ANTITHESIS_OUTPUT_DIR", SDK_DIRECTORY), ("ANTITHESIS_SDK_LOCAL_OUTPUT", SDK_FILE)];

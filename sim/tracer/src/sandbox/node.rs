@@ -3,7 +3,7 @@
 
 use super::command::{self, Launcher};
 use super::host::{self, Host};
-use super::init::Init;
+use super::init::{Init, identity};
 use super::user::User;
 use super::volumes::Volumes;
 use super::{mounts, sys};
@@ -68,9 +68,11 @@ impl Sandbox {
         let launcher =
             Launcher { user: User::find(host.id_mapping, boot.user.as_deref())?, filter };
         let cpus = CpuSet::all(&boot.limits);
-        let init = Init { host, volumes, name: &boot.name, cpus, launcher };
+        let init = Init { host, volumes, boot, cpus, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
-        host::write(&volumes.directory.join("hostname"), &format!("{}\n", boot.name))?;
+        for (path, line) in identity(boot) {
+            host::write(&volumes.identity_file(path), &format!("{line}\n"))?;
+        }
         let (control, remote) = UnixStream::pair().during("create a socket pair")?;
         let pid = sys::fork(NAMESPACES, || init.run(&remote))
             .map_err(|error| mounts::classify("create the namespaces of a node", error))?;

@@ -129,6 +129,11 @@ impl Volumes {
         self.memory.tree.path()
     }
 
+    /// Returns the file that is mounted at `path` in the node, to give the node its own identity.
+    pub(super) fn identity_file(&self, path: &str) -> PathBuf {
+        self.directory.join(path.replace('/', "-"))
+    }
+
     /// Resets the disk to the contents that it has at a first boot.
     pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
         let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();

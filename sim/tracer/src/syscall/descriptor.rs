@@ -9,6 +9,7 @@ pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
     if let Some(File::Regular(file)) = cx.node.processes[&cx.pid].files.get(&fd).copied() {
         fs::before_close(cx, file);
     }
+    lock::before_close(cx, fd);
     cx.node.forget_descriptors(cx.pid, fd..=fd);
     Ok(Action::PassThrough)
 }
@@ -46,13 +47,26 @@ pub(super) fn fcntl(cx: &mut Context<'_>, fd: Fd, command: i32, argument: u64) -
             }
             set_flags(cx, fd, argument as i32 & libc::O_NONBLOCK != 0)?;
         }
-        libc::F_SETLK | libc::F_OFD_SETLK | libc::F_SETLKW | libc::F_OFD_SETLKW => {
-            return lock::set_record_lock(cx, fd, command, Address::new(argument).cast());
+        libc::F_SETLK
+        | libc::F_OFD_SETLK
+        | libc::F_SETLKW
+        | libc::F_OFD_SETLKW
+        | libc::F_GETLK
+        | libc::F_OFD_GETLK => {
+            return lock::record_lock(cx, fd, command, Address::new(argument).cast());
         }
         // Leases are refused, because breaking one blocks `open` for a time that the host's clock
         // measures.
         libc::F_SETLEASE => return cx.refuse("fcntl(F_SETLEASE)", Errno::INVAL),
-        libc::F_NOTIFY => cx.node.has_signal_driven_io = true,
+        libc::F_NOTIFY => {
+            // The kernel would report the accesses of other nodes and of the host.
+            if let File::Regular(file) = cx.file(fd)?
+                && !cx.node.storage.is_node_volume(file.device)
+            {
+                return cx.refuse("F_NOTIFY on a directory of the host", Errno::INVAL);
+            }
+            cx.node.has_signal_driven_io = true;
+        }
         _ => {}
     }
     Ok(Action::PassThrough)

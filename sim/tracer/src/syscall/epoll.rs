@@ -12,6 +12,12 @@ use rustix::process::{Resource, getrlimit};
 
 /// The maximum number of events that one `epoll_wait` returns.
 const EVENTS_MAX: usize = 1 << 16;
+const EXCLUSIVE: u32 = libc::EPOLLEXCLUSIVE as u32;
+/// The flags that an entry with `EPOLLEXCLUSIVE` may have.
+const EXCLUSIVE_FLAGS: u32 = {
+    use libc::{EPOLLERR, EPOLLET, EPOLLHUP, EPOLLIN, EPOLLOUT, EPOLLWAKEUP};
+    EXCLUSIVE | (EPOLLIN | EPOLLOUT | EPOLLERR | EPOLLHUP | EPOLLWAKEUP | EPOLLET) as u32
+};
 
 pub(super) fn epoll_create(cx: &mut Context<'_>, size: i32) -> Handled {
     if size <= 0 { fail(Errno::INVAL) } else { epoll_create1(cx, 0) }
@@ -49,7 +55,11 @@ pub(super) fn epoll_ctl(
     let File::Emulated(target) = file else {
         return control_kernel_file(cx, id, fd, event, is_new);
     };
-    if target == id {
+    let is_invalid = |event: EpollEvent| {
+        event.events & EXCLUSIVE != 0
+            && (!is_new || event.events & !EXCLUSIVE_FLAGS != 0 || cx.node.epoll(target).is_some())
+    };
+    if target == id || event.is_some_and(is_invalid) {
         return fail(Errno::INVAL);
     } else if is_new && is_watching(cx.node, target, id) {
         return fail(Errno::LOOP);
@@ -58,6 +68,7 @@ pub(super) fn epoll_ctl(
     let epoll = cx.node.epoll_mut(id).expect("it is an epoll instance");
     match (epoll.interests.get_mut(&key), event) {
         (Some(_), _) if is_new => return fail(Errno::EXIST),
+        (Some(interest), Some(_)) if interest.has_flag(EXCLUSIVE) => return fail(Errno::INVAL),
         (Some(interest), Some(event)) => interest.modify(event),
         (Some(_), None) => drop(epoll.interests.remove(&key)),
         (None, Some(event)) if is_new => drop(epoll.interests.insert(key, Interest::new(event))),
@@ -101,7 +112,9 @@ fn control_kernel_file(
     let kernel = cx.node.epoll(id).and_then(|epoll| epoll.kernel.as_ref()).expect("it exists now");
     let Some(event) = event else { return ok(epoll::delete(kernel, &copy).map(|()| 0)?) };
     let data = EventData::new_u64(u64::from_ne_bytes(event.data));
-    let flags = EventFlags::from_bits_retain(event.events) - EventFlags::EXCLUSIVE;
+    // `EPOLLEXCLUSIVE` hides no event from other instances, because it takes effect only while a
+    // thread is blocked in the real `epoll_wait`.
+    let flags = EventFlags::from_bits_retain(event.events);
     if is_new {
         epoll::add(kernel, &copy, data, flags)?;
     } else {

@@ -1,6 +1,8 @@
 //! `read`, `write` and their variants, for every kind of file.
 
-use super::{Action, Context, Fd, Handled, fail, fs, ok, signal, socket, stream, timer};
+use super::{
+    Action, Context, Fd, Handled, fail, fs, inotify, ok, sdk, signal, socket, stream, timer,
+};
 use crate::node::{File, Object};
 use crate::ptrace::{Address, Buffers};
 use rustix::io::Errno;
@@ -69,7 +71,9 @@ fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> Handled {
 }
 
 fn read_into(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Handled {
-    if cx.progress.held.is_some() {
+    if inotify::is_reading(cx) {
+        return inotify::read(cx, fd, buffers, flags);
+    } else if cx.progress.held.is_some() {
         return stream::receive(cx, fd, buffers, flags, true);
     }
     match cx.target_file(fd)? {
@@ -79,6 +83,7 @@ fn read_into(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Han
             Object::Signal(mask) => signal::read(cx, id, mask, buffers),
             Object::Epoll(_) => fail(Errno::INVAL),
         },
+        File::Stream { is_inotify: true, .. } => inotify::read(cx, fd, buffers, flags),
         File::Stream { .. } => stream::receive(cx, fd, buffers, flags, true),
         File::Random => fill_randomly(cx, buffers),
         File::Output(..) => fail(Errno::BADF),
@@ -144,7 +149,12 @@ fn write_from(
     if offset.is_none() && cx.progress.held.is_some() {
         return stream::send(cx, fd, buffers, message_flags(flags));
     }
-    match cx.target_file(fd)? {
+    let file = cx.target_file(fd)?;
+    if sdk::capture_write(cx, fd, file, buffers)? {
+        cx.made_progress();
+        return ok(buffers.len());
+    }
+    match file {
         File::Regular(file) => fs::write_file(cx, fd, file, buffers, offset, flags),
         File::Random => ok(buffers.len()),
         _ if offset.is_some() => Ok(Action::PassThrough),

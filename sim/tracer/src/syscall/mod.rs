@@ -11,11 +11,13 @@ mod epoll;
 mod fifo;
 mod fs;
 mod futex;
+mod inotify;
 mod io;
 mod lock;
 pub(crate) mod log;
 mod poll;
 mod process;
+mod sdk;
 pub(crate) mod seccomp;
 mod signal;
 pub(crate) mod socket;
@@ -145,6 +147,12 @@ impl Context<'_> {
 
     pub(crate) fn file(&mut self, fd: Fd) -> Result<File, Failure> {
         self.node.file(self.pid, fd)
+    }
+
+    /// Returns true if the thread's effective user is root. The kernel gives root no capability on
+    /// the host, so the handlers of privileged operations must ask.
+    pub(crate) fn is_root(&mut self) -> Result<bool, Failure> {
+        Ok(self.tracee.execute(libc::SYS_geteuid, &[])? == 0)
     }
 
     /// Duplicates one of the program's descriptors into the tracer.

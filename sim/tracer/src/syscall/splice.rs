@@ -129,7 +129,7 @@ fn block(cx: &mut Context<'_>, transfer: Transfer, source: File, target: File) -
         File::Emulated(id) if !cx.description(id)?.nonblocking => {
             Ok(Action::Block(wait.on(WaitKey::Description(id))))
         }
-        File::Stream { nonblocking: false, is_socket }
+        File::Stream { nonblocking: false, is_socket, .. }
             if is_socket || !transfer.pipes_never_block =>
         {
             Ok(Action::Block(wait.on_descriptor(cx.copy(fd)?, events)))

@@ -77,6 +77,28 @@ pub(super) fn mincore(cx: &mut Context<'_>, _: Address, length: usize, into: Add
     ok(0)
 }
 
+pub(super) fn mlock(cx: &mut Context<'_>, address: Address, length: u64) -> Handled {
+    mlock2(cx, address, length, 0)
+}
+
+/// Handles `mlock2`. `RLIMIT_MEMLOCK` does not apply to root, but the kernel would enforce it. A
+/// node has no swap, so root's call only checks that the range is mapped.
+pub(super) fn mlock2(cx: &mut Context<'_>, address: Address, length: u64, flags: u32) -> Handled {
+    if flags & !libc::MLOCK_ONFAULT != 0 || !cx.is_root()? {
+        return Ok(Action::PassThrough);
+    }
+    let offset = address.raw() % 4096;
+    let arguments = [address.raw() - offset, length.saturating_add(offset), libc::MS_ASYNC as u64];
+    ok(cx.tracee.execute(libc::SYS_msync, &arguments)?)
+}
+
+/// Handles `mlockall`, which succeeds for root like [`mlock2`].
+pub(super) fn mlockall(cx: &mut Context<'_>, flags: i32) -> Handled {
+    let is_valid =
+        (1..=libc::MCL_CURRENT | libc::MCL_FUTURE).contains(&(flags & !libc::MCL_ONFAULT));
+    if is_valid && cx.is_root()? { ok(0) } else { Ok(Action::PassThrough) }
+}
+
 pub(super) fn prctl(cx: &mut Context<'_>, option: i32, _: u64) -> Handled {
     match option {
         libc::PR_SET_TSC => cx.refuse("prctl(PR_SET_TSC)", Errno::PERM),

@@ -11,7 +11,9 @@
 
 use super::arguments::{Format, Handler};
 use super::{Action, Context, Handled, fail};
-use super::{descriptor, epoll, fs, futex, io, lock, poll, process, signal, socket, splice};
+use super::{
+    descriptor, epoll, fs, futex, inotify, io, lock, poll, process, signal, socket, splice,
+};
 use super::{system, sysv, time, timer};
 use crate::arch::Call;
 use rustix::io::Errno;
@@ -236,9 +238,9 @@ table! {
     146 sched_get_priority_max: pass("i"),
     147 sched_get_priority_min: pass("i"),
     148 sched_rr_get_interval: pass("ix"),
-    149 mlock: pass("xl"),
+    149 mlock: emulate(system::mlock),
     150 munlock: pass("xl"),
-    151 mlockall: pass("x"),
+    151 mlockall: emulate(system::mlockall),
     152 munlockall: pass(""),
     153 vhangup: refuse(PERM),
     154 modify_ldt: refuse(NOSYS),
@@ -340,8 +342,8 @@ table! {
     250 keyctl: absent(NOSYS),
     251 ioprio_set: pass("iii"),
     252 ioprio_get: pass("ii"),
-    253 inotify_init: pass(""),
-    254 inotify_add_watch: pass("isx"),
+    253 inotify_init: observe(inotify::inotify_init),
+    254 inotify_add_watch: observe(inotify::inotify_add_watch),
     255 inotify_rm_watch: pass("ii"),
     256 migrate_pages: absent(NOSYS),
     257 openat: observe(fs::openat),
@@ -381,7 +383,7 @@ table! {
     291 epoll_create1: emulate(epoll::epoll_create1),
     292 dup3: observe(descriptor::dup2),
     293 pipe2: pass("xx"),
-    294 inotify_init1: pass("x"),
+    294 inotify_init1: observe(inotify::inotify_init1),
     295 preadv: emulate(io::preadv),
     296 pwritev: emulate(io::pwritev),
     297 rt_tgsigqueueinfo: observe(signal::tgkill),
@@ -412,7 +414,7 @@ table! {
     322 execveat: observe(process::execveat),
     323 userfaultfd: refuse(PERM),
     324 membarrier: pass("ix"),
-    325 mlock2: pass("xlx"),
+    325 mlock2: emulate(system::mlock2),
     326 copy_file_range: observe(splice::copy_file_range),
     327 preadv2: emulate(io::preadv2),
     328 pwritev2: emulate(io::pwritev2),

@@ -50,6 +50,60 @@ static void deadlock(void) {
   SHOW(reap(-1) + reap(-1));
 }
 
+// As a node, the program shares its executable with the host, so the tracer manages these locks.
+static int open_self(void) { return open("/proc/self/exe", O_RDONLY); }
+
+static void flocks_on_host_file(void) {
+  int first = open_self(), second = open_self(), copy = dup(first);
+  SHOW(flock(first, 0));
+  SHOW(reap(CHILD(_exit(flock(first, LOCK_EX)))));
+  SHOW(flock(copy, LOCK_EX | LOCK_NB));
+  SHOW(flock(second, LOCK_SH | LOCK_NB));
+  SHOW(lock(second, F_OFD_SETLK, F_RDLCK, 0));
+  close(first);
+  SHOW(flock(second, LOCK_SH | LOCK_NB));
+  SHOW(flock(copy, LOCK_SH));
+  SHOW(flock(second, LOCK_SH | LOCK_NB));
+  SHOW(flock(second, LOCK_EX | LOCK_NB));
+  SHOW(flock(copy, LOCK_EX | LOCK_NB));
+  pid_t child = CHILD(nap(20));
+  close(copy);
+  SHOW(flock(second, LOCK_EX));
+  reap(child);
+  SHOW(flock(second, LOCK_UN));
+  SHOW(flock(open_self(), LOCK_EX | LOCK_NB));
+}
+
+// Prints the lock that prevents a write lock on one byte.
+static void show_holder(int fd, int byte) {
+  struct flock query = {F_WRLCK, SEEK_SET, byte, 1};
+  fcntl(fd, F_OFD_GETLK, &query);
+  dprintf(1, "byte %d: type %d, %ld + %ld, pid %d\n", byte, query.l_type, query.l_start,
+          query.l_len, query.l_pid == getpid() ? 1 : query.l_pid);
+}
+
+static void record_locks_on_host_file(void) {
+  int fd = open_self(), other = open_self();
+  SHOW(lock(fd, F_SETLK, F_WRLCK, 0));
+  SHOW(lock(fd, F_SETLK, F_RDLCK, -1));
+  SHOW(lock(fd, F_SETLK, 9, 0));
+  SHOW(fcntl(fd, F_SETLK, &(struct flock){F_RDLCK, SEEK_SET, INT64_MAX, 2}));
+  lseek(fd, 10, SEEK_SET);
+  SHOW(fcntl(fd, F_SETLK, &(struct flock){F_RDLCK, SEEK_CUR, 0, -4}));
+  SHOW(fcntl(fd, F_SETLKW, &(struct flock){F_RDLCK, SEEK_SET, 10, 0}));
+  SHOW(lock(fd, F_SETLK, F_UNLCK, 12));
+  SHOW(lock(fd, F_OFD_SETLK, F_RDLCK, 2));
+  int bytes[] = {2, 5, 6, 12, 13};
+  for (int i = 0; i < 5; i++) show_holder(other, bytes[i]);
+  struct flock own = {F_WRLCK, SEEK_SET, 6, 1};
+  SHOW(fcntl(other, F_GETLK, &own) ?: own.l_type);
+  close(open_self());
+  SHOW(reap(CHILD(_exit(lock(fd, F_SETLK, F_RDLCK, 6)))));
+  show_holder(other, 6), show_holder(other, 2);
+  close(fd);
+  show_holder(other, 2);
+}
+
 static int add(int id, int amount, int flags) {
   return semop(id, &(struct sembuf){0, amount, flags}, 1);
 }
@@ -108,5 +162,5 @@ static void posix_queues(void) {
   SHOW(reap(child));
 }
 
-MAIN(CASE(flocks), CASE(record_locks), CASE(deadlock), CASE(semaphores),
-     CASE(messages_and_memory), CASE(posix_queues))
+MAIN(CASE(flocks), CASE(record_locks), CASE(deadlock), CASE(flocks_on_host_file),
+     CASE(record_locks_on_host_file), CASE(semaphores), CASE(messages_and_memory), CASE(posix_queues))

@@ -1,5 +1,6 @@
 // poll, select and epoll. Most cases run once with a pipe and once with a TCP connection.
 #include "common.h"
+#include <sys/inotify.h>
 
 static int epoll, in, out;
 
@@ -137,5 +138,46 @@ static void errors(void) {
   SHOW(read(epoll, buf, 8));
 }
 
+static void exclusive(void) {
+  for (int tcp = 0; tcp < 2; tcp++) {
+    open_channel(tcp);
+    int other = epoll_create1(0);
+    SHOW(control(epoll, EPOLL_CTL_MOD, in, EPOLLIN | EPOLLEXCLUSIVE));
+    SHOW(control(epoll, EPOLL_CTL_ADD, in, EPOLLIN | EPOLLEXCLUSIVE | EPOLLONESHOT));
+    SHOW(control(epoll, EPOLL_CTL_ADD, in, EPOLLIN | EPOLLEXCLUSIVE | EPOLLRDHUP));
+    SHOW(control(epoll, EPOLL_CTL_ADD, other, EPOLLIN | EPOLLEXCLUSIVE));
+    SHOW(control(epoll, EPOLL_CTL_ADD, in, EPOLLIN | EPOLLEXCLUSIVE | EPOLLET));
+    SHOW(control(other, EPOLL_CTL_ADD, in, EPOLLIN | EPOLLEXCLUSIVE));
+    SHOW(control(epoll, EPOLL_CTL_MOD, in, EPOLLIN));
+    send_byte();
+    SHOW(next(epoll, 9000));
+    SHOW(next(other, 9000));
+    SHOW(control(epoll, EPOLL_CTL_DEL, in, EPOLLEXCLUSIVE));
+    SHOW(control(epoll, EPOLL_CTL_ADD, in, EPOLLIN));
+    SHOW(control(epoll, EPOLL_CTL_MOD, in, EPOLLIN | EPOLLEXCLUSIVE));
+    SHOW(control(epoll, EPOLL_CTL_MOD, in, EPOLLOUT));
+  }
+}
+
+// The two events of a rename have the same cookie, which no other rename has.
+static void inotify_renames(void) {
+  for (int blocks = 0; blocks < 2; blocks++) {
+    int fd = inotify_init1(blocks ? 0 : IN_NONBLOCK), size = 0;
+    SHOW(inotify_add_watch(fd, "absent", IN_MOVE));
+    SHOW(inotify_add_watch(fd, ".", IN_MOVE));
+    close(creat("a", 0644));
+    pid_t child = CHILD(nap(10); rename("a", "b"); rename("b", "c"));
+    if (!blocks) reap(child);
+    struct { int watch; uint32_t mask, cookie, size; char name[16]; } events[4];
+    while (size < sizeof events) size += read(fd, (char *)events + size, sizeof events - size);
+    for (int i = 0; i < 4; i++) {
+      dprintf(1, "%x %s %d %d\n", events[i].mask, events[i].name, events[i].cookie != 0,
+              events[i].cookie == events[0].cookie);
+    }
+    if (!blocks) SHOW(read(fd, buf, 99));
+  }
+}
+
 MAIN(CASE(poll_and_select), CASE(edge_triggered), CASE(one_shot), CASE(nested),
-     CASE(dup_and_close), CASE(registration_wakes_waiter), CASE(errors))
+     CASE(dup_and_close), CASE(registration_wakes_waiter), CASE(errors), CASE(exclusive),
+     CASE(inotify_renames))

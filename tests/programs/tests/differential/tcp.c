@@ -128,5 +128,74 @@ static void options(void) {
   SHOW(option(fd, IPPROTO_TCP, 999));
 }
 
+static int bind_again(int reuse) {
+  int fd = socket(AF_INET, SOCK_STREAM, 0);
+  if (reuse) SET(fd, SOL_SOCKET, reuse, 1);
+  int result = bind(fd, (void *)&address, sizeof address) ?: listen(fd, 1);
+  close(fd);
+  return result;
+}
+
+// A connection occupies its port until TIME_WAIT ends, unless both sockets allow its reuse.
+static void port_of_connection(void) {
+  int reuses[] = {0, SO_REUSEADDR, SO_REUSEPORT};
+  for (int i = 0; i < 3; i++) {
+    int listener = bound(SOCK_STREAM, &address);
+    if (reuses[i]) SET(listener, SOL_SOCKET, reuses[i], 1);
+    listen(listener, 1);
+    dial(client = socket(AF_INET, SOCK_STREAM, 0), &address);
+    server = accept(listener, NULL, NULL);
+    close(listener);
+    // The server's end is established, then in FIN_WAIT2, then in TIME_WAIT.
+    for (int stage = 0; stage < 3; stage++) {
+      if (stage == 1) close(server), read(client, buf, 1);
+      if (stage == 2) close(client), nap(10);
+      dprintf(1, "option %d, stage %d\n", reuses[i], stage);
+      SHOW(bind_again(0));
+      SHOW(bind_again(SO_REUSEADDR));
+      if (reuses[i] == SO_REUSEPORT) SHOW(bind_again(SO_REUSEPORT));
+    }
+  }
+}
+
+static void port_after_reset(void) {
+  tcp_pair(&client, &server);
+  getsockname(server, (void *)&address, &(socklen_t){sizeof address});
+  setsockopt(client, SOL_SOCKET, SO_LINGER, &(struct linger){1, 0}, 8);
+  close(client);
+  SHOW(read(server, buf, 1));
+  SHOW(bind_again(0));
+}
+
+static void bound_device(void) {
+  int listener = socket(AF_INET, SOCK_STREAM, 0);
+  SHOW(setsockopt(listener, SOL_SOCKET, SO_BINDTODEVICE, "absent", 6));
+  SHOW(setsockopt(listener, SOL_SOCKET, SO_BINDTODEVICE, "lo", 2));
+  socklen_t size = 16;
+  SHOW(getsockopt(listener, SOL_SOCKET, SO_BINDTODEVICE, buf, &size));
+  dprintf(1, "%s, %u bytes\n", buf, size);
+  address = (struct sockaddr_in){AF_INET, 0, {htonl(INADDR_LOOPBACK)}};
+  bind(listener, (void *)&address, sizeof address);
+  getsockname(listener, (void *)&address, &(socklen_t){sizeof address});
+  listen(listener, 1);
+  SHOW(dial(socket(AF_INET, SOCK_STREAM, 0), &address));
+}
+
+static void unprivileged_options(void) {
+  if (!geteuid()) setuid(65534);
+  int fd = socket(AF_INET, SOCK_STREAM, 0);
+  SHOW(SET(fd, SOL_SOCKET, SO_RCVBUFFORCE, 4096));
+  SHOW(SET(fd, SOL_SOCKET, SO_SNDBUFFORCE, 4096));
+  SHOW(SET(socket(AF_UNIX, SOCK_STREAM, 0), SOL_SOCKET, SO_SNDBUFFORCE, 4096));
+  SHOW(SET(fd, SOL_SOCKET, SO_MARK, 1));
+  SHOW(SET(fd, SOL_SOCKET, SO_PRIORITY, 6));
+  SHOW(SET(fd, SOL_SOCKET, SO_PRIORITY, 7));
+  SHOW(SET(fd, SOL_SOCKET, SO_DEBUG, 0));
+  SHOW(SET(fd, SOL_SOCKET, SO_DEBUG, 1));
+  SHOW(setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, "lo", 2));
+  SHOW(setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, "", 0));
+}
+
 MAIN(CASE(unconnected), CASE(accepting), CASE(reading), CASE(half_close), CASE(resets),
-     CASE(back_pressure), CASE(options))
+     CASE(back_pressure), CASE(options), CASE(port_of_connection), CASE(port_after_reset),
+     CASE(bound_device), CASE(unprivileged_options))

@@ -29,6 +29,7 @@ mod maelstrom;
 mod network;
 mod probe;
 mod races;
+mod separate;
 mod startup;
 mod workloads;
 
@@ -55,6 +56,7 @@ const MODULES: &[&[Test]] = &[
     maelstrom::TESTS,
     network::TESTS,
     races::TESTS,
+    separate::TESTS,
     startup::TESTS,
     workloads::TESTS,
 ];

@@ -63,6 +63,11 @@ impl Registers {
         self.get(libc::RSP)
     }
 
+    pub(crate) fn with_stack_pointer(mut self, address: u64) -> Registers {
+        self.set(libc::RSP, address);
+        self
+    }
+
     pub(crate) fn is_64_bit(&self) -> bool {
         self.get(libc::CS) == USER_CS
     }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::ipc::{ClientAction, ClientEvent, ClientId};
+use crate::net::Device;
 use crate::net::socket::{HUP, IN, OUT, RDHUP};
 
 const LOOPBACK: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::LOCALHOST, 80);
@@ -67,6 +68,34 @@ fn bind_conflicts_follow_linux() {
     assert_eq!(second_bind(false, |options| options.reuse_address = true, false), Ok(()));
     assert_eq!(second_bind(false, |options| options.reuse_address = true, true), in_use);
     assert_eq!(second_bind(false, |options| options.reuse_port = true, true), Ok(()));
+}
+
+#[test]
+fn an_orphan_whose_peer_never_closes_blocks_bind_for_a_minute() {
+    let mut stack = stack();
+    let listener = listen(&mut stack, 1);
+    dial(&mut stack, LOOPBACK);
+    let server = stack.accept(listener).unwrap();
+    stack.close(listener);
+    stack.close(server);
+    let restarted = stack.open(Protocol::Tcp, false);
+    stack.set_time(59 * SECOND);
+    assert_eq!(stack.bind(restarted, ANY), Err(NetError::AddressInUse));
+    stack.set_time(60 * SECOND);
+    assert_eq!(stack.bind(restarted, ANY), Ok(()));
+}
+
+#[test]
+fn a_listener_on_one_device_refuses_connections_to_the_other() {
+    for (device, own, other) in
+        [(Device::Loopback, LOOPBACK, SERVER), (Device::Ethernet, SERVER, LOOPBACK)]
+    {
+        let mut stack = stack();
+        let listener = listen(&mut stack, 1);
+        configure(&mut stack, listener, |options| options.device = Some(device));
+        let clients = [dial(&mut stack, own), dial(&mut stack, other)];
+        assert_eq!(clients.map(|id| stack.take_error(id)), [None, Some(NetError::Refused)]);
+    }
 }
 
 #[test]

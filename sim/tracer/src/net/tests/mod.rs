@@ -120,6 +120,7 @@ impl Link {
 
 fn listen(stack: &mut Stack, backlog: usize) -> SocketId {
     let id = stack.open(Protocol::Tcp, false);
+    configure(stack, id, |options| options.reuse_address = true);
     stack.bind(id, ANY).unwrap();
     stack.listen(id, backlog).unwrap();
     id

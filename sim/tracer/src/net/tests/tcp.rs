@@ -283,7 +283,7 @@ fn old_duplicates_cannot_replay_a_connection() {
 }
 
 #[test]
-fn time_wait_needs_no_timer_and_does_not_block_bind() {
+fn time_wait_needs_no_timer_and_blocks_bind_for_a_minute() {
     let mut link = Link::new(0);
     let (client, server) = link.connect();
     let established = vec![Connection { peer: SERVER, outgoing: true }];
@@ -296,7 +296,9 @@ fn time_wait_needs_no_timer_and_does_not_block_bind() {
     assert_eq!(link.client.take_connections(), Some(Vec::new()));
     assert_eq!(link.server.next_deadline(), None);
     assert!(link.server.proc_table(true, false, &|_| 1).contains(" 06 "));
-    listen(&mut link.server, 1);
+    let restarted = link.server.open(Protocol::Tcp, false);
+    assert_eq!(link.server.bind(restarted, ANY), Err(NetError::AddressInUse));
     link.run(60 * SECOND);
     assert!(!link.server.proc_table(true, false, &|_| 1).contains(" 06 "));
+    assert_eq!(link.server.bind(restarted, ANY), Ok(()));
 }

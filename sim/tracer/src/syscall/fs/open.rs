@@ -4,7 +4,7 @@ use super::resolve::{Location, resolve};
 use super::{CWD, or_end_run};
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::OpenFile;
-use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok};
+use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok, sdk};
 use rustix::fs::{FileType, fstatfs};
 use rustix::io::Errno;
 
@@ -78,6 +78,7 @@ fn open_file(
         return Ok(Action::PassThrough);
     }
     let path = cx.tracee.read_string(path_pointer.0)?;
+    cx.node.sdk_files.before_open(cx.node.processes[&cx.pid].address_space, &path);
     if let Some(fd) = crate::procfs::open(cx, dirfd, &path, flags)? {
         return ok(fd.0);
     }
@@ -98,7 +99,10 @@ fn open_file(
     if ![libc::O_CREAT, libc::O_TRUNC, libc::O_TMPFILE, libc::O_DIRECT].into_iter().any(has) {
         return Ok(Action::PassThrough);
     }
-    let fd = execute(cx)?;
+    let fd = match execute(cx) {
+        Err(Failure::Errno(errno)) => return sdk::recover_open(cx, &path, flags, errno),
+        result => result?,
+    };
     let file = or_end_run(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
     cx.node.sdk_files.on_open(&path, file.key());
     let storage = &mut cx.node.storage;

@@ -92,13 +92,6 @@ pub(in crate::syscall) fn write_file(
         return handled;
     }
     cx.made_progress();
-    if cx.node.sdk_files.contains(key_of(file)) && is_writable(file) {
-        let bytes = cx.tracee.gather(buffers, 0, usize::MAX)?;
-        cx.node.add_sdk_output(cx.pid, bytes);
-        if cx.node.sdk_files.is_provided(key_of(file)) {
-            return ok(buffers.len());
-        }
-    }
     if !cx.node.storage.is_node_volume(file.device) || !is_writable(file) || buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }

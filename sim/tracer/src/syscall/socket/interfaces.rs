@@ -1,5 +1,6 @@
 //! The two network interfaces of a node.
 
+use crate::net::Device;
 use std::net::Ipv4Addr;
 
 /// The prefix length of both of a node's networks, 127.0.0.0/8 and 10.0.0.0/8.
@@ -49,7 +50,7 @@ impl Interface {
 
     /// Returns the index of the interface to which one of the node's own addresses belongs.
     pub(super) fn index_for(address: Ipv4Addr) -> u32 {
-        if address.is_loopback() { 1 } else { 2 }
+        Device::of(address) as u32
     }
 
     /// Returns true if the interface is called `name`. A NUL in `name` and any bytes after it are

@@ -87,7 +87,7 @@ impl Target {
     fn of(cx: &mut Context<'_>, fd: Fd) -> Result<Target, Failure> {
         match cx.target_file(fd)? {
             File::Emulated(id) => Ok(Target::Emulated(Emulated::of(cx, id)?)),
-            File::Stream { nonblocking, is_socket: true } => Ok(Target::Unix { nonblocking }),
+            File::Stream { nonblocking, is_socket: true, .. } => Ok(Target::Unix { nonblocking }),
             _ => fail(Errno::NOTSOCK),
         }
     }

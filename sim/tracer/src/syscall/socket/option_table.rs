@@ -3,6 +3,7 @@
 
 use crate::net::{MSS, Options};
 use libc::{SOL_IP, SOL_IPV6, SOL_SOCKET, SOL_TCP, SOL_UDP};
+use rustix::io::Errno;
 
 const SO_INCOMING_NAPI_ID: i32 = 56;
 const SO_ZEROCOPY: i32 = 60;
@@ -60,7 +61,6 @@ pub(super) fn refused(level: i32, name: i32) -> Option<&'static str> {
     Some(match (level, name) {
         (SOL_SOCKET, libc::SO_ATTACH_FILTER) => "SO_ATTACH_FILTER",
         (SOL_SOCKET, libc::SO_ATTACH_REUSEPORT_CBPF) => "SO_ATTACH_REUSEPORT_CBPF",
-        (SOL_SOCKET, libc::SO_BINDTODEVICE) => "SO_BINDTODEVICE",
         (SOL_SOCKET, libc::SO_PEEK_OFF) => "SO_PEEK_OFF",
         (SOL_SOCKET, SO_ZEROCOPY) => "SO_ZEROCOPY",
         (SOL_IP, libc::IP_ADD_MEMBERSHIP | libc::IP_ADD_SOURCE_MEMBERSHIP)
@@ -91,6 +91,18 @@ pub(super) fn exposes_host(level: i32, name: i32) -> Option<&'static str> {
         (SOL_SOCKET, 71) => "SO_NETNS_COOKIE",
         _ => return None,
     })
+}
+
+/// If only root may set an option to `value`, returns the error that other users get.
+pub(super) fn privileged(level: i32, name: i32, value: i32) -> Option<Errno> {
+    match (level, name) {
+        (SOL_SOCKET, libc::SO_SNDBUFFORCE | libc::SO_RCVBUFFORCE | libc::SO_MARK) => {
+            Some(Errno::PERM)
+        }
+        (SOL_SOCKET, libc::SO_PRIORITY) if !(0..=6).contains(&value) => Some(Errno::PERM),
+        (SOL_SOCKET, libc::SO_DEBUG) if value != 0 => Some(Errno::ACCESS),
+        _ => None,
+    }
 }
 
 pub(super) fn is_enabled(options: &Options, level: i32, name: i32) -> bool {

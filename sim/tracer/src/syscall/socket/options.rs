@@ -2,7 +2,7 @@
 
 use super::option_table::{self, Stored};
 use super::{Emulated, Target};
-use crate::net::{MSS, Options, Protocol, SECOND, Status};
+use crate::net::{BUFFER_MAX, Device, MSS, Options, Protocol, SECOND, Status};
 use crate::ptrace::{Address, Failure, Ptr};
 use crate::syscall::{Action, Context, Fd, Handled, Timeval, fail, ok};
 use libc::{SOL_IP, SOL_IPV6, SOL_NETLINK, SOL_SOCKET, SOL_TCP, SOL_UDP};
@@ -52,6 +52,18 @@ fn pass_to_unix_socket(cx: &mut Context<'_>, level: i32, name: i32) -> Handled {
     }
 }
 
+/// Handles `SO_SNDBUFFORCE` and `SO_RCVBUFFORCE` on a Unix socket. The kernel requires a capability
+/// on the host for them, so root's call is executed with the unprivileged option `plain`.
+fn force_unix_buffer(cx: &mut Context<'_>, plain: i32, value: Address) -> Handled {
+    if !cx.is_root()? {
+        return fail(Errno::PERM);
+    }
+    if !(0..=BUFFER_MAX as i32).contains(&cx.tracee.read(value.cast::<i32>())?) {
+        return cx.refuse("a Unix socket's buffer beyond the system's maximum", Errno::PERM);
+    }
+    ok(cx.execute(cx.call.with(2, plain as u64))?)
+}
+
 pub(in crate::syscall) fn setsockopt(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -61,7 +73,11 @@ pub(in crate::syscall) fn setsockopt(
     size: i32,
 ) -> Handled {
     let Target::Emulated(socket) = Target::of(cx, fd)? else {
-        return pass_to_unix_socket(cx, level, name);
+        return match (level, name) {
+            (SOL_SOCKET, libc::SO_SNDBUFFORCE) => force_unix_buffer(cx, libc::SO_SNDBUF, value),
+            (SOL_SOCKET, libc::SO_RCVBUFFORCE) => force_unix_buffer(cx, libc::SO_RCVBUF, value),
+            _ => pass_to_unix_socket(cx, level, name),
+        };
     };
     let size = usize::try_from(size).map_err(|_| Errno::INVAL)?;
     if !has_level(socket, level) {
@@ -73,7 +89,19 @@ pub(in crate::syscall) fn setsockopt(
     {
         return fail(Errno::INVAL);
     }
+    if let Some(number) = value.first_chunk().copied().map(i32::from_ne_bytes)
+        && let Some(errno) = option_table::privileged(level, name, number)
+        && !cx.is_root()?
+    {
+        return fail(errno);
+    }
     let mut options = socket.options(cx)?.clone();
+    if (level, name) == (SOL_SOCKET, libc::SO_BINDTODEVICE)
+        && options.device.is_some()
+        && !cx.is_root()?
+    {
+        return fail(Errno::PERM);
+    }
     if !set(&mut options, level, name, &value)? {
         let turns_off = value.iter().all(|byte| *byte == 0) && name != libc::SO_PEEK_OFF;
         let is_known = option_table::refused(level, name).is_some();
@@ -104,7 +132,9 @@ fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<boo
         (SOL_SOCKET, libc::SO_KEEPALIVE) => options.keepalive = number? != 0,
         (SOL_SOCKET, libc::SO_SNDBUF) => options.request_send_buffer(number? as usize),
         (SOL_SOCKET, libc::SO_RCVBUF) => options.request_receive_buffer(number? as usize),
-        (SOL_SOCKET, libc::SO_SNDBUFFORCE | libc::SO_RCVBUFFORCE) => return Err(Errno::PERM),
+        (SOL_SOCKET, libc::SO_SNDBUFFORCE) => options.force_send_buffer(number?.max(0) as usize),
+        (SOL_SOCKET, libc::SO_RCVBUFFORCE) => options.force_receive_buffer(number?.max(0) as usize),
+        (SOL_SOCKET, libc::SO_BINDTODEVICE) => options.device = parse_device(value)?,
         (SOL_SOCKET, libc::SO_SNDLOWAT | libc::SO_TYPE | libc::SO_ERROR) => {
             return Err(Errno::NOPROTOOPT);
         }
@@ -131,6 +161,15 @@ fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<boo
         }
     }
     Ok(true)
+}
+
+fn parse_device(name: &[u8]) -> Result<Option<Device>, Errno> {
+    match name.split(|byte| *byte == 0).next().unwrap_or_default() {
+        b"" => Ok(None),
+        b"lo" => Ok(Some(Device::Loopback)),
+        b"eth0" => Ok(Some(Device::Ethernet)),
+        _ => Err(Errno::NODEV),
+    }
 }
 
 /// Validates the value of an option that is stored as bytes, and returns the bytes that
@@ -253,9 +292,14 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
         (SOL_SOCKET, libc::SO_LINGER) => return Some(vec![0; 8]),
         (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Some(vec![0; 16]),
         (SOL_SOCKET, libc::SO_PEERCRED) => return Some(bytemuck::bytes_of(&[0, -1, -1]).to_vec()),
-        (SOL_SOCKET, libc::SO_BINDTODEVICE)
-        | (SOL_IP, libc::IP_OPTIONS)
-        | (SOL_TCP, libc::TCP_ULP) => return Some(Vec::new()),
+        (SOL_SOCKET, libc::SO_BINDTODEVICE) => {
+            return Some(match options.device {
+                None => Vec::new(),
+                Some(Device::Loopback) => b"lo\0".to_vec(),
+                Some(Device::Ethernet) => b"eth0\0".to_vec(),
+            });
+        }
+        (SOL_IP, libc::IP_OPTIONS) | (SOL_TCP, libc::TCP_ULP) => return Some(Vec::new()),
         (SOL_IPV6, libc::IPV6_V6ONLY) => options.v6_only.into(),
         (SOL_TCP, libc::TCP_KEEPIDLE) => (options.keepalive_idle / SECOND) as i32,
         (SOL_TCP, libc::TCP_KEEPINTVL) => (options.keepalive_interval / SECOND) as i32,
@@ -284,6 +328,8 @@ fn tcp_info(status: &Status) -> Vec<u8> {
     // backlog in `tcpi_sacked`.
     let in_flight = (status.unacknowledged - status.unsent).div_ceil(MSS);
     let unacked = if status.listening { status.accept_queue } else { in_flight };
+    // Loopback segments take no time, but programs read an RTT of 0 as "not measured".
+    let rtt = if status.peer.is_some() { (status.rtt / 1000).max(1) } else { 0 };
     let fields = [
         (8, status.rto / 1000),               // rto
         (16, mss),                            // snd_mss
@@ -291,7 +337,7 @@ fn tcp_info(status: &Status) -> Vec<u8> {
         (24, unacked as u64),                 // unacked
         (28, status.backlog as u64),          // sacked
         (60, 1500),                           // pmtu
-        (68, status.rtt / 1000),              // rtt
+        (68, rtt),                            // rtt
         (72, status.rtt_variance / 1000),     // rttvar
         (76, i32::MAX as u64),                // snd_ssthresh
         (80, status.congestion_window / mss), // snd_cwnd
