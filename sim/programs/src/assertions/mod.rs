@@ -2,6 +2,7 @@
 //! the property `assertions`, per-assertion coverage and the `setup_complete` signal.
 
 mod failure;
+mod json;
 mod reader;
 mod record;
 
@@ -51,6 +52,11 @@ pub(crate) struct Assertions {
 #[derive(Default)]
 struct NodeReports {
     reader: Reader,
+    /// Reads the records that the tracer has detected outside the SDKs' dedicated file.
+    detected_reader: Reader,
+    /// Whether a line of `detected_reader` was malformed. It may not have been meant as a record.
+    has_skipped_line: bool,
+    has_unread_sdk: bool,
     is_setup_complete: bool,
     /// The ids of the assertions that the node reached in its latest event. Assertions reached
     /// during startup, before time 0, count towards the node's first event.
@@ -60,6 +66,38 @@ struct NodeReports {
     has_had_event: bool,
     has_hits: bool,
     has_catalog: bool,
+}
+
+impl NodeReports {
+    fn read(&mut self, output: &Output) -> Result<Vec<Record>, String> {
+        if output.stream == Stream::Sdk {
+            return self.reader.read(output.job, &output.bytes);
+        }
+        let mut records = Vec::new();
+        for piece in output.bytes.split_inclusive(|byte| *byte == b'\n') {
+            match self.detected_reader.read(output.job, piece) {
+                Ok(complete) => records.extend(complete),
+                Err(_) => self.has_skipped_line = true,
+            }
+        }
+        Ok(records)
+    }
+
+    /// Describes why some assertions of the node `name` may not have been checked.
+    fn describe_loss(&self, name: &str) -> Option<String> {
+        if self.has_unread_sdk {
+            return Some(format!(
+                "{name} uses an Antithesis SDK that has no output file, so its assertions are not \
+                 checked; do not change `ANTITHESIS_SDK_LOCAL_OUTPUT` in the program"
+            ));
+        }
+        self.has_skipped_line.then(|| {
+            format!(
+                "{name} writes a malformed Antithesis record outside \
+                 `$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`, which is not checked"
+            )
+        })
+    }
 }
 
 #[derive(Default)]
@@ -91,16 +129,18 @@ impl Assertions {
         response: &mut Response,
     ) -> Result<(), String> {
         let id = NodeId::node(request.node);
-        let is_record = |output: &mut Output| output.stream == Stream::Sdk;
+        let is_record =
+            |output: &mut Output| matches!(output.stream, Stream::Sdk | Stream::DetectedSdk);
         let outputs: Vec<Output> = response.output.extract_if(.., is_record).collect();
         let locate = |problem: String| format!("{}: {problem}", roster.name(id));
         let mut nodes = self.nodes.borrow_mut();
         let node = nodes.entry(id).or_default();
         if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
-            (node.reader, node.is_setup_complete) = (Reader::default(), false);
+            (node.reader, node.detected_reader, node.is_setup_complete) = Default::default();
         }
+        node.has_unread_sdk = response.has_unread_sdk;
         for output in outputs {
-            for record in node.reader.read(output.job, &output.bytes).map_err(locate)? {
+            for record in node.read(&output).map_err(locate)? {
                 match record {
                     Record::SetupComplete => node.is_setup_complete = true,
                     Record::Assertion(it) => self.evaluate(it, node, &roster.name(id)),
@@ -166,13 +206,16 @@ impl Assertions {
         if !nodes.values().any(|node| node.has_hits || node.has_catalog) {
             omit_property(plan, outcome);
         }
+        let roster = Roster::new(&plan.cluster, &[]);
+        let losses = nodes.iter().filter_map(|(id, node)| node.describe_loss(&roster.name(*id)));
+        outcome.oversights.extend(losses.map(|it| failure::warning("unread-assertions", it)));
         let is_milestone = |id: &String| outcome.standings.iter().any(|status| status.name == *id);
         let lists_assertions = !plan.checks.sometimes.iter().all(is_milestone);
         self.add_coverage(plan, outcome);
         if !lists_assertions
             && let Some((id, _)) = nodes.iter().find(|(_, node)| node.has_hits && !node.has_catalog)
         {
-            let name = Roster::new(&plan.cluster, &[]).name(*id);
+            let name = roster.name(*id);
             let sentence = format!(
                 "{name} reports assertions but no catalogue, so one that is never reached goes \
                  unnoticed unless `checks.sometimes` lists it"

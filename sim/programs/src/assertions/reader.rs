@@ -1,5 +1,6 @@
 //! Splits the bytes that a node's commands write to `sdk.jsonl` into Antithesis SDK records.
 
+use super::json;
 use super::record::{Record, parse_line};
 use crate::preview;
 use serde::de::IgnoredAny;
@@ -7,7 +8,7 @@ use serde_json::Deserializer;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::JobId;
 
-const MAX_LINE_BYTES: usize = 4 << 20;
+const MAX_LINE_BYTES: usize = 64 << 20;
 
 /// Reads the SDK records of one node. Each boot gets a new reader.
 #[derive(Default)]
@@ -60,5 +61,7 @@ impl Reader {
 
 fn is_complete(line: &[u8]) -> bool {
     line.ends_with(b"}")
-        && Deserializer::from_slice(line).into_iter::<IgnoredAny>().all(|value| value.is_ok())
+        && Deserializer::from_str(&json::repair(&String::from_utf8_lossy(line)))
+            .into_iter::<IgnoredAny>()
+            .all(|value| value.is_ok())
 }

@@ -1,11 +1,19 @@
 //! Parses the JSON Lines records of the Antithesis SDKs.
 
+use super::json;
 use crate::preview;
 use serde::Deserialize;
 use serde_json::{Deserializer, Map, Value};
 use std::fmt::Write;
 
 const MAX_DETAILS_CHARS: usize = 1000;
+/// The id of a false assertion that the Go SDK itself reports if it is built without cgo, which
+/// only the Antithesis platform needs.
+const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
+/// The file name that the Java SDK reports if the program has no assertion catalogue.
+const PLACEHOLDER_FILE: &str = "file";
+/// The beginning of every assertion of the Python SDK.
+const PYTHON_ASSERTION: &str = r#"{"antithesis_assert": {"condition": "#;
 
 /// An SDK record that squall uses. Other kinds of records are ignored.
 #[derive(Debug)]
@@ -32,18 +40,43 @@ pub(super) struct Assertion {
     condition: bool,
     #[serde(default)]
     message: String,
-    location: Option<Location>,
+    #[serde(default)]
+    location: Value,
     #[serde(default)]
     details: Value,
 }
 
-#[derive(Debug, Deserialize)]
-struct Location {
-    file: Option<String>,
-    begin_line: Option<i64>,
+/// Returns the truth value of a JSON value in Python.
+fn is_truthy(value: &Value) -> bool {
+    match value {
+        Value::Null => false,
+        Value::Bool(value) => *value,
+        Value::Number(number) => number.as_f64() != Some(0.0),
+        Value::String(text) => !text.is_empty(),
+        Value::Array(items) => !items.is_empty(),
+        Value::Object(fields) => !fields.is_empty(),
+    }
 }
 
 impl Assertion {
+    /// Parses the value of `antithesis_assert`. The Python SDK writes its arguments unchanged,
+    /// whatever their types.
+    fn parse(mut value: Value, is_from_python: bool) -> Result<Assertion, String> {
+        for (key, field) in value.as_object_mut().into_iter().flatten() {
+            match key.as_str() {
+                // A script may quote a condition by mistake, so its `"false"` stays an error.
+                "condition" if is_from_python || !field.is_string() => {
+                    *field = is_truthy(field).into()
+                }
+                "hit" | "must_hit" if is_from_python => *field = is_truthy(field).into(),
+                "message" if field.is_null() => *field = "".into(),
+                "id" | "message" if !field.is_string() => *field = field.to_string().into(),
+                _ => {}
+            }
+        }
+        Assertion::deserialize(value).map_err(|error| error.to_string())
+    }
+
     /// Returns true if the assertion must be reached in at least one run.
     pub(super) fn must_be_reached(&self) -> bool {
         self.must_hit || self.assert_type == AssertType::Sometimes
@@ -69,11 +102,13 @@ impl Assertion {
         let message = if self.message.is_empty() { &self.id } else { &self.message };
         let verb = if self.assert_type == AssertType::Always { "is false" } else { "was reached" };
         let mut text = format!("{message:?} {verb} on {name}");
-        if let Some(Location { file: Some(file), begin_line }) = &self.location
+        let line = self.location["begin_line"].as_u64().filter(|line| *line > 0);
+        if let Some(file) = self.location["file"].as_str()
             && !file.is_empty()
+            && (file, line) != (PLACEHOLDER_FILE, None)
         {
             let _ = write!(text, " at {}", file.escape_debug());
-            if let Some(line @ 1..) = begin_line {
+            if let Some(line) = line {
                 let _ = write!(text, ":{line}");
             }
         }
@@ -89,13 +124,14 @@ impl Assertion {
 /// writes a record and its newline separately, and another process can write in between.
 pub(super) fn parse_line(line: &str) -> Result<Vec<Record>, String> {
     let mut records = Vec::new();
-    for object in Deserializer::from_str(line).into_iter::<Map<String, Value>>() {
+    for object in Deserializer::from_str(&json::repair(line)).into_iter::<Map<String, Value>>() {
         let object = object.map_err(|_| "it is not a JSON object".to_string())?;
         for (key, value) in object {
             match key.as_str() {
+                "antithesis_assert" if value["id"] == CGO_NOTICE => {}
                 "antithesis_assert" => {
-                    let assertion = Assertion::deserialize(value);
-                    records.push(Record::Assertion(assertion.map_err(|error| error.to_string())?));
+                    let is_from_python = line.starts_with(PYTHON_ASSERTION);
+                    records.push(Record::Assertion(Assertion::parse(value, is_from_python)?));
                 }
                 "antithesis_setup" if value["status"] == "complete" => {
                     records.push(Record::SetupComplete);
@@ -130,6 +166,40 @@ mod tests {
         assert_eq!(assertion("reachability", false, false, false).violation(), None);
         assert_eq!(assertion("reachability", true, true, false).violation(), None);
         assert_eq!(assertion("sometimes", true, true, false).violation(), None);
+    }
+
+    /// Parses an `always` assertion, in the Python SDK's format if `space` is a space.
+    fn parse_always(space: &str, condition: &str, rest: &str) -> Result<Assertion, String> {
+        let line = format!(
+            r#"{{"antithesis_assert":{space}{{"condition": {condition}, "must_hit": true,
+            "hit": true, "assert_type": "always", {rest}}}}}"#
+        );
+        match parse_line(&line)?.pop() {
+            Some(Record::Assertion(assertion)) => Ok(assertion),
+            other => Err(format!("{other:?}")),
+        }
+    }
+
+    #[test]
+    fn conditions_have_pythons_truth_values() {
+        let holds = |condition| parse_always(" ", condition, r#""id": 7"#).unwrap().condition;
+        assert_eq!(["1", "-0.5", "NaN", "\"false\"", "[0]", r#"{"a":0}"#].map(holds), [true; 6]);
+        assert_eq!(["0", "-0.0", "null", "\"\"", "[]", "{}"].map(holds), [false; 6]);
+        assert!(parse_always("", "\"false\"", r#""id": "quoted by a script""#).is_err());
+    }
+
+    #[test]
+    fn only_a_real_location_is_shown() {
+        let describe = |location: &str| {
+            let rest = format!(r#""id": "x", "location": {location}"#);
+            parse_always("", "false", &rest).unwrap().describe_violation("n1")
+        };
+        assert_eq!(describe(r#"{"file":"file","begin_line":0}"#), r#""x" is false on n1"#);
+        assert_eq!(
+            describe(r#"{"file":"file","begin_line":3}"#),
+            r#""x" is false on n1 at file:3"#
+        );
+        assert_eq!(describe(r#"{"file":null,"begin_line":"?"}"#), r#""x" is false on n1"#);
     }
 
     #[test]

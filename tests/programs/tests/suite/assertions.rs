@@ -7,6 +7,10 @@ tests![
     false_always_is_violation_with_id_as_cause,
     records_survive_truncation_and_full_disk,
     records_are_read_from_path_that_scenario_names,
+    records_are_read_wherever_a_program_sends_them,
+    other_output_is_not_read_as_records,
+    unread_records_cause_a_warning,
+    records_in_own_file_survive_full_disk,
     reached_assertion_triggers_fault,
     unreached_assertions_are_missed_milestones,
     setup_complete_makes_program_ready,
@@ -77,6 +81,62 @@ fn records_are_read_from_path_that_scenario_names() {
     let rest = "environment = { ANTITHESIS_SDK_LOCAL_OUTPUT = '/srv/records' }";
     let outcome = outcome("path", "record once always true false >>$sdk", rest);
     assert_eq!(outcome["cause"], "once", "{outcome}");
+}
+
+fn records_are_read_wherever_a_program_sends_them() {
+    const VARIABLE: &str = "ANTITHESIS_SDK_LOCAL_OUTPUT";
+    // The inner shell stands for a program with an SDK.
+    let program =
+        format!(r#"/bin/sh -c 'echo "$0" >>"${VARIABLE}"' "$(record once always true false)""#);
+    let scripts = [
+        format!("{VARIABLE}=/tmp/own {program}"),
+        format!("{VARIABLE}=relative {program}"),
+        format!("{VARIABLE}=/absent/directory/file {program}"),
+        format!("{VARIABLE}=/etc/hosts {program}"),
+        format!("{VARIABLE}=/dev/null {program}"),
+        format!("{VARIABLE}=/dev/stdout {program} | wc -l"),
+        format!("{VARIABLE}= {program}"),
+        format!("unset {VARIABLE}; {program}"),
+        format!("env -i {program}"),
+        "echo started >log; record once always true false >>log; echo done >>log".to_string(),
+    ];
+    for script in scripts {
+        let outcome = outcome("anywhere", &script, "");
+        assert_eq!(outcome["cause"], "once", "{script}: {outcome}");
+    }
+}
+
+fn other_output_is_not_read_as_records() {
+    let script = r#"record fine always true true >>log; echo not JSON >>log
+        echo "would send $(record quoted always true false)" >>log
+        record template always true false | sed s/false/true/ >>$sdk"#;
+    let outcome = outcome("other-output", script, "");
+    assert_eq!(outcome["ending"], "passed", "{outcome}");
+    assert!(progress(&outcome, "fine").is_some_and(|it| it["reached"].is_number()), "{outcome}");
+    assert!(!has_warning(&outcome, "unread-assertions"), "{outcome}");
+}
+
+fn unread_records_cause_a_warning() {
+    // An SDK tries to load this library when it starts.
+    let start = "true 2>/dev/null </usr/lib/libvoidstar.so";
+    let scripts = [
+        start,
+        "record once always true maybe >>own",
+        "export ANTITHESIS_SDK_LOCAL_OUTPUT=/absent/file; true >>/absent/file",
+    ];
+    for script in scripts {
+        let outcome = outcome("unread", script, "");
+        assert!(has_warning(&outcome, "unread-assertions"), "{script}: {outcome}");
+    }
+    let outcome = outcome("unread", &format!("{start}; record fine always true true >>$sdk"), "");
+    assert!(!has_warning(&outcome, "unread-assertions"), "{outcome}");
+}
+
+fn records_in_own_file_survive_full_disk() {
+    let fault = "[[faults]]\nat = '1s'\nfor = '3s'\nnodes = 'n1'\ndisk = { full = true }";
+    let outcome = outcome("own-full", "sleep 2; record once always true true >>own || exit", fault);
+    assert_eq!(outcome["ending"], "passed", "{outcome}");
+    assert!(progress(&outcome, "once").is_some_and(|it| it["reached"].is_number()), "{outcome}");
 }
 
 fn reached_assertion_triggers_fault() {
