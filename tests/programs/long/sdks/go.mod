@@ -2,4 +2,4 @@ module sdks
 
 go 1.24.0
 
-require github.com/antithesishq/antithesis-sdk-go v0.7.0
+require github.com/antithesishq/antithesis-sdk-go v0.9.0

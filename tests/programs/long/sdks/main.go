@@ -2,6 +2,8 @@
 package main
 
 import (
+	"errors"
+	"net"
 	"os"
 	"strconv"
 	"time"
@@ -16,6 +18,9 @@ func main() {
 		panic(err)
 	}
 	lifecycle.SetupComplete(nil)
+	var lookup *net.DNSError
+	_, err = net.LookupHost("absent.invalid")
+	assert.Always(errors.As(err, &lookup) && lookup.IsNotFound, "unknown names do not exist", nil)
 	time.Sleep(time.Second)
 	lifecycle.SendEvent("order", map[string]any{"charges": charges})
 	assert.Sometimes(charges > 0, "charged a customer", nil)

@@ -1,0 +1,13 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>squall</groupId>
+  <artifactId>shop</artifactId>
+  <version>0</version>
+  <dependencies>
+    <dependency>
+      <groupId>com.antithesis</groupId>
+      <artifactId>sdk</artifactId>
+      <version>1.4.4</version>
+    </dependency>
+  </dependencies>
+</project>
