@@ -6,7 +6,7 @@
 use hashbrown::HashTable;
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
-/// A hash map that uses the deterministic [`FixedHasher`].
+/// A hash map that has the same hashes in every process.
 pub type FixedMap<K, V> = hashbrown::HashMap<K, V, BuildHasherDefault<FixedHasher>>;
 
 const FACTOR: u64 = 0xf135_7aea_2e62_a9c5;

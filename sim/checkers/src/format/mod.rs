@@ -41,7 +41,7 @@ pub enum EntryKind {
     /// The operation completed successfully.
     Ok,
     /// The operation failed. The exact meaning depends on the tool that recorded the history (see
-    /// [`crate::FailMeans`]).
+    /// `FailMeans` in `squall-check`).
     Fail,
     /// The outcome of the operation is unknown.
     Info,
