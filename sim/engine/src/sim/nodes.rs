@@ -225,6 +225,7 @@ pub(super) struct Nodes {
 }
 
 impl Nodes {
+    #[inline]
     pub(super) fn len(&self) -> usize {
         self.states.len()
     }

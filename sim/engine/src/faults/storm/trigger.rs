@@ -236,6 +236,7 @@ impl Storm {
         matching.map(|armed| &armed.trigger)
     }
 
+    #[inline]
     pub(super) fn armed_triggers(&self) -> impl Iterator<Item = &Trigger> {
         self.armed.iter().map(|armed| &armed.trigger)
     }
