@@ -25,14 +25,14 @@ VERSIONS = ("release", "current")
 BUILD_LIMITS = {"install": 0.5, "first test": 0.625, "test after an edit": 0.5, "workspace": 0.75}
 # The lowest speed relative to the release.
 SPEED_LIMIT = 0.95
-SPEED_ROUNDS = 9
+SPEED_ROUNDS = 15
 
 work = Path()
 failures: list[str] = []
 
 
-def run(command: list[str | Path], directory: Path) -> tuple[float, str]:
-    """Returns the CPU seconds and the output of a command, which must succeed."""
+def run(command: list[str | Path], directory: Path, may_fail: bool = False) -> tuple[float, str]:
+    """Returns the CPU seconds and the output of a command."""
     unset = ("CARGO_TARGET_DIR", "CARGO_INCREMENTAL", "RUSTC_WRAPPER", "RUSTFLAGS")
     environment = {name: value for name, value in os.environ.items() if name not in unset}
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
@@ -40,7 +40,7 @@ def run(command: list[str | Path], directory: Path) -> tuple[float, str]:
         command, cwd=directory, env=environment, capture_output=True, text=True, check=False
     )
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    if result.returncode != 0:
+    if result.returncode != 0 and not may_fail:
         sys.exit(f"{result.stdout}{result.stderr}{command} failed in {directory}")
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime, result.stdout
 
@@ -75,10 +75,10 @@ def report_build(name: str, release: float, current: float) -> None:
 
 
 def report_speed(name: str, measure: Callable[[Path], float]) -> None:
-    """Compares the medians of a rate, measuring the two binaries in turns."""
+    """Measures a rate of both binaries in each round, and judges the median of the ratios."""
     rounds = [[measure(binary(version)) for version in VERSIONS] for _ in range(SPEED_ROUNDS)]
     release, current = (statistics.median(rates) for rates in zip(*rounds, strict=True))
-    ratio = current / release
+    ratio = statistics.median(after / before for before, after in rounds)
     print(f"{name:<22} {release:10.3f} {current:10.3f} {ratio:6.2f} (at least {SPEED_LIMIT})")
     if ratio < SPEED_LIMIT:
         failures.append(name)
@@ -120,7 +120,9 @@ def workspace() -> None:
     for version in VERSIONS:
         source = export_sources(version)
         built.append(run(["cargo", "test", "--workspace", "--no-run"], source)[0])
-        total.append(built[-1] + run(["cargo", "test", "--workspace"], source)[0])
+        # The release's test of the memory limit depends on host speed, and sometimes fails.
+        tests: list[str | Path] = ["cargo", "test", "--workspace", "--no-fail-fast"]
+        total.append(built[-1] + run(tests, source, may_fail=version == "release")[0])
         shutil.rmtree(source / "target")
     report_build("workspace, build only", *built)
     report_build("workspace", *total)
