@@ -24,6 +24,7 @@ mod preview;
 mod process;
 mod race_reports;
 mod role_names;
+mod sanitizers;
 mod server;
 mod subject;
 mod transcript;

@@ -1,9 +1,9 @@
 //! Implements the property `logs`. It fails if a program prints a string from its `fail_on`
-//! setting, or if Go's race detector reports a race.
+//! setting, or if it reports a data race or undefined behaviour.
 
 use crate::assertions::{FirstFailure, is_property};
-use crate::preview;
 use crate::race_reports::{RaceReports, Report};
+use crate::{preview, sanitizers};
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
@@ -35,6 +35,11 @@ impl LogPatterns {
             let line = preview::truncate(line, MAX_QUOTED_CHARS);
             let message = format!("{name} printed a line with `{pattern}`: {line}");
             self.failure.record(pattern, PropertyFailure::new("printed", message));
+        } else if let Some(file) = sanitizers::undefined_behaviour_file(line) {
+            let line = preview::truncate(line, MAX_QUOTED_CHARS);
+            let message = format!("{name} reported undefined behaviour: {line}");
+            let cause = format!("undefined behaviour in {file}");
+            self.failure.record(&cause, PropertyFailure::new("undefined-behaviour", message));
         }
     }
 

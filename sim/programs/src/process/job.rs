@@ -1,6 +1,7 @@
 //! Splits the output of a running command into lines, and enforces the output size limit.
 
 use squall_tracer::ipc::{ExitStatus, JobId, Output, Response, Stream};
+use std::borrow::Cow;
 
 /// How much a command may print, in bytes.
 pub(super) const MAX_OUTPUT: usize = 64 << 20;
@@ -81,6 +82,14 @@ impl Job {
 
     pub(super) fn partial_line_contains(&self, text: &str) -> bool {
         self.partial.iter().any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
+    }
+
+    /// Returns the unterminated lines, except for the start of a JSON response on standard output.
+    pub(super) fn partial_log_lines(&self) -> impl Iterator<Item = Cow<'_, str>> {
+        let is_log = |(stream, bytes): &&(Stream, Vec<u8>)| {
+            bytes.first().is_some_and(|first| *first != b'{' || *stream != Stream::Stdout)
+        };
+        self.partial.iter().filter(is_log).map(|(_, bytes)| String::from_utf8_lossy(bytes))
     }
 
     /// Removes and returns each unterminated line for which `is_complete` returns true.

@@ -235,6 +235,13 @@ impl Process {
     ) {
         let now = self.read_clocks(cx);
         self.log_lines(cx, lines);
+        let patterns = &self.supervisor.config.fail_on;
+        if !patterns.is_empty() && !response.output.is_empty() {
+            // An unterminated line may never end, so `fail_on` cannot wait for it.
+            for line in self.supervisor.job.partial_log_lines() {
+                self.run.log_patterns.check(&self.name, patterns, &line);
+            }
+        }
         self.supervisor.observe(&self.run, now, response, lines);
         for id in &response.syncs {
             self.syncs.insert(cx.disk().begin_sync(), *id);

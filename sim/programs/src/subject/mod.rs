@@ -138,6 +138,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(error) = run.error() {
             return Err(error);
         }
+        outcome.oversights.extend(crate::sanitizers::hidden_report_warnings(&programs));
         run.assertions.update_outcome(&plan, outcome);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
         run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);

@@ -15,6 +15,9 @@ tests![
     race_report_fails_the_run_wherever_it_is_printed,
     thread_sanitizer_report_fails_the_run,
     mention_of_a_data_race_is_no_report,
+    undefined_behaviour_fails_the_run,
+    reports_that_go_to_a_file_cause_a_warning,
+    fail_on_matches_a_line_that_never_ends,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/threads.c"));
@@ -147,4 +150,33 @@ WARNING: ThreadSanitizer: data race (pid=2)
 fn mention_of_a_data_race_is_no_report() {
     let script = "echo 'found no WARNING: DATA RACE in the log'; sleep 100";
     assert_eq!(PROBE.run("race-mention", &["sh", "-c", script]).lines("n1").len(), 1);
+}
+
+fn undefined_behaviour_fails_the_run() {
+    let ending = |line: &str| {
+        let script = format!("echo '{line}'; sleep 100");
+        PROBE.run("undefined-behaviour", &["sh", "-c", &script]).outcome["ending"].take()
+    };
+    let violated = ending("r.c:5:64: runtime error: signed integer overflow");
+    assert_eq!(violated["violated"]["reason"], "undefined-behaviour");
+    assert_eq!(ending("recovered: runtime error: index out of range"), "passed");
+    assert_eq!(ending("2025-01-01T00:00:01: runtime error: index out of range"), "passed");
+}
+
+fn reports_that_go_to_a_file_cause_a_warning() {
+    let warns = |options: &str| {
+        let program = format!("environment.GORACE = '{options}'");
+        let run = Probe { program: &program, ..PROBE }.run("race-log-path", &["sleep", "100"]);
+        run.outcome.to_string().contains("hidden-reports")
+    };
+    assert!(warns("exitcode=0 log_path=/srv/race"));
+    assert!(!warns("log_path=stdout"));
+}
+
+fn fail_on_matches_a_line_that_never_ends() {
+    let probe = Probe { program: "fail_on = ['FATAL']", ..PROBE };
+    let script = "printf FAT; sleep 1; printf 'AL: lost'; sleep 100";
+    let outcome = probe.run("fail-on-partial", &["sh", "-c", script]).outcome;
+    let sentence = &outcome["ending"]["violated"]["sentence"];
+    assert_eq!(sentence, "n1 printed a line with `FATAL`: FATAL: lost");
 }
