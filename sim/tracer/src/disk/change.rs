@@ -28,11 +28,28 @@ pub(crate) enum NameOperation {
 pub(crate) enum Metadata {
     Names(NameOperation, Vec<Entry>),
     Attributes(InodeId, Attributes),
-    Resize(InodeId, u64),
+    /// Sets a file's size, and frees the blocks beyond it.
+    Truncate(InodeId, u64),
+    /// Raises a file's size to at least `size`, and allocates blocks for the pages `reserved`.
+    Extend {
+        id: InodeId,
+        size: u64,
+        reserved: Range<u64>,
+    },
+    /// Frees a range of pages.
     Hole(InodeId, Range<u64>),
-    /// ext4 allocates blocks for this file. The file's earlier writes commit together with the
-    /// allocation.
-    Allocate(InodeId),
+    Writeback(Writeback),
+}
+
+/// Writeback that ext4 has started without committing its journal.
+#[derive(Clone, Debug)]
+pub(crate) struct Writeback {
+    pub(super) id: InodeId,
+    pub(super) pages: Range<u64>,
+    /// The writeback covers the writes with lower sequence numbers than this one.
+    pub(super) before: Sequence,
+    /// The time by which the data has reached the disk's cache.
+    pub(super) ends_at: u64,
 }
 
 impl Metadata {
@@ -50,34 +67,45 @@ impl Metadata {
                 entries.iter().flat_map(involved).flatten().collect()
             }
             Metadata::Attributes(id, _)
-            | Metadata::Resize(id, _)
+            | Metadata::Truncate(id, _)
+            | Metadata::Extend { id, .. }
             | Metadata::Hole(id, _)
-            | Metadata::Allocate(id) => vec![*id],
+            | Metadata::Writeback(Writeback { id, .. }) => vec![*id],
         }
     }
 
     /// Returns the file that this change truncates, extends or punches a hole in.
     pub(super) fn resized_file(&self) -> Option<InodeId> {
         match self {
-            Metadata::Resize(id, _) | Metadata::Hole(id, _) => Some(*id),
+            Metadata::Truncate(id, _) | Metadata::Extend { id, .. } | Metadata::Hole(id, _) => {
+                Some(*id)
+            }
             _ => None,
         }
     }
 
-    /// Returns the byte range that a truncation or a punched hole discards.
-    pub(super) fn zeroed(&self) -> Option<Range<u64>> {
+    /// Returns the pages that a truncation or a punched hole discards entirely.
+    pub(super) fn freed_pages(&self) -> Range<u64> {
         match self {
-            Metadata::Resize(_, size) => Some(*size..u64::MAX),
-            Metadata::Hole(_, range) => Some(range.clone()),
+            Metadata::Truncate(_, size) => size.div_ceil(PAGE_SIZE)..u64::MAX,
+            Metadata::Hole(_, pages) => pages.clone(),
+            _ => 0..0,
+        }
+    }
+
+    /// Returns the file that a rename moves over another. An exchange replaces no file.
+    pub(super) fn replacing_file(&self) -> Option<InodeId> {
+        match self {
+            Metadata::Names(NameOperation::Rename, entries) if entries[0].new.is_none() => {
+                entries[1].old.and(entries[1].new)
+            }
             _ => None,
         }
     }
 
-    /// Returns the file whose data ext4 writes before it commits this change (`auto_da_alloc`).
-    pub(super) fn allocated_file(&self) -> Option<InodeId> {
+    pub(super) fn writeback(&self) -> Option<&Writeback> {
         match self {
-            Metadata::Allocate(id) => Some(*id),
-            Metadata::Names(NameOperation::Rename, entries) => entries[1].old.and(entries[1].new),
+            Metadata::Writeback(writeback) => Some(writeback),
             _ => None,
         }
     }
@@ -92,14 +120,30 @@ pub(super) struct Change {
     pub(super) metadata: Metadata,
 }
 
+impl Change {
+    /// Whether this is a writeback that was logged again, because it had not ended when its first
+    /// entry committed.
+    pub(super) fn is_repeated_writeback(&self) -> bool {
+        self.metadata.writeback().is_some_and(|writeback| writeback.before < self.sequence)
+    }
+}
+
 /// The part of a `write` call that falls into one page. All parts of one call have the same
 /// sequence number.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     pub(super) sequence: Sequence,
+    /// The time of the write, in nanoseconds since the disk was created.
+    pub(super) at: u64,
     pub(super) wall: i128,
     pub(super) offset: u64,
+    /// The data. Where a hole has been punched, it is empty and only `new_size` matters.
     pub(super) bytes: Vec<u8>,
+    /// The size to which this part extended the file, if it did.
+    pub(super) new_size: Option<u64>,
+    /// Whether these are the zeros with which a truncation or a hole clears part of a page. They
+    /// neither allocate a block nor extend the file.
+    pub(super) is_zeroing: bool,
 }
 
 impl Write {
@@ -111,6 +155,19 @@ impl Write {
         self.offset + self.bytes.len() as u64
     }
 
+    pub(super) fn has_data(&self) -> bool {
+        !self.is_zeroing && !self.bytes.is_empty()
+    }
+
+    /// Returns the size that the file has at least once this write has committed.
+    pub(super) fn implied_size(&self) -> u64 {
+        if self.has_data() { self.end() } else { self.new_size.unwrap_or(0) }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes.is_empty() && self.new_size.is_none()
+    }
+
     pub(super) fn copy_to(&self, page: &mut Page) {
         let start = (self.offset % PAGE_SIZE) as usize;
         page[start..start + self.bytes.len()].copy_from_slice(&self.bytes);
@@ -119,6 +176,7 @@ impl Write {
     /// Truncates this write at the file offset `end`.
     pub(super) fn clip(&mut self, end: u64) {
         self.bytes.truncate(end.saturating_sub(self.offset).min(PAGE_SIZE) as usize);
+        self.new_size = self.new_size.filter(|_| end > self.offset).map(|size| size.min(end));
     }
 }
 
@@ -127,6 +185,8 @@ pub(super) enum Commit {
     Create(InodeId, Box<Inode>),
     Metadata(Change),
     Write(InodeId, Write),
+    /// Raises a file's size to at least this value.
+    Grow(InodeId, u64),
     Free(InodeId),
     Replace(Image),
 }

@@ -2,14 +2,12 @@
 
 use super::Sequence;
 use super::change::{Metadata, Write};
-use super::image::{PAGE_SIZE, zero};
+use super::image::PAGE_SIZE;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 /// The writes to each page of a file, by page index and in sequence order.
 type Pages = BTreeMap<u64, Vec<Write>>;
-
-pub(super) const ALL_PAGES: Range<u64> = 0..u64::MAX;
 
 /// The unsynced and the failed writes of one file. No page has writes of both kinds.
 #[derive(Default)]
@@ -29,6 +27,10 @@ impl DirtyFile {
 
     pub(super) fn has_failed(&self) -> bool {
         !self.failed.is_empty()
+    }
+
+    pub(super) fn has_page(&self, page: u64) -> bool {
+        self.unsynced.contains_key(&page) || self.failed.contains_key(&page)
     }
 
     pub(super) fn unsynced(&self, page: u64) -> &[Write] {
@@ -94,19 +96,19 @@ impl DirtyFile {
 }
 
 fn discard(pages: &mut Pages, metadata: &Metadata, before: Sequence) {
-    let Some(range) = metadata.zeroed() else { return };
-    let indices = range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE);
+    let indices = match metadata {
+        Metadata::Truncate(_, size) => size / PAGE_SIZE..u64::MAX,
+        _ => metadata.freed_pages(),
+    };
     let emptied = pages.extract_if(indices, |_, writes| {
         for write in writes.iter_mut().filter(|write| write.sequence < before) {
-            if let Metadata::Resize(_, size) = metadata {
-                write.clip(*size);
-            } else {
-                // A hole zeroes the write's bytes but does not shorten the write, which may have
-                // extended the file.
-                zero(&mut write.bytes, write.offset, &range);
+            match metadata {
+                Metadata::Truncate(_, size) => write.clip(*size),
+                // A hole keeps the size to which the write has extended the file.
+                _ => write.bytes.clear(),
             }
         }
-        writes.retain(|write| !write.bytes.is_empty());
+        writes.retain(|write| !write.is_empty());
         writes.is_empty()
     });
     emptied.for_each(drop);

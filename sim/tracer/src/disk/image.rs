@@ -1,10 +1,9 @@
 //! The durable contents of a disk.
 
-use super::Sequence;
 use super::change::{Change, Commit, Entry, Metadata, Write};
+use super::{PageSet, Sequence};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry::Vacant;
-use std::ops::Range;
 use std::rc::Rc;
 
 pub(crate) const PAGE_SIZE: u64 = 4096;
@@ -60,6 +59,8 @@ pub(crate) struct Inode {
     pub(crate) size: u64,
     /// The file's data, by page index. Missing pages are holes, and bytes beyond `size` are zero.
     pub(crate) pages: BTreeMap<u64, Rc<Page>>,
+    /// The pages for which `fallocate` has allocated blocks.
+    pub(crate) reserved: PageSet,
     pub(crate) entries: BTreeMap<Vec<u8>, InodeId>,
     pub(super) links: u32,
     /// The sequence number of the change that last set the modification time. An older change that
@@ -69,8 +70,12 @@ pub(crate) struct Inode {
 
 impl Inode {
     pub(crate) fn new(kind: Kind, attributes: Attributes) -> Inode {
-        let (pages, entries) = (BTreeMap::new(), BTreeMap::new());
-        Inode { kind, attributes, size: 0, pages, entries, links: 0, stamped: Sequence(0) }
+        let (pages, reserved, entries, stamped) = Default::default();
+        Inode { kind, attributes, size: 0, pages, reserved, entries, links: 0, stamped }
+    }
+
+    pub(super) fn has_block(&self, page: u64) -> bool {
+        self.pages.contains_key(&page) || self.reserved.overlaps(&(page..page + 1))
     }
 
     /// Sets part of a file's initial contents. `offset` must be a multiple of the page size.
@@ -91,24 +96,36 @@ impl Inode {
         }
     }
 
-    fn write(&mut self, write: &Write) {
-        let page = self.pages.entry(write.page()).or_insert_with(|| Rc::new([0; _]));
-        write.copy_to(Rc::make_mut(page));
-        self.size = self.size.max(write.end());
+    pub(super) fn write(&mut self, write: &Write) {
+        if write.has_data() {
+            self.pages.entry(write.page()).or_insert_with(|| Rc::new([0; _]));
+        }
+        if let Some(page) = self.pages.get_mut(&write.page()) {
+            write.copy_to(Rc::make_mut(page));
+        }
+        self.size = self.size.max(write.implied_size());
         self.set_modified_time(write.sequence, write.wall);
     }
 
-    fn punch_hole(&mut self, range: &Range<u64>) {
-        let indices = range.start / PAGE_SIZE..range.end.div_ceil(PAGE_SIZE);
-        let emptied = self.pages.extract_if(indices, |index, page| {
-            let start = index * PAGE_SIZE;
-            let is_covered = range.start <= start && start + PAGE_SIZE <= range.end;
-            if !is_covered {
-                zero(&mut Rc::make_mut(page)[..], start, range);
+    /// Applies a truncation, an extension or a hole.
+    fn resize(&mut self, change: &Change) {
+        let freed = change.metadata.freed_pages();
+        self.reserved.remove(&freed);
+        self.pages.extract_if(freed, |_, _| true).for_each(drop);
+        match &change.metadata {
+            Metadata::Truncate(_, size) => {
+                self.size = *size;
+                if let Some(page) = self.pages.get_mut(&(size / PAGE_SIZE)) {
+                    Rc::make_mut(page)[(size % PAGE_SIZE) as usize..].fill(0);
+                }
             }
-            is_covered
-        });
-        emptied.for_each(drop);
+            Metadata::Extend { size, reserved, .. } => {
+                self.size = self.size.max(*size);
+                self.reserved.insert(reserved.clone());
+            }
+            _ => {}
+        }
+        self.set_modified_time(change.sequence, change.wall);
     }
 
     fn set_attributes(&mut self, sequence: Sequence, attributes: &Attributes) {
@@ -121,14 +138,6 @@ impl Inode {
     }
 }
 
-/// Zeroes the part of `bytes` that lies within the file range `range`. `bytes` starts at the file
-/// offset `offset`.
-pub(super) fn zero(bytes: &mut [u8], offset: u64, range: &Range<u64>) {
-    let index = |position: u64| position.saturating_sub(offset).min(bytes.len() as u64) as usize;
-    let indices = index(range.start)..index(range.end);
-    bytes[indices].fill(0);
-}
-
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Image {
     inodes: BTreeMap<InodeId, Inode>,
@@ -137,6 +146,15 @@ pub(crate) struct Image {
 impl Image {
     pub(crate) fn get(&self, id: InodeId) -> Option<&Inode> {
         self.inodes.get(&id)
+    }
+
+    pub(super) fn size(&self, id: InodeId) -> u64 {
+        self.get(id).map_or(0, |inode| inode.size)
+    }
+
+    /// Whether a page of a file has a block that has been written.
+    pub(super) fn has_page(&self, id: InodeId, page: u64) -> bool {
+        self.get(id).is_some_and(|inode| inode.pages.contains_key(&page))
     }
 
     /// Applies a commit to the image, and returns the inodes that lost a directory entry.
@@ -151,6 +169,11 @@ impl Image {
                     inode.write(write);
                 }
             }
+            Commit::Grow(id, size) => {
+                if let Some(inode) = self.inodes.get_mut(id) {
+                    inode.size = inode.size.max(*size);
+                }
+            }
         }
         Vec::new()
     }
@@ -162,13 +185,8 @@ impl Image {
             inode.set_attributes(change.sequence, attributes);
         }
         if let Some(inode) = change.metadata.resized_file().and_then(|id| self.inodes.get_mut(&id))
-            && let Some(range) = change.metadata.zeroed()
         {
-            inode.punch_hole(&range);
-            inode.set_modified_time(change.sequence, change.wall);
-            if let Metadata::Resize(_, size) = change.metadata {
-                inode.size = size;
-            }
+            inode.resize(change);
         }
         change.metadata.entries().iter().filter_map(|entry| self.set_entry(entry, change)).collect()
     }

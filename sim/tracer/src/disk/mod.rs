@@ -5,11 +5,18 @@
 //! rules that keep the image consistent. A write commits only after the earlier truncations of its
 //! file. When a truncation commits, it is also applied to the earlier writes that are still
 //! uncommitted.
+//!
+//! Real ext4 is the oracle: `tests/recorded.rs` checks the model against recorded power losses.
 
 mod change;
 mod commit;
+mod contents;
 mod dirty;
+mod ext4;
 mod image;
+mod outcome;
+mod page_set;
+mod posix;
 mod power_loss;
 #[cfg(test)]
 mod tests;
@@ -17,8 +24,10 @@ mod tests;
 pub(crate) use change::{Entry, Metadata, NameOperation};
 pub(crate) use commit::SyncScope;
 pub(crate) use image::{Attributes, Image, Inode, InodeId, Kind, PAGE_SIZE, Page, Times};
+pub(crate) use page_set::{PageSet, contained_pages, overlapping_pages};
 
-use change::{Change, Commit, Write};
+use change::{Change, Commit};
+use contents::CachedFile;
 use dirty::DirtyFile;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +52,7 @@ pub enum FilesystemModel {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Survival {
-    /// All unsynced changes are lost.
+    /// All changes are lost that no sync and no writeback has taken to the disk.
     None,
     /// A random prefix of each file's unsynced writes survives. The last surviving write may be
     /// torn at a sector boundary.
@@ -51,13 +60,20 @@ pub enum Survival {
     /// In each file, the first unsynced write that crosses a sector boundary is torn, and all later
     /// writes are lost.
     Tear,
-    /// Each page is written back independently. On ext4, appends still survive as a prefix.
+    /// Each page and each file's size is written back independently. On ext4, appended data still
+    /// survives as a prefix, which zeros can follow.
     Reorder,
 }
 
 /// The sequence number of a change: its position in the order of all changes to a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Sequence(u64);
+
+impl Sequence {
+    fn successor(self) -> Sequence {
+        Sequence(self.0 + 1)
+    }
+}
 
 pub(crate) struct Disk {
     model: FilesystemModel,
@@ -73,6 +89,12 @@ pub(crate) struct Disk {
     journal: BTreeMap<Sequence, Change>,
     /// An index of `journal`: the sequence numbers of the changes that involve each inode.
     involving: BTreeSet<(InodeId, Sequence)>,
+    /// On ext4, the changes with lower sequence numbers have been committed unless a transaction
+    /// ended early. Only [`Survival::Reorder`] can lose those that are still in `journal`.
+    expected: Sequence,
+    cached: BTreeMap<InodeId, CachedFile>,
+    /// The open files from `O_TMPFILE` that have no name yet.
+    unnamed: BTreeSet<InodeId>,
     dirty: BTreeMap<InodeId, DirtyFile>,
     /// The files with unsynced writes, by the time at which they became dirty.
     dirty_since: BTreeSet<(u64, InodeId)>,
@@ -93,6 +115,9 @@ impl Disk {
             image: Image::default(),
             journal: BTreeMap::new(),
             involving: BTreeSet::new(),
+            expected: Sequence(0),
+            cached: BTreeMap::new(),
+            unnamed: BTreeSet::new(),
             dirty: BTreeMap::new(),
             dirty_since: BTreeSet::new(),
             history: has_backups.then(Vec::new),
@@ -111,7 +136,7 @@ impl Disk {
 
     fn take_sequence(&mut self) -> Sequence {
         let sequence = self.next;
-        self.next.0 += 1;
+        self.next = sequence.successor();
         sequence
     }
 
@@ -120,7 +145,18 @@ impl Disk {
         self.apply(Commit::Create(id, Box::new(inode)));
     }
 
+    /// Keeps a new inode without a name, as from `O_TMPFILE`, until it is linked or closed.
+    pub(crate) fn keep_unnamed(&mut self, id: InodeId) {
+        self.unnamed.insert(id);
+    }
+
     pub(crate) fn log(&mut self, metadata: Metadata) {
+        if let Some(id) = metadata.replacing_file() {
+            self.flush_delayed_blocks(id);
+        }
+        for id in metadata.entries().iter().filter_map(|entry| entry.new) {
+            self.unnamed.remove(&id);
+        }
         let sequence = self.take_sequence();
         if let Some(id) = metadata.resized_file()
             && let Some(file) = self.dirty.get_mut(&id)
@@ -132,51 +168,35 @@ impl Disk {
         self.journal.insert(sequence, Change { sequence, at: self.now, wall: self.wall, metadata });
     }
 
-    /// Logs a write to a file. The write is ignored if the file has been freed in the image, since
-    /// no power loss could bring the file back.
-    pub(crate) fn write(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
-        if bytes.is_empty() || self.image.get(id).is_none() {
-            return;
+    /// Removes a change from the journal without committing it.
+    fn take_change(&mut self, sequence: Sequence) -> Option<Change> {
+        let change = self.journal.remove(&sequence)?;
+        for id in change.metadata.inodes() {
+            self.involving.remove(&(id, sequence));
         }
-        let sequence = self.take_sequence();
-        let file = self.dirty.entry(id).or_default();
-        if file.since.is_none() {
-            file.since = Some(self.now);
-            self.dirty_since.insert((self.now, id));
-        }
-        while !bytes.is_empty() {
-            let room = (PAGE_SIZE - offset % PAGE_SIZE) as usize;
-            let (head, rest) = bytes.split_at(room.min(bytes.len()));
-            file.push(Write { sequence, wall: self.wall, offset, bytes: head.to_vec() });
-            offset += head.len() as u64;
-            bytes = rest;
-        }
+        Some(change)
     }
 
-    /// Returns a page as the page cache would hold it, with all changes applied, whether durable or
-    /// not.
-    pub(crate) fn cached_page(&self, id: InodeId, index: u64) -> Page {
-        let durable = self.image.get(id).and_then(|inode| inode.pages.get(&index));
-        let mut page = durable.map_or([0; PAGE_SIZE as usize], |page| **page);
-        let file = self.dirty.get(&id);
-        let mut writes = file.map_or(&[][..], |file| file.unsynced(index)).iter().peekable();
-        for change in self.changes_involving(id, self.next) {
-            while let Some(write) = writes.next_if(|write| write.sequence < change.sequence) {
-                write.copy_to(&mut page);
-            }
-            if let Some(range) = change.metadata.zeroed() {
-                image::zero(&mut page, index * PAGE_SIZE, &range);
-            }
-        }
-        for write in writes.chain(file.map_or(&[][..], |file| file.failed(index))) {
-            write.copy_to(&mut page);
-        }
-        page
-    }
-
-    fn changes_involving(&self, id: InodeId, before: Sequence) -> impl Iterator<Item = &Change> {
+    fn changes_involving(
+        &self,
+        id: InodeId,
+        before: Sequence,
+    ) -> impl DoubleEndedIterator<Item = &Change> {
         let keys = self.involving.range((id, Sequence(0))..(id, before));
         keys.map(|(_, sequence)| &self.journal[sequence])
+    }
+
+    /// Returns a file's uncommitted truncations, extensions and holes.
+    fn size_changes(
+        &self,
+        id: InodeId,
+        before: Sequence,
+    ) -> impl DoubleEndedIterator<Item = &Change> {
+        self.changes_involving(id, before).filter(|it| it.metadata.resized_file().is_some())
+    }
+
+    fn is_directory(&self, id: InodeId) -> bool {
+        self.image.get(id).is_some_and(|inode| inode.kind == Kind::Directory)
     }
 
     /// Applies a commit to the image and records it for backups. Returns the inodes that lost a
@@ -192,6 +212,8 @@ impl Disk {
     fn discard_unsynced(&mut self) {
         self.journal.clear();
         self.involving.clear();
+        self.cached.clear();
+        self.unnamed.clear();
         self.dirty.clear();
         self.dirty_since.clear();
     }

@@ -1,9 +1,10 @@
 //! Decides which unsynced changes survive a power loss, and describes those that are lost.
 
-use super::change::{Commit, Metadata, NameOperation, Write};
-use super::dirty::ALL_PAGES;
-use super::image::{InodeId, PAGE_SIZE};
-use super::{Disk, FilesystemModel, Sequence, Survival};
+use super::change::{Metadata, NameOperation, Write};
+use super::image::InodeId;
+use super::outcome::{Choose, FileOutcome};
+use super::page_set::ALL_PAGES;
+use super::{Disk, Sequence, Survival};
 use crate::random::Random;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,34 +17,35 @@ impl Disk {
     /// Returns descriptions of the lost or torn changes, without duplicates.
     pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Vec<String> {
         let mut random = Random::new(seed);
-        let paths = self.latest_paths();
+        self.lose_power_with(survival, &mut |count| random.below(count as u64) as usize)
+    }
+
+    pub(super) fn lose_power_with(
+        &mut self,
+        survival: Survival,
+        choose: Choose<'_>,
+    ) -> Vec<String> {
+        let (paths, expected) = (self.latest_paths(), self.expected);
+        if survival != Survival::Reorder {
+            self.commit_expected();
+        }
         if survival != Survival::None {
-            self.commit_random_metadata(&mut random);
+            self.commit_chosen_metadata(choose);
         }
         let mut lost = Vec::new();
-        for (id, mut file) in std::mem::take(&mut self.dirty) {
-            let mut writes = file.take(ALL_PAGES, self.next);
-            writes.sort_by_key(|write| write.sequence);
-            let unsynced = byte_count(&writes);
-            let size = self.image.get(id).map_or(0, |inode| inode.size);
-            self.drop_dependent_writes(id, size, &mut writes);
-            match survival {
-                Survival::None => writes.clear(),
-                Survival::Prefix => keep_prefix(&mut writes, &mut random),
-                Survival::Tear => tear_first_write(&mut writes, &mut random),
-                Survival::Reorder => {
-                    let ordered_from = (self.model == FilesystemModel::Ext4).then_some(size);
-                    writes = keep_prefix_per_page(writes, ordered_from, &mut random);
-                }
-            }
-            if (byte_count(&writes) < unsynced || file.has_failed())
+        for id in self.dirty.keys().copied().collect::<Vec<_>>() {
+            let outcome = match survival {
+                Survival::Reorder => self.file_choices(id).select(choose),
+                _ => self.select_in_order(id, survival, expected, choose),
+            };
+            let file = &self.dirty[&id];
+            let unsynced = byte_count(file.unsynced_before(ALL_PAGES, self.next));
+            if (byte_count(outcome.writes.iter()) < unsynced || file.has_failed())
                 && let Some(path) = paths.get(&id)
             {
                 lost.push(format!("write to {path}"));
             }
-            for write in writes {
-                self.apply(Commit::Write(id, write));
-            }
+            self.commit_file_outcome(id, outcome);
         }
         lost.extend(self.journal.values().filter_map(|it| describe(&it.metadata, &paths)));
         self.discard_unsynced();
@@ -65,37 +67,45 @@ impl Disk {
         paths
     }
 
-    fn commit_random_metadata(&mut self, random: &mut Random) {
-        let mut sequences: Vec<Sequence> = self.journal.keys().copied().collect();
-        if self.model == FilesystemModel::Ext4 {
-            let count = random.below(sequences.len() as u64 + 1) as usize;
-            self.commit_journal(sequences.get(count).copied().unwrap_or(self.next));
-        } else {
-            sequences.retain(|_| random.below(2) == 0);
-            self.commit_with_dependencies(sequences, None);
+    /// Commits what is durable in the usual case: no transaction has ended early, and no writeback
+    /// was slower than the commit that followed it.
+    fn commit_expected(&mut self) {
+        self.reschedule_writeback(|_| 0);
+        self.commit_journal(self.expected);
+        let repeated = self.journal.values().filter(|change| change.is_repeated_writeback());
+        for sequence in repeated.map(|change| change.sequence).collect::<Vec<_>>() {
+            self.commit_change(sequence);
         }
     }
 
-    /// Finds the first of a file's writes that depends on a lost metadata change. Drops that write
-    /// and all later ones.
-    fn drop_dependent_writes(&self, id: InodeId, size: u64, writes: &mut Vec<Write>) {
-        let mut changes = self.changes_involving(id, self.next);
-        let resize = changes.find(|change| change.metadata.resized_file().is_some());
-        let mut limit = resize.map_or(self.next, |change| change.sequence);
-        // On ext4, an append updates the file size through the journal, so it cannot survive if an
-        // earlier journal entry is lost.
-        if self.model == FilesystemModel::Ext4
-            && let Some(&lost) = self.journal.keys().next()
-            && let Some(append) = writes.iter().find(|it| it.sequence > lost && it.end() > size)
-        {
-            limit = limit.min(append.sequence);
+    /// Selects an outcome in which a prefix of a file's writes survives. The prefix ends before the
+    /// first write that depends on a lost metadata change.
+    fn select_in_order(
+        &self,
+        id: InodeId,
+        survival: Survival,
+        expected: Sequence,
+        choose: Choose<'_>,
+    ) -> FileOutcome {
+        let (size, limit) = (self.expected_size(id, expected), self.growth_limit(id));
+        let resize = self.size_changes(id, self.next).next().map_or(self.next, |it| it.sequence);
+        let mut writes: Vec<_> =
+            self.dirty[&id].unsynced_before(ALL_PAGES, resize).cloned().collect();
+        writes.sort_by_key(|write| write.sequence);
+        let needs_journal = |it: &Write| it.implied_size() > size || self.needs_block(id, it);
+        let dependent = writes.iter().position(|it| it.sequence > limit && needs_journal(it));
+        writes.truncate(dependent.unwrap_or(writes.len()));
+        match survival {
+            Survival::Prefix => keep_prefix(&mut writes, choose),
+            Survival::Tear => tear_first_write(&mut writes, choose),
+            _ => writes.clear(),
         }
-        writes.retain(|write| write.sequence < limit);
+        FileOutcome { size, writes }
     }
 }
 
-fn byte_count(writes: &[Write]) -> usize {
-    writes.iter().map(|write| write.bytes.len()).sum()
+fn byte_count<'a>(writes: impl Iterator<Item = &'a Write>) -> usize {
+    writes.filter(|write| write.has_data()).map(|write| write.bytes.len()).sum()
 }
 
 /// Groups per-page writes by the `write` call that they belong to.
@@ -103,12 +113,12 @@ fn group_by_call(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
     writes.chunk_by(|a, b| a.sequence == b.sequence)
 }
 
-/// Returns a random sector boundary strictly inside a write, or `None` if the write lies within one
+/// Selects a sector boundary strictly inside a write. Returns `None` if the write lies within one
 /// sector.
-fn random_inner_sector_boundary(parts: &[Write], random: &mut Random) -> Option<u64> {
+fn select_sector_boundary(parts: &[Write], choose: Choose<'_>) -> Option<u64> {
     let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
-    let last = (parts.iter().map(Write::end).max()? - 1) / SECTOR_SIZE;
-    (first < last).then(|| (first + 1 + random.below(last - first)) * SECTOR_SIZE)
+    let last = parts.iter().map(Write::end).max()?.saturating_sub(1) / SECTOR_SIZE;
+    (first < last).then(|| (first + 1 + choose((last - first) as usize) as u64) * SECTOR_SIZE)
 }
 
 /// Truncates the write with the number `sequence` at the file offset `end`, and drops all later
@@ -118,46 +128,24 @@ fn truncate_writes(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
         if write.sequence == sequence {
             write.clip(end);
         }
-        write.sequence <= sequence && !write.bytes.is_empty()
+        write.sequence <= sequence && !write.is_empty()
     });
 }
 
-fn keep_prefix(writes: &mut Vec<Write>, random: &mut Random) {
-    let count = random.below(group_by_call(writes).count() as u64 + 1);
-    let Some(parts) = group_by_call(writes).nth(count as usize) else { return };
-    let end = if random.below(2) == 0 { random_inner_sector_boundary(parts, random) } else { None };
+fn keep_prefix(writes: &mut Vec<Write>, choose: Choose<'_>) {
+    let count = choose(group_by_call(writes).count() + 1);
+    let Some(parts) = group_by_call(writes).nth(count) else { return };
+    let end = if choose(2) == 0 { select_sector_boundary(parts, choose) } else { None };
     let sequence = parts[0].sequence;
     truncate_writes(writes, sequence, end.unwrap_or(0));
 }
 
-fn tear_first_write(writes: &mut Vec<Write>, random: &mut Random) {
+fn tear_first_write(writes: &mut Vec<Write>, choose: Choose<'_>) {
     let torn = group_by_call(writes)
-        .find_map(|parts| Some((parts[0].sequence, random_inner_sector_boundary(parts, random)?)));
+        .find_map(|parts| Some((parts[0].sequence, select_sector_boundary(parts, choose)?)));
     if let Some((sequence, end)) = torn {
         truncate_writes(writes, sequence, end);
     }
-}
-
-/// Keeps a random prefix of the writes to each page, since the page cache writes back whole pages
-/// independently. Appends are the exception: if a write ends beyond the offset `ordered_from`, all
-/// pages from that offset onwards are treated as one page.
-fn keep_prefix_per_page(
-    writes: Vec<Write>,
-    ordered_from: Option<u64>,
-    random: &mut Random,
-) -> Vec<Write> {
-    let grown_from = ordered_from.filter(|&size| writes.iter().any(|write| write.end() > size));
-    let last_group = grown_from.map_or(u64::MAX, |size| size / PAGE_SIZE);
-    let mut groups: BTreeMap<u64, Vec<Write>> = BTreeMap::new();
-    for write in writes {
-        groups.entry(write.page().min(last_group)).or_default().push(write);
-    }
-    let mut kept = Vec::new();
-    for group in groups.into_values() {
-        let count = random.below(group.len() as u64 + 1);
-        kept.extend(group.into_iter().take(count as usize));
-    }
-    kept
 }
 
 fn describe(metadata: &Metadata, paths: &Paths) -> Option<String> {
@@ -174,9 +162,10 @@ fn describe(metadata: &Metadata, paths: &Paths) -> Option<String> {
             return Some(format!("{what} of {}/{name}", paths.get(&entry.directory)?));
         }
         Metadata::Attributes(id, _) => ("change to the attributes of", id),
-        Metadata::Resize(id, _) => ("change to the size of", id),
+        Metadata::Extend { id, size: 0, .. } => ("preallocation of", id),
+        Metadata::Truncate(id, _) | Metadata::Extend { id, .. } => ("change to the size of", id),
         Metadata::Hole(id, _) => ("hole in", id),
-        Metadata::Allocate(_) => return None,
+        Metadata::Writeback(_) => return None,
     };
     Some(format!("{what} {}", paths.get(id)?))
 }

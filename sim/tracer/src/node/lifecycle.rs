@@ -176,14 +176,7 @@ impl Node {
     pub(super) fn remove_process(&mut self, pid: Tid) -> (JobId, Option<i32>) {
         self.release_vfork_parent(pid);
         let process = self.processes.remove(&pid).expect("a process is removed once");
-        for file in process.files.values() {
-            if let super::File::Regular(file) = file {
-                self.storage.record_close(crate::storage::FileKey {
-                    device: file.device,
-                    inode: file.inode,
-                });
-            }
-        }
+        crate::syscall::close_after_exit(self, process.files.values());
         for tid in process.threads {
             if tid != pid {
                 reap(self.threads[&tid].tracee.host_tid);

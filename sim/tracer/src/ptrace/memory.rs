@@ -84,6 +84,11 @@ impl Buffers {
         (total as usize).min(TRANSFER_MAX)
     }
 
+    /// Whether every buffer that is not empty starts and ends at a multiple of `alignment`.
+    pub(crate) fn is_aligned(&self, alignment: u64) -> bool {
+        self.after(0).iter().flatten().all(|value| value.is_multiple_of(alignment))
+    }
+
     fn after(&self, skip: usize) -> Vec<[u64; 2]> {
         let mut skip = skip as u64;
         let rest = self.0.iter().filter_map(|[address, length]| {

@@ -3,7 +3,7 @@
 
 use super::file::read_data;
 use super::{FileKey, OpenFile, Storage};
-use crate::disk::{Entry, FilesystemModel, Inode, InodeId, Kind, Metadata, NameOperation, Times};
+use crate::disk::{Entry, Inode, InodeId, Kind, Metadata, NameOperation, Times};
 use rustix::fs::{FileType, OFlags};
 use rustix::io::Result;
 use std::ops::Range;
@@ -22,22 +22,25 @@ impl Storage {
         Ok(())
     }
 
-    /// Records a file created with `O_TMPFILE`. The file enters the disk model only if `linkat`
-    /// gives it a name.
-    pub(crate) fn record_tmpfile(&mut self, key: FileKey) {
-        self.identities.get_or_assign(key).times = Times::all(self.now());
-        if self.is_modelled(key.device) {
-            let id = self.id(key);
-            self.unnamed.insert(id, false);
+    /// Records a file created with `O_TMPFILE`.
+    pub(crate) fn record_tmpfile(&mut self, file: &OpenFile) -> Result<()> {
+        self.identities.get_or_assign(file.key()).times = Times::all(self.now());
+        self.add_inode(file, true)?;
+        let id = self.id(file.key());
+        if let Some(model) = self.model_for(file.stat.st_dev) {
+            model.keep_unnamed(id);
+            self.awaiting_close.insert(file.key(), id);
         }
+        Ok(())
     }
 
     pub(crate) fn record_link(&mut self, name: &Name, file: &OpenFile) -> Result<()> {
         let id = self.id(file.key());
-        if let Some(is_synced) = self.unnamed.remove(&id) {
-            self.add_inode(file, is_synced)?;
-            self.watch_if_mapped(id, file)?;
+        // The model has freed an unnamed file whose only descriptor was in transit on a socket.
+        if self.model_for(file.stat.st_dev).is_some_and(|model| model.image().get(id).is_none()) {
+            self.add_inode(file, false)?;
         }
+        self.track_reservation(file)?;
         self.change_names(NameOperation::Link, &[(name, None, Some(file.key()))]);
         Ok(())
     }
@@ -117,40 +120,80 @@ impl Storage {
         Ok(())
     }
 
-    pub(crate) fn record_resize(&mut self, key: FileKey, size: u64) {
+    /// Records a truncation to at most the file's previous size.
+    pub(crate) fn record_truncation(&mut self, key: FileKey, size: u64) {
         let id = self.touch(key);
-        let is_ext4 = self.settings.model == FilesystemModel::Ext4;
+        self.free_reserved(key, &(size..u64::MAX));
         if let Some(model) = self.model_for(key.device) {
-            model.log(Metadata::Resize(id, size));
-            if size == 0 && is_ext4 {
-                self.truncated.insert(id);
+            model.truncate(id, size);
+            if size == 0 {
+                self.awaiting_close.insert(key, id);
             }
         }
     }
 
-    pub(crate) fn record_hole(&mut self, key: FileKey, range: Range<u64>) {
+    /// Records that a file has grown to at least `size` bytes, and has got blocks for `reserved`.
+    pub(crate) fn record_extension(&mut self, key: FileKey, size: u64, reserved: Range<u64>) {
         let id = self.touch(key);
         if let Some(model) = self.model_for(key.device) {
-            model.log(Metadata::Hole(id, range));
+            model.extend(id, size, reserved);
         }
     }
 
-    /// Records a `close`. ext4 allocates blocks when a file that was truncated to zero is closed
-    /// (`auto_da_alloc`).
+    pub(crate) fn record_hole(&mut self, key: FileKey, bytes: Range<u64>) {
+        let id = self.touch(key);
+        self.free_reserved(key, &bytes);
+        if let Some(model) = self.model_for(key.device) {
+            model.punch_hole(id, bytes);
+        }
+    }
+
+    /// Records writeback that is not a sync, as by `sync_file_range` or `O_DIRECT`.
+    pub(crate) fn record_writeback(&mut self, key: FileKey, bytes: Range<u64>, is_awaited: bool) {
+        let id = self.id(key);
+        self.scan_mapping(id, bytes.clone());
+        if let Some(model) = self.model_for(key.device) {
+            model.start_writeback(id, bytes, is_awaited);
+        }
+    }
+
+    pub(crate) fn awaits_any_close(&self) -> bool {
+        !self.awaiting_close.is_empty()
+    }
+
+    /// Whether the last `close` of one of a file's open file descriptions must be recorded.
+    pub(crate) fn awaits_close(&self, key: FileKey) -> bool {
+        self.awaiting_close.contains_key(&key)
+    }
+
     pub(crate) fn record_close(&mut self, key: FileKey) {
-        if self.is_disk(key.device)
-            && let Some(id) = self.identities.get(key)
-            && let Some(model) = &mut self.model
-            && self.truncated.remove(&id)
-        {
-            model.log(Metadata::Allocate(id));
+        let Some(id) = self.awaiting_close.remove(&key) else { return };
+        self.scan_mapping(id, 0..u64::MAX);
+        if let Some(model) = &mut self.model {
+            model.close(id);
+        }
+        self.release_if_unnamed(id);
+    }
+
+    pub(super) fn close_all(&mut self) {
+        // The host's inode numbers must not decide the order.
+        let mut ids: Vec<_> = std::mem::take(&mut self.awaiting_close).into_values().collect();
+        ids.sort();
+        if let Some(model) = &mut self.model {
+            ids.into_iter().for_each(|id| model.close(id));
         }
     }
 
-    pub(super) fn close_truncated(&mut self) {
-        if let Some(model) = &mut self.model {
-            while let Some(id) = self.truncated.pop_first() {
-                model.log(Metadata::Allocate(id));
+    /// Prepares to close the tracer's descriptors of a file whose last name is being removed, which
+    /// would prevent the file's space from being freed. A mapped file is tracked until it is
+    /// closed, because a power loss can undo the removal.
+    fn release_if_last_name(&mut self, file: &OpenFile) {
+        let key = file.key();
+        if file.stat.st_nlink <= 1 {
+            self.reservations.entry(key).and_modify(|it| it.file = None);
+            if self.may_be_mapped(key) {
+                let id = self.id(key);
+                self.awaiting_close.insert(key, id);
             }
         }
     }
@@ -176,7 +219,7 @@ impl Storage {
         } else {
             model.create(identity.id, inode);
             read_data(&fd, 0..size, |offset, data| model.write(identity.id, offset, data))?;
-            model.log(Metadata::Resize(identity.id, size));
+            model.extend(identity.id, size, 0..0);
         }
         Ok(())
     }

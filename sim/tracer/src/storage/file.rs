@@ -50,7 +50,8 @@ impl OpenFile {
         FileType::from_raw_mode(self.stat.st_mode)
     }
 
-    fn proc_path(&self) -> String {
+    /// Returns a path through which the tracer can reach the file, even if it has no name.
+    pub(crate) fn proc_path(&self) -> String {
         format!("/proc/self/fd/{}", self.fd.as_raw_fd())
     }
 

@@ -86,11 +86,11 @@ impl Storage {
                 }
                 self.record_creation(&name, &file)?;
             } else if file.file_type() == FileType::RegularFile {
-                self.record_resize(file.key(), 0);
+                self.record_truncation(file.key(), 0);
                 self.record_written_range(&file, 0..file.stat.st_size as u64)?;
                 self.record_attributes(&file, None, None)?;
-                self.record_close(file.key());
                 self.sync_now(file.key());
+                self.record_close(file.key());
             }
             self.sync_now(directory.key());
             if file.file_type() != FileType::Directory {

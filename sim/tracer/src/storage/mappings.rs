@@ -1,22 +1,20 @@
 //! Detects stores to shared writable mappings, by comparing the mapped files with the disk model.
 //!
-//! `munmap` is not observed, so a file counts as mapped until it is removed or the node is killed.
+//! `munmap` is not observed, so a file counts as mapped until it has been removed and closed, or
+//! the node is killed.
 
 use super::file::read_data;
 use super::{FileKey, OpenFile, Storage};
 use crate::disk::{InodeId, PAGE_SIZE};
 use rustix::fs::OFlags;
 use rustix::io::Result;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::os::fd::OwnedFd;
 
 #[derive(Default)]
 pub(super) struct Mappings {
     writable: BTreeMap<InodeId, OwnedFd>,
-    /// Mapped `O_TMPFILE` files without a name. The tracer holds no descriptor for them, because
-    /// that would prevent their space from being freed.
-    unnamed: BTreeSet<InodeId>,
     /// The value of `Storage::elapsed` at which files with writable mappings are next written back.
     writeback_at: Option<u64>,
     /// The address ranges of read-only shared mappings in all of the node's processes, as a map
@@ -30,24 +28,20 @@ impl Storage {
         if !self.is_modelled(file.stat.st_dev) || self.mappings.writable.contains_key(&id) {
             return Ok(());
         }
-        if file.stat.st_nlink > 0 {
-            self.watch(id, file)?;
-        } else if self.unnamed.contains_key(&id) {
-            self.mappings.unnamed.insert(id);
+        if file.stat.st_nlink == 0 {
+            if self.model.as_ref().is_some_and(|model| model.image().get(id).is_none()) {
+                return Ok(());
+            }
+            self.awaiting_close.insert(file.key(), id);
         }
-        Ok(())
-    }
-
-    /// Starts to track stores to an `O_TMPFILE` file that has just been linked, if the file has a
-    /// writable mapping.
-    pub(super) fn watch_if_mapped(&mut self, id: InodeId, file: &OpenFile) -> Result<()> {
-        if self.mappings.unnamed.remove(&id) { self.watch(id, file) } else { Ok(()) }
-    }
-
-    fn watch(&mut self, id: InodeId, file: &OpenFile) -> Result<()> {
         self.mappings.writable.insert(id, file.reopen(OFlags::RDONLY)?);
         self.mappings.writeback_at = self.mappings.writeback_at.or(self.next_writeback());
         Ok(())
+    }
+
+    /// Whether a file has had a writable mapping.
+    pub(crate) fn may_be_mapped(&self, key: FileKey) -> bool {
+        self.identities.get(key).is_some_and(|id| self.mappings.writable.contains_key(&id))
     }
 
     fn next_writeback(&self) -> Option<u64> {
@@ -71,13 +65,16 @@ impl Storage {
         let (Some(model), Some(fd)) = (&mut self.model, self.mappings.writable.get(&id)) else {
             return;
         };
+        if model.image().get(id).is_none() {
+            return;
+        }
         let start = bytes.start - bytes.start % PAGE_SIZE;
         let end = bytes.end.checked_next_multiple_of(PAGE_SIZE).unwrap_or(u64::MAX);
         let mut has_changed = false;
         let result = read_data(fd, start..end, |offset, data| {
             for (index, page) in (offset / PAGE_SIZE..).zip(data.chunks(PAGE_SIZE as usize)) {
                 if *page != model.cached_page(id, index)[..page.len()] {
-                    model.write(id, index * PAGE_SIZE, page);
+                    model.store(id, index * PAGE_SIZE, page);
                     has_changed = true;
                 }
             }
@@ -116,11 +113,11 @@ impl Storage {
         self.mappings = Mappings::default();
     }
 
-    /// Stops tracking a mapped file whose last name is being removed. The tracer's descriptor would
-    /// prevent the file's space from being freed.
-    pub(super) fn release_if_last_name(&mut self, file: &OpenFile) {
-        if file.stat.st_nlink <= 1 {
-            let id = self.id(file.key());
+    /// Stops tracking a closed file that has no name. The tracer's descriptor would prevent the
+    /// file's space from being freed.
+    pub(super) fn release_if_unnamed(&mut self, id: InodeId) {
+        let fd = self.mappings.writable.get(&id);
+        if fd.is_some_and(|fd| rustix::fs::fstat(fd).is_ok_and(|stat| stat.st_nlink == 0)) {
             self.mappings.writable.remove(&id);
         }
     }

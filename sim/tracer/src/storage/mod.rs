@@ -11,6 +11,7 @@ mod identity;
 mod import;
 mod mappings;
 mod rebuild;
+mod reservations;
 mod syncs;
 #[cfg(test)]
 mod tests;
@@ -19,6 +20,7 @@ pub(crate) use aio::{AioContext, AioContextId, AioEvent};
 pub(crate) use changes::Name;
 pub(crate) use file::{FileKey, OpenFile};
 pub(crate) use import::Numbering;
+pub(crate) use reservations::BLOCK_SIZE;
 pub(crate) use syncs::SyncRequest;
 
 use crate::disk::{Disk, InodeId, Survival};
@@ -27,7 +29,8 @@ use crate::ipc::{Clock, DiskSettings};
 use aio::Aio;
 use identity::Identities;
 use mappings::Mappings;
-use std::collections::{BTreeMap, BTreeSet};
+use reservations::Reservations;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use syncs::Syncs;
 
@@ -60,10 +63,10 @@ pub(crate) struct Storage {
     pub(crate) aio: Aio,
     has_fifos: bool,
     mappings: Mappings,
-    /// Files that were truncated to zero and have not been closed since.
-    truncated: BTreeSet<InodeId>,
-    /// Files from `O_TMPFILE` that have no name yet, and whether each has been synced.
-    unnamed: BTreeMap<InodeId, bool>,
+    reservations: Reservations,
+    /// The files for which the last `close` of an open file description matters: those that were
+    /// truncated to zero, and those without a name that are mapped or come from `O_TMPFILE`.
+    awaiting_close: BTreeMap<FileKey, InodeId>,
 }
 
 impl Storage {
@@ -92,8 +95,8 @@ impl Storage {
             aio: Aio::default(),
             has_fifos: false,
             mappings: Mappings::default(),
-            truncated: BTreeSet::new(),
-            unnamed: BTreeMap::new(),
+            reservations: Reservations::new(),
+            awaiting_close: BTreeMap::new(),
         };
         storage.import_disk().during("read the node's disk")?;
         storage.import_memory().during("read the node's /run")?;
@@ -114,11 +117,11 @@ impl Storage {
     /// in flight.
     pub(crate) fn on_kill(&mut self) {
         self.release_mappings();
-        self.close_truncated();
+        self.close_all();
         self.syncs.clear();
         self.aio.contexts.clear();
         self.identities.forget_devices_except([self.disk.device, self.memory.device]);
-        self.unnamed.clear();
+        self.reservations.retain(|_, reservation| reservation.file.is_some());
     }
 
     /// Rebuilds the disk in its state after a power loss. Returns descriptions of the changes that

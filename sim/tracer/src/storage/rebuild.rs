@@ -1,10 +1,13 @@
 //! Replaces the contents of the disk's tmpfs with the durable image.
 
 use super::identity::{Identities, Identity};
-use super::{FileKey, Storage};
+use super::reservations::Reservation;
+use super::{FileKey, OpenFile, Storage};
 use crate::disk::{Attributes, Image, Inode, InodeId, Kind, PAGE_SIZE};
 use crate::error::{During, Error};
-use rustix::fs::{self, AtFlags, CWD, FileType, Gid, Mode, Uid, XattrFlags};
+use rustix::fs::{
+    self, AtFlags, CWD, FallocateFlags, FileType, Gid, Mode, OFlags, Uid, XattrFlags,
+};
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::io;
@@ -15,13 +18,38 @@ use std::path::{Path, PathBuf};
 impl Storage {
     pub(super) fn rebuild(&mut self) -> Result<(), Error> {
         self.identities.forget_files();
+        self.reservations.clear();
         remove_children(&self.disk.path).during("empty the disk")?;
         if let Some(model) = &self.model {
             let (image, identities) = (model.image(), &mut self.identities);
             let mut builder = Builder { image, identities, built: BTreeMap::new() };
             builder.build(InodeId::ROOT, &self.disk.path).during("rebuild the disk")?;
+            let built = builder.built;
+            self.restore_reservations(built).during("preallocate the disk's files")?;
         }
         self.import_memory().during("read the node's /run")
+    }
+
+    fn restore_reservations(&mut self, paths: BTreeMap<InodeId, PathBuf>) -> io::Result<()> {
+        for (id, path) in paths {
+            let inode = self.model.as_ref().and_then(|model| model.image().get(id));
+            let Some(pages) = inode.map(|it| it.reserved.clone()).filter(|it| it.count() > 0)
+            else {
+                continue;
+            };
+            let file = OpenFile::at(CWD, path)?;
+            if !self.can_fill() {
+                self.reservations.insert(file.key(), Reservation { pages, file: Some(file) });
+                continue;
+            }
+            let fd = file.reopen(OFlags::WRONLY)?;
+            for range in pages.ranges() {
+                let (offset, length) =
+                    (range.start * PAGE_SIZE, (range.end - range.start) * PAGE_SIZE);
+                fs::fallocate(&fd, FallocateFlags::KEEP_SIZE, offset, length)?;
+            }
+        }
+        Ok(())
     }
 }
 

@@ -91,12 +91,7 @@ impl Storage {
             self.syncs.results.insert(id, ok);
         }
         let Some(scope) = sync.scope else { return };
-        if ok {
-            match inode_of(&scope) {
-                Some(id) => self.unnamed.range_mut(id..=id).for_each(|(_, synced)| *synced = true),
-                None => self.unnamed.values_mut().for_each(|synced| *synced = true),
-            }
-        } else {
+        if !ok {
             let failed = inode_of(&scope);
             for other in self.syncs.in_flight.values_mut() {
                 let Some(inode) = other.scope.as_ref().map(inode_of) else { continue };

@@ -6,9 +6,7 @@ use crate::ptrace::{Address, Failure};
 use rustix::io::Errno;
 
 pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
-    if let Some(File::Regular(file)) = cx.node.processes[&cx.pid].files.get(&fd).copied() {
-        fs::before_close(cx, file);
-    }
+    fs::before_close(cx, fd)?;
     lock::before_close(cx, fd);
     cx.node.forget_descriptors(cx.pid, fd..=fd);
     Ok(Action::PassThrough)

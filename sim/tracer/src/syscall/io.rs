@@ -26,9 +26,9 @@ pub(super) fn pread64(
     fd: Fd,
     buffer: Address,
     count: usize,
-    _: i64,
+    offset: i64,
 ) -> Handled {
-    read_at(cx, fd, &Buffers::single(buffer, count))
+    read_at(cx, fd, &Buffers::single(buffer, count), offset)
 }
 
 pub(super) fn preadv(
@@ -36,9 +36,9 @@ pub(super) fn preadv(
     fd: Fd,
     vector: Address,
     count: usize,
-    _: i64,
+    offset: i64,
 ) -> Handled {
-    read_at(cx, fd, &cx.tracee.read_buffers(vector, count)?)
+    read_at(cx, fd, &cx.tracee.read_buffers(vector, count)?, offset)
 }
 
 pub(super) fn preadv2(
@@ -52,7 +52,7 @@ pub(super) fn preadv2(
 ) -> Handled {
     let buffers = cx.tracee.read_buffers(vector, count)?;
     if offset != -1 {
-        return read_at(cx, fd, &buffers);
+        return read_at(cx, fd, &buffers, offset);
     }
     read_into(cx, fd, &buffers, message_flags(flags))
 }
@@ -61,11 +61,14 @@ fn message_flags(flags: i32) -> i32 {
     if flags & libc::RWF_NOWAIT != 0 { libc::MSG_DONTWAIT } else { 0 }
 }
 
-/// Handles a read at an offset. Only `/dev/random` and `/dev/urandom` need emulation. Such a read
-/// never blocks, because pipes and sockets reject offsets.
-fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> Handled {
+/// Handles a read at an offset. Such a read never blocks, because pipes and sockets reject offsets.
+fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, offset: i64) -> Handled {
     match cx.file(fd)? {
         File::Random => fill_randomly(cx, buffers),
+        File::Regular(file) => {
+            fs::check_direct_read(cx, fd, file, buffers, Some(offset as u64))?;
+            Ok(Action::PassThrough)
+        }
         _ => Ok(Action::PassThrough),
     }
 }
@@ -87,7 +90,11 @@ fn read_into(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Han
         File::Stream { .. } => stream::receive(cx, fd, buffers, flags, true),
         File::Random => fill_randomly(cx, buffers),
         File::Output(..) => fail(Errno::BADF),
-        File::Regular(_) | File::Other => Ok(Action::PassThrough),
+        File::Regular(file) => {
+            fs::check_direct_read(cx, fd, file, buffers, None)?;
+            Ok(Action::PassThrough)
+        }
+        File::Other => Ok(Action::PassThrough),
     }
 }
 

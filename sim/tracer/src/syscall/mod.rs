@@ -30,6 +30,7 @@ mod time;
 mod timer;
 
 pub(crate) use arguments::{Fd, PathPtr, Timespec, Timeval};
+pub(crate) use fs::close_after_exit;
 pub(crate) use futex::wake_after_exit;
 pub(crate) use time::occupies_go_processor;
 

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define CHECK(call) ({ long result_ = (call); if (result_ < 0) perror(#call), exit(1); result_; })
@@ -108,6 +109,58 @@ static void print_dirs(void) {
   }
 }
 
+static void link_descriptor(int fd, const char *path) {
+  char source[32];
+  sprintf(source, "/proc/self/fd/%d", fd);
+  CHECK(linkat(AT_FDCWD, source, AT_FDCWD, path, AT_SYMLINK_FOLLOW));
+}
+
+// Replaces the file with one that is written and synced in /tmp.
+static void replace_from_tmp(void) {
+  CHECK(mkdir("/tmp/dir", 0755));
+  int fd = IS("tmp-tmpfile") ? CHECK(open("/tmp", O_RDWR | O_TMPFILE, 0644)) : put("/tmp/dir/a", 0, "");
+  CHECK(write(fd, "new", 3));
+  CHECK(fsync(fd));
+  if (IS("tmp-rename")) CHECK(rename("/tmp/dir/a", "file"));
+  else if (IS("tmp-link")) CHECK(unlink("file")), CHECK(link("/tmp/dir/a", "file"));
+  else if (IS("tmp-tmpfile")) CHECK(unlink("file")), link_descriptor(fd, "file");
+  else CHECK(rename("/tmp/dir", "/var/tmp/dir")), CHECK(rename("/var/tmp/dir/a", "file"));
+  sync_path(".");
+}
+
+static void print_error(int result) { printf("%s ", result ? strerrorname_np(errno) : "ok"); }
+
+static void print_failing_moves(void) {
+  put("/tmp/a", 0, "");
+  CHECK(mkdir("read-only", 0555));
+  print_error(rename("/tmp/a", "read-only/a"));
+  print_error(link("/tmp/a", "read-only/a"));
+  print_error(rename("/tmp/missing", "a"));
+  print_error(renameat2(AT_FDCWD, "/tmp/a", AT_FDCWD, "file", RENAME_NOREPLACE));
+  print_error(link("/tmp/a", "file"));
+  print_error(rename("/tmp/a", "/dev/shm/a"));
+  print_error(link("/etc/passwd", "a"));
+  puts("");
+}
+
+// Rewrites the file as a shell's redirection does: a child exits and a duplicate is closed before
+// the last write.
+static void rewrite_through_duplicate(void) {
+  int fd = put("file", O_TRUNC, "n"), copy = CHECK(dup(fd));
+  close(fd);
+  if (!fork()) write(copy, "e", 1), _exit(0);
+  wait(NULL);
+  CHECK(write(copy, "w", 1));
+  close(copy);
+  sync_path(".");
+}
+
+static void print_blocks(void) {
+  struct stat status;
+  CHECK(stat("file", &status));
+  printf("%ld blocks\n", status.st_blocks);
+}
+
 static void apply(int fd) {
   if (IS("fsync")) CHECK(fsync(overwrite(0)));
   else if (IS("fdatasync")) CHECK(fdatasync(overwrite(0)));
@@ -137,7 +190,10 @@ static void apply(int fd) {
   else if (IS("pages")) fill_pages(fd, 'o'), CHECK(fsync(fd)), fill_pages(fd, 'n');
   else if (IS("metadata")) change_metadata(fd);
   else if (IS("dirs") || IS("dirs-synced")) write_to_dirs(IS("dirs-synced"));
-  else exit(2);
+  else if (!strncmp(change, "tmp-", 4)) replace_from_tmp();
+  else if (IS("rewrite-duplicate")) rewrite_through_duplicate();
+  else if (IS("preallocate")) CHECK(fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1 << 20)), CHECK(fsync(fd));
+  else if (!IS("failing-moves")) exit(2);
 }
 
 int main(int argc, char **argv) {
@@ -150,6 +206,8 @@ int main(int argc, char **argv) {
     apply(fd);
     puts("changed");
   } else if (IS("metadata")) print_metadata();
+  else if (IS("preallocate")) print_blocks();
+  else if (IS("failing-moves")) print_failing_moves();
   else if (IS("pages")) puts(state_of_pages());
   else if (IS("dirs") || IS("dirs-synced")) print_dirs();
   else puts(content(strncmp(change, "create", 6) ? "file" : "created"));

@@ -1,6 +1,6 @@
 //! Tests of what survives a kill, a power loss and a restore, with `programs/disk.c`.
 
-use crate::harness::compiled;
+use crate::harness::{compiled, is_root};
 use crate::probe::{PROBE, Probe};
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -16,6 +16,10 @@ tests![
     retried_fsync_does_not_persist_data_of_failed_one,
     wipe_restores_backup_of_given_age,
     power_loss_empties_only_volatile_directories,
+    files_move_between_directories_of_the_disk,
+    moves_between_directories_fail_as_on_one_file_system,
+    truncated_file_is_written_at_its_last_close,
+    preallocated_blocks_survive_power_loss,
     go_monitor_wakes_twice_during_each_sync,
 ];
 
@@ -122,6 +126,33 @@ fn power_loss_empties_only_volatile_directories() {
     assert_eq!(state_after("dirs", POWER_LOSS, "dirs-synced"), synced);
     assert_eq!(state_after("dirs", POWER_LOSS, "dirs"), synced.replace("new", "missing"));
     assert_eq!(state_after("dirs", KILL, "dirs"), synced.replace("missing", "new"));
+}
+
+fn files_move_between_directories_of_the_disk() {
+    for change in ["tmp-rename", "tmp-link", "tmp-tmpfile", "tmp-directory"] {
+        for config in ["", POSIX] {
+            let state = state_after("move", Probe { config, ..POWER_LOSS }, change);
+            assert_eq!(state, "new", "{change} {config}");
+        }
+    }
+}
+
+fn moves_between_directories_fail_as_on_one_file_system() {
+    let program = if is_root() { "user = 'nobody'" } else { "" };
+    let errors = state_after("failing-moves", Probe { program, ..KILL }, "failing-moves");
+    assert_eq!(errors.trim(), "EACCES EACCES ENOENT EEXIST EEXIST EXDEV EXDEV");
+}
+
+fn truncated_file_is_written_at_its_last_close() {
+    assert_eq!(state_after("last-close", POWER_LOSS, "rewrite-duplicate"), "new");
+}
+
+fn preallocated_blocks_survive_power_loss() {
+    let full = "{ at = '10s', for = '1s', nodes = 'n1', disk = { full = true } }";
+    for faults in [POWER_LOSS.faults, &format!("{}, {full}", POWER_LOSS.faults)] {
+        let state = state_after("blocks", Probe { faults, ..PROBE }, "preallocate");
+        assert_eq!(state, "2048 blocks", "{faults}");
+    }
 }
 
 /// Otherwise, no other goroutine of a Go program would run until the sync has returned.

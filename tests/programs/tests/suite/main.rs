@@ -18,6 +18,7 @@ mod commands;
 mod differential;
 mod disk;
 mod exits;
+mod ext4;
 mod extension;
 mod harness;
 mod http;
@@ -47,6 +48,7 @@ const MODULES: &[&[Test]] = &[
     differential::TESTS,
     disk::TESTS,
     exits::TESTS,
+    ext4::TESTS,
     extension::TESTS,
     http::TESTS,
     imports::TESTS,

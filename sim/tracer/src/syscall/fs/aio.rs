@@ -1,8 +1,8 @@
 //! The Linux AIO syscalls. Reads and writes complete during `io_submit`; only syncs take virtual
 //! time.
 
-use super::key_of;
 use super::write::{FileWrite, is_writable};
+use super::{direct, key_of};
 use crate::arch::Call;
 use crate::disk::PAGE_SIZE;
 use crate::node::{File, Interruption, RegularFile, Wait, WaitKey};
@@ -155,12 +155,22 @@ fn transfer(
     let rwf_flags = request.rwf_flags & !libc::RWF_NOWAIT;
     let number = if is_write { libc::SYS_pwritev2 } else { libc::SYS_preadv2 };
     let arguments = [request.fd as u64, vector.raw(), count, offset, 0, rwf_flags as u64];
-    let result = cx.tracee.execute_raw(Call::new(number, &arguments))?;
+    let (fd, offset) = (Fd(request.fd), Some(offset));
+    let write = FileWrite { fd, file, buffers: &buffers, offset, rwf_flags };
+    let checked = if is_write {
+        write.check_alignment(cx)
+    } else {
+        direct::check_read(cx, fd, file, &buffers, offset)
+    };
+    // Linux reports a misaligned request in its completion event.
+    let result = match checked {
+        Ok(()) => cx.tracee.execute_raw(Call::new(number, &arguments))?,
+        Err(Failure::Errno(errno)) => -i64::from(errno.raw_os_error()),
+        Err(failure) => return Err(failure),
+    };
     if !is_write || result < 0 {
         return Ok((result, None));
     }
-    let (fd, offset) = (Fd(request.fd), Some(offset));
-    let write = FileWrite { fd, file, buffers: &buffers, offset, rwf_flags };
     Ok((result, write.record(cx, result as u64)?))
 }
 

@@ -38,6 +38,12 @@ fn shared_mappings(cx: &Context<'_>, range: &Range<u64>) -> Result<Vec<MemoryMap
     Ok(maps)
 }
 
+/// Whether the calling process has a shared mapping of a file that has been mapped for writing.
+pub(super) fn is_mapped(cx: &Context<'_>, key: FileKey) -> Result<bool, Failure> {
+    Ok(cx.node.storage.may_be_mapped(key)
+        && shared_mappings(cx, &(0..u64::MAX))?.iter().any(|map| mapped_file(map) == key))
+}
+
 pub(in crate::syscall) fn mmap(
     cx: &mut Context<'_>,
     _address: u64,

@@ -1,8 +1,11 @@
 //! File system syscalls. The kernel executes them on a tmpfs. The handlers report changes to the
 //! node's storage, wait for syncs, and replace results that depend on the host.
 
+mod across_mounts;
 mod aio;
 mod attributes;
+mod close;
+mod direct;
 mod directory;
 mod mapping;
 mod names;
@@ -17,6 +20,9 @@ pub(super) use attributes::{
     chmod, chown, fchmod, fchmodat, fchmodat2, fchown, fchownat, fremovexattr, fsetxattr,
     futimesat, lchown, lremovexattr, lsetxattr, removexattr, setxattr, utime, utimensat, utimes,
 };
+pub(crate) use close::after_exit as close_after_exit;
+pub(super) use close::before_close;
+pub(super) use direct::check_read as check_direct_read;
 pub(super) use directory::{getdents, getdents64, readlink, readlinkat};
 pub(super) use mapping::{mmap, mprotect, mremap, msync};
 pub(super) use names::{
@@ -29,7 +35,7 @@ pub(super) use stat::{fstat, fstatfs, lstat, newfstatat, stat, statfs, statx};
 pub(super) use sync::{
     fdatasync, fsync, is_syncing, resume as resume_sync, sync, sync_file_range, syncfs,
 };
-pub(super) use write::{before_close, copy_into, fallocate, ftruncate, truncate, write_file};
+pub(super) use write::{copy_into, fallocate, ftruncate, truncate, write_file};
 
 use super::Fd;
 use crate::error::During;

@@ -1,7 +1,7 @@
 //! Syscalls that add, remove and move directory entries.
 
-use super::resolve::Location;
-use super::{CWD, or_end_run};
+use super::resolve::{Location, Target};
+use super::{CWD, across_mounts, close, or_end_run};
 use crate::ptrace::Failure;
 use crate::syscall::{Context, Fd, Handled, PathPtr, ok};
 use rustix::io::Errno;
@@ -83,13 +83,22 @@ pub(in crate::syscall) fn link(cx: &mut Context<'_>, from: PathPtr, to: PathPtr)
 
 pub(in crate::syscall) fn linkat(
     cx: &mut Context<'_>,
-    _from_dirfd: Fd,
-    _from: PathPtr,
+    from_dirfd: Fd,
+    from: PathPtr,
     dirfd: Fd,
     path: PathPtr,
-    _flags: i32,
+    flags: i32,
 ) -> Handled {
-    cx.execute_original()?;
+    match cx.execute_original() {
+        Err(Failure::Errno(Errno::XDEV)) => {
+            let follows = flags & libc::AT_SYMLINK_FOLLOW != 0;
+            let flags = if follows { 0 } else { libc::AT_SYMLINK_NOFOLLOW };
+            let file = Target::at(from_dirfd, from, flags).open(cx)?;
+            let location = locate(cx, dirfd, path)??;
+            across_mounts::link(cx, &file, &location)?;
+        }
+        result => _ = result?,
+    }
     let location = or_end_run(locate(cx, dirfd, path)?)?;
     if cx.node.storage.is_node_volume(location.name.directory.device) {
         or_end_run(
@@ -118,6 +127,7 @@ pub(in crate::syscall) fn unlinkat(
     let (file, location) = or_end_run(found)?;
     if cx.node.storage.is_node_volume(file.stat.st_dev) {
         cx.node.storage.record_removal(&location.name, &file);
+        close::after_removal(cx, &file)?;
     }
     ok(0)
 }
@@ -149,11 +159,20 @@ pub(in crate::syscall) fn renameat2(
     }
     let from = locate(cx, from_dirfd, from)?.and_then(|location| Ok((location.file()?, location)));
     let to = locate(cx, to_dirfd, to)?.map(|location| (location.file().ok(), location));
-    cx.execute_original()?;
+    match (cx.execute_original(), &from, &to) {
+        (Err(Failure::Errno(Errno::XDEV)), Ok((_, from)), Ok((_, to))) => {
+            across_mounts::rename(cx, from, to, flags)?;
+        }
+        (Err(Failure::Errno(Errno::XDEV)), Err(errno), _) => return Err((*errno).into()),
+        (result, ..) => _ = result?,
+    }
     let ((moved, from), (replaced, to)) = (or_end_run(from)?, or_end_run(to)?);
     if cx.node.storage.is_node_volume(moved.stat.st_dev) {
         let (names, is_exchange) = ([&from.name, &to.name], flags & libc::RENAME_EXCHANGE != 0);
         cx.node.storage.record_rename(names, moved.key(), replaced.as_ref(), is_exchange);
+        if let Some(replaced) = replaced.filter(|it| !is_exchange && it.key() != moved.key()) {
+            close::after_removal(cx, &replaced)?;
+        }
     }
     ok(0)
 }

@@ -1,7 +1,7 @@
 //! `open` and its variants.
 
 use super::resolve::{Location, resolve};
-use super::{CWD, or_end_run};
+use super::{CWD, direct, or_end_run};
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::OpenFile;
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok, sdk};
@@ -60,8 +60,8 @@ pub(in crate::syscall) fn openat2(
     })
 }
 
-/// Executes `open` or `openat` without `O_DIRECT`, which tmpfs rejects before Linux 6.6 and ignores
-/// from then on.
+/// Executes `open` or `openat` without `O_DIRECT`, so that the result does not depend on whether
+/// the host's file system supports that flag.
 fn execute_buffered(cx: &mut Context<'_>, flags_index: usize) -> Result<i64, Failure> {
     let flags = cx.call.arguments[flags_index] & !(libc::O_DIRECT as u64);
     cx.execute(cx.call.with(flags_index, flags))
@@ -110,12 +110,19 @@ fn open_file(
         return ok(fd);
     }
     if has(libc::O_TMPFILE) {
-        storage.record_tmpfile(file.key());
+        or_end_run(storage.record_tmpfile(&file))?;
     } else if has(libc::O_CREAT) && !storage.has_inode_number(file.key()) {
         let location = or_end_run(locate_created(cx, dirfd, &path, &file))?;
         or_end_run(cx.node.storage.record_creation(&location.name, &file))?;
     } else if has(libc::O_TRUNC) {
-        storage.record_resize(file.key(), 0);
+        storage.record_truncation(file.key(), 0);
+    }
+    if has(libc::O_DIRECT) && cx.node.storage.is_disk(file.stat.st_dev) {
+        direct::enable(cx, &file)?;
+    }
+    if cx.node.storage.awaits_close(file.key()) {
+        // The exit of a process closes only the descriptors that are in its cache.
+        cx.file(Fd(fd as i32))?;
     }
     ok(fd)
 }

@@ -47,7 +47,7 @@ impl Target {
 
 /// The location of a directory entry, whether or not the entry exists.
 pub(super) struct Location {
-    directory: OpenFile,
+    pub(super) directory: OpenFile,
     pub(super) name: Name,
 }
 

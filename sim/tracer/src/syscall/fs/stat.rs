@@ -1,12 +1,12 @@
 //! The `stat` and `statfs` families of syscalls. Fields that depend on the host are replaced with
 //! virtual values.
 
-use super::NANOS_PER_SECOND;
 use super::resolve::Target;
+use super::{NANOS_PER_SECOND, direct};
 use crate::disk::{PAGE_SIZE, Times};
 use crate::node::Object;
 use crate::ptrace::{Failure, Ptr, plain_struct};
-use crate::storage::FileKey;
+use crate::storage::{BLOCK_SIZE, FileKey};
 use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, ok};
 use rustix::fs::{major, makedev, minor};
 
@@ -29,8 +29,6 @@ const VOLATILE_MAGICS: [i64; 13] = [
     0x0027_e0eb,
     0x6367_7270,
 ];
-/// The unit of `st_blocks`, in bytes.
-const BLOCK_SIZE: u64 = 512;
 /// The default ratio of disk bytes to inodes in `mkfs.ext4`.
 const BYTES_PER_INODE: u64 = 16_384;
 const ST_VALID: u64 = 0x20;
@@ -50,7 +48,8 @@ plain_struct! {
         mask: u32, block_size: u32, attributes: u64, links: u32, owner: [u32; 2], mode: u32,
         inode: u64, size: u64, blocks: u64, attributes_mask: u64,
         accessed: Timespec, born: Timespec, changed: Timespec, modified: Timespec,
-        special_device: [u32; 2], device: [u32; 2], mount: u64, extensions: [u64; 13],
+        special_device: [u32; 2], device: [u32; 2], mount: u64,
+        direct_alignment: [u32; 2], extensions: [u64; 12],
     }
 }
 
@@ -107,6 +106,9 @@ fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Stat
     }
     if is_directory || !is_owned {
         status.blocks = status.size.next_multiple_of(PAGE_SIZE) / BLOCK_SIZE;
+    }
+    if storage.has_reservation(key) {
+        status.blocks = cx.node.storage.count_blocks(&target.open(cx)?)?;
     }
     let description = cx.node.descriptions.of_handle((host.device, host.inode));
     if description.is_some_and(|it| !matches!(it.object, Object::Socket(_))) {
@@ -178,10 +180,15 @@ pub(in crate::syscall) fn statx(
     let (device, links) = (makedev(host.device[0], host.device[1]), host.links.into());
     let times = Times::all(to_nanos(host.modified));
     let status = Status { device, inode, mode, links, size, blocks, times };
+    let has_alignment = mask & libc::STATX_DIOALIGN != 0
+        && cx.node.storage.is_disk(device)
+        && mode & libc::S_IFMT == libc::S_IFREG;
+    let (alignment_mask, alignment) =
+        if has_alignment { (libc::STATX_DIOALIGN, direct::ALIGNMENT as u32) } else { (0, 0) };
     let Status { device, inode, mode, links, size, blocks, times } =
         virtualize(cx, Target::at(dirfd, path, flags), status)?;
     let statx = Statx {
-        mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME,
+        mask: libc::STATX_BASIC_STATS | libc::STATX_BTIME | alignment_mask,
         device: [major(device), minor(device)],
         inode,
         mode,
@@ -194,7 +201,8 @@ pub(in crate::syscall) fn statx(
         changed: to_timespec(times.changed),
         modified: to_timespec(times.modified),
         mount: 0,
-        extensions: [0; 13],
+        direct_alignment: [alignment; 2],
+        extensions: [0; 12],
         ..host
     };
     cx.tracee.write(buffer, &statx)?;
@@ -220,7 +228,10 @@ fn statfs_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Statfs>) -> H
     let is_ext4 = cx.node.storage.is_disk(device) || !VOLATILE_MAGICS.contains(&host.magic);
     let size = if is_ext4 || host.blocks > 0 { cx.node.boot.limits.disk } else { 0 };
     let (blocks, inodes) = (size / PAGE_SIZE, size / BYTES_PER_INODE);
-    let free = if cx.node.storage.is_node_volume(device) { host.free.min(blocks) } else { blocks };
+    let mut free = blocks;
+    if cx.node.storage.is_node_volume(device) {
+        free = host.free.min(blocks).saturating_sub(cx.node.storage.count_sparse_reserved(device)?);
+    }
     let statfs = Statfs {
         magic: if is_ext4 { EXT4_MAGIC } else { host.magic },
         block_size: PAGE_SIZE,

@@ -83,8 +83,8 @@ pub(in crate::syscall) fn syncfs(cx: &mut Context<'_>, fd: Fd) -> Handled {
     }
 }
 
-/// Handles `sync_file_range`, which makes nothing durable, because it flushes neither metadata nor
-/// the disk's write cache.
+/// Handles `sync_file_range`, which by itself makes nothing durable, because it flushes neither
+/// metadata nor the disk's write cache.
 pub(in crate::syscall) fn sync_file_range(
     cx: &mut Context<'_>,
     fd: Fd,
@@ -101,7 +101,15 @@ pub(in crate::syscall) fn sync_file_range(
     if !is_valid_range || flags & !(WAIT | libc::SYNC_FILE_RANGE_WRITE) != 0 {
         return fail(Errno::INVAL);
     }
-    if flags & WAIT == 0 || !cx.node.storage.is_disk(file.device) {
+    if !cx.node.storage.is_disk(file.device) {
+        return ok(0);
+    }
+    if flags & libc::SYNC_FILE_RANGE_WRITE != 0 {
+        let end = if length == 0 { u64::MAX } else { (offset + length) as u64 };
+        let is_awaited = flags & libc::SYNC_FILE_RANGE_WAIT_AFTER != 0;
+        cx.node.storage.record_writeback(key_of(file), offset as u64..end, is_awaited);
+    }
+    if flags & WAIT == 0 {
         return ok(0);
     }
     begin(cx, vec![SyncRequest::Wait], 0)

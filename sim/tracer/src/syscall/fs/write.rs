@@ -1,7 +1,7 @@
 //! Syscalls that change the contents or the size of a regular file.
 
 use super::resolve::Target;
-use super::{key_of, or_end_run, sync};
+use super::{direct, key_of, or_end_run, sync};
 use crate::node::{File, RegularFile};
 use crate::ptrace::{Buffers, Failure, Ptr};
 use crate::storage::{OpenFile, SyncRequest};
@@ -51,6 +51,24 @@ pub(super) struct FileWrite<'a> {
 }
 
 impl FileWrite<'_> {
+    fn appends(&self) -> bool {
+        self.rwf_flags & libc::RWF_APPEND != 0
+            || (self.file.flags.contains(OFlags::APPEND) && self.rwf_flags & RWF_NOAPPEND == 0)
+    }
+
+    /// Fails with `EINVAL` if the write is direct and misaligned.
+    pub(super) fn check_alignment(&self, cx: &Context<'_>) -> Result<(), Failure> {
+        if !direct::is_direct(cx, self.file) || self.buffers.len() == 0 {
+            return Ok(());
+        }
+        let offset = match self.offset {
+            _ if self.appends() => fstat(cx.copy(self.fd)?)?.st_size as u64,
+            Some(offset) => offset,
+            None => tell(cx.copy(self.fd)?)?,
+        };
+        direct::check_alignment(self.buffers, offset)
+    }
+
     /// Records that `count` bytes have been written. Returns the sync that `O_SYNC` or `O_DSYNC`
     /// requires, if any.
     pub(super) fn record(
@@ -66,15 +84,16 @@ impl FileWrite<'_> {
             cx.node.storage.touch(key_of(file));
             return Ok(sync_after_write(cx, file, 0..u64::MAX, rwf_flags));
         }
-        let appends = rwf_flags & libc::RWF_APPEND != 0
-            || (file.flags.contains(OFlags::APPEND) && rwf_flags & RWF_NOAPPEND == 0);
         let end = match offset {
             None => or_end_run(tell(cx.copy(fd)?))?,
-            Some(_) if appends => or_end_run(fstat(cx.copy(fd)?))?.st_size as u64,
+            Some(_) if self.appends() => or_end_run(fstat(cx.copy(fd)?))?.st_size as u64,
             Some(offset) => offset + count,
         };
         let bytes = cx.tracee.gather(buffers, 0, count as usize)?;
         cx.node.storage.record_write(key_of(file), end - count, &bytes);
+        if direct::is_direct(cx, file) {
+            cx.node.storage.record_writeback(key_of(file), end - count..end, true);
+        }
         Ok(sync_after_write(cx, file, end - count..end, rwf_flags))
     }
 }
@@ -95,6 +114,8 @@ pub(in crate::syscall) fn write_file(
     if !cx.node.storage.is_node_volume(file.device) || !is_writable(file) || buffers.len() == 0 {
         return Ok(Action::PassThrough);
     }
+    let write = FileWrite { fd, file, buffers, offset, rwf_flags };
+    write.check_alignment(cx)?;
     if !cx.node.storage.is_modelled(file.device) && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them
         // if the write then fails with `ENOSPC`.
@@ -102,7 +123,7 @@ pub(in crate::syscall) fn write_file(
         return Ok(Action::PassThrough);
     }
     let count = cx.execute_original()?;
-    let request = FileWrite { fd, file, buffers, offset, rwf_flags }.record(cx, count as u64)?;
+    let request = write.record(cx, count as u64)?;
     sync::begin(cx, request.into_iter().collect(), count)
 }
 
@@ -138,10 +159,6 @@ pub(in crate::syscall) fn copy_into(
     sync::begin(cx, request.into_iter().collect(), count)
 }
 
-pub(in crate::syscall) fn before_close(cx: &mut Context<'_>, file: RegularFile) {
-    cx.node.storage.record_close(key_of(file));
-}
-
 pub(in crate::syscall) fn truncate(cx: &mut Context<'_>, path: PathPtr, length: i64) -> Handled {
     resize(cx, Target::path(path), length)
 }
@@ -151,10 +168,16 @@ pub(in crate::syscall) fn ftruncate(cx: &mut Context<'_>, fd: Fd, length: i64) -
 }
 
 fn resize(cx: &mut Context<'_>, target: Target, length: i64) -> Handled {
+    let file = target.open(cx);
     cx.execute_original()?;
-    let key = target.open(cx)?.key();
-    if cx.node.storage.is_node_volume(key.device) {
-        cx.node.storage.record_resize(key, length as u64);
+    let (file, storage) = (file?, &mut cx.node.storage);
+    if !storage.is_node_volume(file.stat.st_dev) {
+        return ok(0);
+    }
+    if length > file.stat.st_size {
+        storage.record_extension(file.key(), length as u64, 0..0);
+    } else {
+        storage.record_truncation(file.key(), length as u64);
     }
     ok(0)
 }
@@ -168,12 +191,12 @@ pub(in crate::syscall) fn fallocate(
 ) -> Handled {
     const PUNCH: i32 = libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_KEEP_SIZE;
     let File::Regular(file) = cx.file(fd)? else { return Ok(Action::PassThrough) };
-    let stat = fstat(cx.copy(fd)?)?;
+    let copy = OpenFile::new(cx.copy(fd)?)?;
     let keep_size = mode & libc::FALLOC_FL_KEEP_SIZE;
     let zeroes = mode == PUNCH || mode == libc::FALLOC_FL_ZERO_RANGE | keep_size;
     let is_valid = (zeroes || mode == keep_size)
         && is_writable(file)
-        && FileType::from_raw_mode(stat.st_mode) == FileType::RegularFile
+        && copy.file_type() == FileType::RegularFile
         && offset >= 0
         && length > 0
         && offset.checked_add(length).is_some();
@@ -189,16 +212,18 @@ pub(in crate::syscall) fn fallocate(
         cx.execute(cx.call.with(1, PUNCH as u64))?;
         cx.node.storage.record_hole(key_of(file), bytes.clone());
     }
-    let grows = keep_size == 0 && bytes.end > stat.st_size as u64;
-    if mode != PUNCH && cx.node.storage.can_fill() {
+    if mode == PUNCH {
+        return ok(0);
+    }
+    let size = if keep_size == 0 { bytes.end } else { 0 };
+    if cx.node.storage.can_fill() {
         cx.execute(cx.call.with(1, keep_size as u64))?;
-    } else if grows {
-        // Set the file size without allocating blocks. Blocks on tmpfs take host memory, and matter
-        // only in runs that simulate a full disk.
-        cx.tracee.execute(libc::SYS_ftruncate, &[fd.0 as u64, bytes.end])?;
+    } else {
+        cx.node.storage.reserve(&copy, &bytes)?;
+        if size > copy.stat.st_size as u64 {
+            cx.tracee.execute(libc::SYS_ftruncate, &[fd.0 as u64, size])?;
+        }
     }
-    if grows {
-        cx.node.storage.record_resize(key_of(file), bytes.end);
-    }
+    cx.node.storage.record_extension(key_of(file), size, bytes);
     ok(0)
 }

@@ -1,5 +1,9 @@
 //! Example tests of both file system models, and a property test against a reference implementation
-//! that stores every state.
+//! that stores every state. `recorded` compares the models with real ext4.
+
+mod guarantees;
+mod interpreter;
+mod recorded;
 
 use super::*;
 use crate::random::Random;
@@ -62,14 +66,21 @@ impl Machine {
     }
 
     fn durable_contents(&self, id: InodeId) -> Vec<u8> {
-        let inode = self.disk.image().get(id).unwrap();
-        let page = |index| inode.pages.get(&index).map_or([0; _], |page| **page);
-        (0..).flat_map(page).take(inode.size as usize).collect()
+        contents(self.disk.image().get(id).unwrap())
     }
 
     fn durable(&self, name: u8) -> Option<Vec<u8>> {
         self.durable_names().get(&name).map(|&id| self.durable_contents(id))
     }
+}
+
+fn contents(inode: &Inode) -> Vec<u8> {
+    let mut bytes = vec![0; inode.size.next_multiple_of(PAGE_SIZE) as usize];
+    for (index, page) in &inode.pages {
+        bytes[(index * PAGE_SIZE) as usize..][..page.len()].copy_from_slice(&page[..]);
+    }
+    bytes.truncate(inode.size as usize);
+    bytes
 }
 
 fn fsync(id: InodeId) -> SyncScope {
@@ -177,8 +188,51 @@ fn reorder_leaves_gaps_in_appends_only_on_posix() {
             machine
         };
         let outcomes = outcomes(run, Survival::Reorder);
-        assert_eq!(outcomes.iter().any(|contents| contents.contains(&0)), can_have_gap);
+        let has_gap = |contents: &Vec<u8>| contents.windows(2).any(|pair| pair == [0, 1]);
+        assert_eq!(outcomes.iter().any(has_gap), can_have_gap);
     }
+}
+
+#[test]
+fn replacement_can_hold_zeros_until_a_commit_follows_its_writeback() {
+    for (delay, expected) in [(0, &[&b"data"[..], &[0; 4]][..]), (SECOND, &[b"data"])] {
+        let run = || {
+            let (mut machine, _) = Machine::with_synced_file(Ext4, b"old!");
+            machine.create(b'b', b"data");
+            machine.rename(b'b', b'a');
+            machine.disk.advance(delay, 0);
+            machine.sync(&fsync(ROOT));
+            machine
+        };
+        assert_eq!(outcomes(run, Survival::None), [b"data".to_vec()].into());
+        assert_eq!(
+            outcomes(run, Survival::Reorder),
+            expected.iter().map(|it| it.to_vec()).collect()
+        );
+    }
+}
+
+#[test]
+fn periodic_commit_persists_size_of_append_within_block_without_its_data() {
+    for (seconds, expected) in [(4, &b"old"[..]), (5, b"old\0\0\0"), (30, b"oldnew")] {
+        let (mut machine, id) = Machine::with_synced_file(Ext4, b"old");
+        machine.disk.write(id, 3, b"new");
+        machine.disk.advance(seconds * SECOND, 0);
+        machine.disk.lose_power(Survival::None, 0);
+        assert_eq!(machine.durable(b'a').unwrap(), expected);
+    }
+}
+
+#[test]
+fn unnamed_file_is_freed_when_closed() {
+    let (mut machine, id) = (Machine::new(Ext4), InodeId(3));
+    machine.disk.create(id, Inode::new(Kind::File, Attributes::default()));
+    machine.disk.keep_unnamed(id);
+    machine.disk.extend(id, 10, 0..0);
+    machine.sync(&fsync(id));
+    assert_eq!(machine.durable_contents(id), [0; 10]);
+    machine.disk.close(id);
+    assert!(machine.disk.image().get(id).is_none());
 }
 
 #[test]
@@ -260,11 +314,15 @@ fn random_operation(machine: &mut Machine, reference: &mut Reference, random: &m
             });
         }
         5 => {
-            machine.disk.log(Metadata::Resize(id, start));
+            if range.start > reference.contents[&id].last().unwrap().len() {
+                machine.disk.extend(id, start, 0..0);
+            } else {
+                machine.disk.truncate(id, start);
+            }
             reference.change(id, |contents| contents.resize(range.start, 0));
         }
         6 => {
-            machine.disk.log(Metadata::Hole(id, start..start + length));
+            machine.disk.punch_hole(id, start..start + length);
             reference.change(id, |it| {
                 it.iter_mut().take(range.end).skip(range.start).for_each(|byte| *byte = 0);
             });
