@@ -140,9 +140,7 @@ impl Core {
             state.deferred = true;
             return None;
         }
-        let lanes = &state.lanes;
-        let free = lanes.iter().position(|lane| lane.pending.is_none() && lane.start_entry == 0);
-        Some(free.unwrap_or(lanes.len()) as u32)
+        Some(state.first_free_lane())
     }
 
     /// Marks the operation at `index` in the history as an open-loop arrival, and schedules the

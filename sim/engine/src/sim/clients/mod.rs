@@ -28,7 +28,8 @@ use crate::env::clock::Clock;
 use arrivals::NextListedStart;
 use listed::StartCondition;
 use squall_check::{Kind, Process};
-use std::collections::VecDeque;
+use std::cmp::Reverse;
+use std::collections::{BinaryHeap, VecDeque};
 
 /// The state of all clients in a run, with protocol-independent metadata about their operations.
 pub(in crate::sim) struct Clients {
@@ -49,6 +50,8 @@ struct Client {
     /// Start conditions of the remaining operations listed in the plan.
     listed: Option<VecDeque<StartCondition>>,
     lanes: Vec<Lane>,
+    /// Includes every free lane. A lane that has become busy is removed once it is the lowest.
+    free_lanes: BinaryHeap<Reverse<u32>>,
     /// Whether an arrival is waiting for the in-flight operation to end (`workload.one_at_a_time`).
     deferred: bool,
     /// The concurrency slot of the client's most recent operation.
@@ -89,6 +92,29 @@ struct Lane {
     /// entry is due at `entry_at`.
     entry: u64,
     entry_at: Time,
+    is_in_free_lanes: bool,
+}
+
+impl Client {
+    /// Records that `lane` may have become free.
+    fn release_lane(&mut self, lane: u32) {
+        if !std::mem::replace(&mut self.lanes[lane as usize].is_in_free_lanes, true) {
+            self.free_lanes.push(Reverse(lane));
+        }
+    }
+
+    /// Returns the lowest lane without an operation in flight or scheduled, which may be a new one.
+    fn first_free_lane(&mut self) -> u32 {
+        while let Some(&Reverse(index)) = self.free_lanes.peek() {
+            let lane = &mut self.lanes[index as usize];
+            if lane.pending.is_none() && lane.start_entry == 0 {
+                return index;
+            }
+            lane.is_in_free_lanes = false;
+            self.free_lanes.pop();
+        }
+        self.lanes.len() as u32
+    }
 }
 
 /// An operation that has been invoked and has not ended.
@@ -205,6 +231,7 @@ impl Clients {
                 generated: 0,
                 listed: listed::start_conditions(plan, id.index()),
                 lanes: Vec::new(),
+                free_lanes: BinaryHeap::new(),
                 deferred: false,
                 lane: 0,
                 sent: 0,
@@ -296,11 +323,12 @@ impl Clients {
     }
 
     fn lane(&mut self, client: u32, lane: u32) -> &mut Lane {
-        let lanes = &mut self.clients[client as usize].lanes;
-        while lanes.len() <= lane as usize {
-            lanes.push(Lane::default());
+        let state = &mut self.clients[client as usize];
+        while state.lanes.len() <= lane as usize {
+            state.lanes.push(Lane::default());
+            state.release_lane(state.lanes.len() as u32 - 1);
         }
-        &mut lanes[lane as usize]
+        &mut state.lanes[lane as usize]
     }
 }
 
@@ -358,6 +386,7 @@ impl Core {
         let state = self.clients.lane(client, lane);
         if state.start_entry == entry {
             state.start_entry = 0;
+            self.clients.clients[client as usize].release_lane(lane);
             if self.must_wait_for_final_phase(client) {
                 self.schedule_operation(client, lane, self.storm_end());
                 return WakeResult::Nothing;
@@ -554,6 +583,7 @@ impl Core {
         if let OperationOutcome::Ok(from) = outcome {
             state.preferred_node = Some(from);
         }
+        state.release_lane(lane);
         let state = &mut state.lanes[lane as usize];
         let pending = state.pending.take().expect("only an in-flight operation can end");
         if let Some(waiting) = state.waiting.take() {
