@@ -71,8 +71,8 @@ impl Protocol for RedisCluster {
     ];
     const MEASURES: &'static [Measure] = &[Measure {
         name: LOST_WRITES,
-        about: "How many acknowledged writes the master of their shard does not have, after a \
-                failover or a restart.",
+        about: "How many writes that succeeded for their client the master of their shard lacks \
+                at the end of the run.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;

@@ -1,23 +1,33 @@
-//! Counts the acknowledged writes that are missing from the current master of their shard.
+//! Counts the acknowledged writes that are missing from the last master of their shard.
+//!
+//! Only the end of a run decides that. A write that the master lacks returns if a node that has it
+//! is promoted, and a client that has timed out does not count on a late acknowledgement.
 
-use super::Server;
 use super::data::Offset;
 use super::nodes_conf::Shard;
+use super::{RedisCluster, Server};
 use squall::prelude::*;
 use squall::sorted::VecMap;
+use std::collections::BTreeMap;
+
+/// A write that a master has acknowledged.
+type Write = (Offset, KvOp);
 
 /// Tracks which acknowledged writes each node has.
 #[derive(Default)]
 pub(super) struct LostWrites {
     nodes: VecMap<NodeId, Dataset>,
     shards: VecMap<Shard, Account>,
+    /// The result for each write of a closed account. A write that was retried is lost only if
+    /// every attempt is.
+    is_lost: BTreeMap<KvOp, bool>,
 }
 
 /// The acknowledged writes that a node's data includes.
 #[derive(Default)]
 struct Dataset {
     /// In ascending order.
-    writes: Vec<Offset>,
+    writes: Vec<Write>,
     /// The node's replication offset when it was last observed.
     offset: Offset,
 }
@@ -26,37 +36,47 @@ struct Dataset {
 struct Account {
     /// The node that was promoted last, or else the shard's first master.
     master: NodeId,
-    acknowledged: usize,
-    counted_as_lost: usize,
+    acknowledged: Vec<Write>,
 }
 
 impl LostWrites {
-    /// Returns the number of writes that the node's last handler has shown to be lost.
-    ///
-    /// A master that restarts without some writes has not lost them yet, since a replica that has
-    /// them may still replace it. They count once it takes a write or resynchronises a replica.
-    pub(super) fn observe(&mut self, id: NodeId, server: &Server) -> u64 {
+    pub(super) fn observe(&mut self, id: NodeId, server: &Server) {
         let (shard, actions) = (server.conf.shard, &server.last_actions);
-        self.update_dataset(id, server);
         if actions.left_shard {
             // The master has lost its last slot to another shard, and now replicates that one.
-            self.shards.retain(|_, account| account.master != id);
+            self.close_accounts(|master| master == id);
         }
-        if actions.acknowledged.is_empty() && !actions.promoted && !actions.resynchronised {
-            return 0;
+        self.update_dataset(id, server);
+        if actions.acknowledged.is_empty() && !actions.promoted {
+            return;
         }
-        let new_account = Account { master: shard.0, acknowledged: 0, counted_as_lost: 0 };
+        let new_account = Account { master: shard.0, acknowledged: Vec::new() };
         let account = self.shards.entry(shard).or_insert(new_account);
-        account.acknowledged += actions.acknowledged.len();
+        account.acknowledged.extend(&actions.acknowledged);
         if actions.promoted {
             account.master = id;
         }
-        account.count_new_losses(&self.nodes)
     }
 
-    /// Returns the number of lost writes that have not been counted by the end of the run.
-    pub(super) fn finish(&mut self) -> u64 {
-        self.shards.values_mut().map(|account| account.count_new_losses(&self.nodes)).sum()
+    /// Returns the number of writes that succeeded for their client, and are lost.
+    pub(super) fn count(mut self, history: &HistoryOf<RedisCluster>) -> u64 {
+        self.close_accounts(|_| true);
+        let succeeded = history.operations.iter().filter(|call| {
+            matches!(call.answer(), Some(KvAnswer::Written | KvAnswer::Swapped(true)))
+        });
+        succeeded.filter(|call| self.is_lost.get(&call.operation) == Some(&true)).count() as u64
+    }
+
+    /// Decides which writes are lost in the shards whose master satisfies `should_close`.
+    fn close_accounts(&mut self, should_close: impl Fn(NodeId) -> bool) {
+        for account in self.shards.values().filter(|account| should_close(account.master)) {
+            let kept = self.nodes.get(&account.master).map_or(&[][..], |dataset| &dataset.writes);
+            for write @ (_, operation) in &account.acknowledged {
+                let is_missing = kept.binary_search(write).is_err();
+                *self.is_lost.entry(*operation).or_insert(true) &= is_missing;
+            }
+        }
+        self.shards.retain(|_, account| !should_close(account.master));
     }
 
     fn update_dataset(&mut self, id: NodeId, server: &Server) {
@@ -80,15 +100,6 @@ impl LostWrites {
 
 impl Dataset {
     fn count_up_to(&self, offset: Offset) -> usize {
-        self.writes.partition_point(|write| *write <= offset)
-    }
-}
-
-impl Account {
-    fn count_new_losses(&mut self, nodes: &VecMap<NodeId, Dataset>) -> u64 {
-        let kept = nodes.get(&self.master).map_or(0, |dataset| dataset.writes.len());
-        let newly_lost = self.acknowledged.saturating_sub(kept + self.counted_as_lost);
-        self.counted_as_lost += newly_lost;
-        newly_lost as u64
+        self.writes.partition_point(|(write, _)| *write <= offset)
     }
 }

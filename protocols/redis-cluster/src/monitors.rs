@@ -36,13 +36,13 @@ pub(super) fn properties() -> Properties<RedisCluster> {
             },
         )
         .explain_with_witnesses(move |world| explain_stray_key(world, &timeline.borrow()))
-        .measure(move |world, moment, gauge| {
+        .observe(move |world, moment| {
             if let Some((id, server)) = moment.node_at_rest(world) {
-                gauge.count(LOST_WRITES, writes.borrow_mut().observe(id, server));
+                writes.borrow_mut().observe(id, server);
             }
         })
-        .measure_at_end(move |_, _, gauge| {
-            gauge.count(LOST_WRITES, final_writes.borrow_mut().finish());
+        .measure_at_end(move |_, history, gauge| {
+            gauge.count(LOST_WRITES, final_writes.take().count(history));
         })
 }
 

@@ -54,8 +54,8 @@ pub struct Server {
 /// The actions of the last handler, recorded for the monitors.
 #[derive(Debug, Default)]
 pub(super) struct HandlerActions {
-    /// The offsets of the writes that were acknowledged to clients.
-    pub(super) acknowledged: Vec<Offset>,
+    /// The writes that were acknowledged to clients.
+    pub(super) acknowledged: Vec<(Offset, KvOp)>,
     /// The candidate and epoch of the vote that was cast.
     pub(super) voted: Option<(NodeId, Epoch)>,
     /// Whether the node won an election.
@@ -195,7 +195,7 @@ impl Server {
         };
         if let Some(value) = written {
             self.apply_and_replicate(cx, Change::Set(operation.key(), value));
-            self.last_actions.acknowledged.push(self.offset);
+            self.last_actions.acknowledged.push((self.offset, operation));
         }
         cx.send(client, Message::Tell(request.reply(result)));
     }

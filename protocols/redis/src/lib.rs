@@ -6,6 +6,7 @@ mod config;
 mod convergence;
 mod data;
 mod disk;
+mod lost_writes;
 mod message;
 mod monitors;
 mod replication;
@@ -157,8 +158,8 @@ impl Protocol for Redis {
     ];
     const MEASURES: &'static [Measure] = &[Measure {
         name: LOST_WRITES,
-        about: "How many acknowledged writes the primary is missing, counted when the Sentinels \
-             agree on a new or restarted primary.",
+        about: "How many writes that succeeded for their client the primary lacks at the end of \
+             the run.",
         unit: Unit::Number,
     }];
     const CONSISTENCY: Consistency = Consistency::Convergent;

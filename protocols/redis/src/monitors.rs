@@ -2,11 +2,12 @@
 
 use super::convergence::Standings;
 use super::data::{Position, ReplicationId};
+use super::lost_writes::LostWrites;
 use super::message::{Epoch, Vote};
 use super::{LOST_WRITES, Member, Redis, Sentinel, Server};
 use squall::prelude::*;
 use squall::sorted::VecMap;
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -17,8 +18,8 @@ pub(super) fn properties() -> Properties<Redis> {
     let (mut leaders, mut primaries) =
         (OneLeaderPerEpoch::default(), OnePrimaryPerEpoch::default());
     let (mut links, mut checksums) = (ReplicaFreshness::default(), SameHistorySameData::default());
-    let mut writes = LostWrites::default();
-    let has_lost = Rc::clone(&writes.has_lost);
+    let writes = Rc::new(RefCell::new(LostWrites::default()));
+    let [missed_writes, final_writes] = [(); 2].map(|()| Rc::clone(&writes));
     let standings = Rc::new(RefCell::new(Standings::default()));
     let observed = Rc::clone(&standings);
     Properties::none()
@@ -51,8 +52,17 @@ pub(super) fn properties() -> Properties<Redis> {
             has_converged,
         )
         .explain_with_witnesses(move |world| standings.borrow().explain(world))
-        .sometimes("write-lost", "An acknowledged write is lost.", move |_, _| has_lost.get())
-        .measure(move |world, moment, gauge| writes.observe(world, moment, gauge))
+        .sometimes("write-lost", "The primary lacks an acknowledged write.", move |_, _| {
+            missed_writes.borrow().has_missed_write
+        })
+        .observe(move |world, moment| {
+            if let Some((id, member)) = moment.node_at_rest(world) {
+                writes.borrow_mut().observe(id, member);
+            }
+        })
+        .measure_at_end(move |_, history, gauge| {
+            gauge.count(LOST_WRITES, final_writes.borrow().count(history));
+        })
 }
 
 fn idle_server<'a>(world: Cluster<'a>, moment: Moment) -> Option<(NodeId, &'a Server)> {
@@ -269,103 +279,4 @@ fn has_converged(world: Cluster<'_>, _: Moment) -> bool {
             id == primary || (follows && same)
         }
     })
-}
-
-/// Counts the acknowledged writes that the primary has lost, using the fork point of each history.
-#[derive(Default)]
-struct LostWrites {
-    parents: VecMap<ReplicationId, Option<Position>>,
-    /// The epoch and primary of the newest configuration on any Sentinel.
-    configured: Option<(Epoch, NodeId)>,
-    /// The servers that act as primaries, each with its promotion epoch and replication id.
-    primaries: VecMap<NodeId, (Epoch, ReplicationId)>,
-    /// The replication id of the configured primary.
-    primary_history: Option<ReplicationId>,
-    /// The positions of the acknowledged writes that have not been lost.
-    acknowledged: VecMap<ReplicationId, Vec<Position>>,
-    /// Shared with the property `write-lost`.
-    has_lost: Rc<Cell<bool>>,
-}
-
-impl LostWrites {
-    fn observe(&mut self, world: Cluster<'_>, moment: Moment, gauge: &mut Gauge) {
-        let Some((id, member)) = moment.node_at_rest(world) else { return };
-        let mut stale = false;
-        match member {
-            Member::Sentinel(sentinel) => {
-                let (epoch, primary) = sentinel.configuration();
-                if self.configured.is_none_or(|(latest, _)| epoch > latest) {
-                    self.configured = Some((epoch, primary));
-                }
-            }
-            Member::Server(server) if server.is_primary() => {
-                let history = server.history.id;
-                self.parents.entry(history).or_insert(server.history.parent);
-                self.primaries.insert(id, (server.epoch, history));
-                for position in server.acknowledged_writes() {
-                    self.acknowledged.entry(position.id).or_default().push(*position);
-                    stale |= Some(history) != self.primary_history;
-                }
-            }
-            Member::Server(_) => stale = self.primaries.remove(&id).is_some(),
-        }
-        let primary = self.configured.map(|(_, primary)| primary);
-        let primary_history = match primary {
-            Some(primary) => self.primaries.get(&primary),
-            None => self.primaries.values().next(),
-        };
-        let primary_history = primary_history.map(|(_, history)| *history).or(self.primary_history);
-        if primary_history != self.primary_history || stale {
-            self.primary_history = primary_history;
-            let lost = self.remove_lost_writes();
-            self.has_lost.set(self.has_lost.get() || lost > 0);
-            gauge.count(LOST_WRITES, lost);
-        }
-    }
-
-    /// Returns true if `history` belongs to a server promoted by an unfinished failover, so that
-    /// its writes may still survive.
-    fn is_pending(&self, history: ReplicationId) -> bool {
-        let latest = self.configured.map_or(Epoch::default(), |(epoch, _)| epoch);
-        self.primaries.values().any(|(epoch, own)| *own == history && *epoch > latest)
-    }
-
-    /// Removes the writes that are missing from the primary's history, and returns their number.
-    fn remove_lost_writes(&mut self) -> u64 {
-        let inherited = self.inherited_histories();
-        let pending: Vec<ReplicationId> =
-            self.acknowledged.keys().copied().filter(|history| self.is_pending(*history)).collect();
-        let mut lost = 0;
-        for (history, writes) in &mut self.acknowledged {
-            let before = writes.len();
-            match inherited.get(history) {
-                _ if pending.contains(history) => {}
-                None => writes.clear(),
-                Some(None) => {}
-                Some(Some(end)) => writes.retain(|write| write.offset <= end.offset),
-            }
-            lost += (before - writes.len()) as u64;
-        }
-        lost
-    }
-
-    /// Returns the position up to which the primary has inherited each ancestor history. The
-    /// primary's own history maps to `None`.
-    fn inherited_histories(&self) -> VecMap<ReplicationId, Option<Position>> {
-        let mut inherited = VecMap::new();
-        let mut next = self.primary_history.map(|history| (history, None));
-        while let Some((history, end)) = next {
-            if inherited.contains_key(&history) {
-                break;
-            }
-            inherited.insert(history, end);
-            let parent = self.parents.get(&history).copied().flatten();
-            next = parent.map(|parent| {
-                // An ancestor is inherited only up to the lowest fork offset of its descendants.
-                let end = end.map_or(parent.offset, |end: Position| end.offset.min(parent.offset));
-                (parent.id, Some(Position { offset: end, ..parent }))
-            });
-        }
-        inherited
-    }
 }

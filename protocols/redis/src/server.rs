@@ -45,8 +45,8 @@ pub struct Server {
     cron_count: u64,
     /// The run id, generated randomly at boot.
     run_id: u64,
-    /// The positions of the writes that the last handler acknowledged.
-    acknowledged: Vec<Position>,
+    /// The writes that the last handler acknowledged.
+    acknowledged: Vec<(Position, StoreOp)>,
 }
 
 /// A write whose client is blocked in WAIT.
@@ -85,8 +85,8 @@ impl Server {
         self.upstream.is_none()
     }
 
-    /// Returns the positions of the writes that the last handler acknowledged.
-    pub(super) fn acknowledged_writes(&self) -> &[Position] {
+    /// Returns the writes that the last handler acknowledged.
+    pub(super) fn acknowledged_writes(&self) -> &[(Position, StoreOp)] {
         &self.acknowledged
     }
 
@@ -160,7 +160,7 @@ impl Server {
     }
 
     fn acknowledge_write(&mut self, cx: &mut Cx<'_>, waiting: &BlockedWrite) {
-        self.acknowledged.push(waiting.position);
+        self.acknowledged.push((waiting.position, *waiting.request.operation()));
         let reply = waiting.request.reply(StoreAnswer::Done);
         cx.send(waiting.client, Message::Tell(reply));
     }

@@ -20,6 +20,15 @@ pub(crate) fn count_runs_reaching(scenario: &Check, mark: &str) -> usize {
     scenario.clone().outcomes().filter(|(_, outcome)| reached(outcome)).count()
 }
 
+/// Returns the value of the count `measure` in each run.
+pub(crate) fn counts(scenario: &Check, measure: &str) -> Vec<u64> {
+    let count = |(_, outcome): (u64, Outcome)| {
+        let found = outcome.stats.measures.iter().find(|it| it.name == measure);
+        found.unwrap_or_else(|| panic!("there is no measure {measure}")).count
+    };
+    scenario.clone().outcomes().map(count).collect()
+}
+
 /// Asserts that the planted-bug scenario `name` violates the property `violated` at `seed`. Also
 /// asserts that 30 seeds pass with the bug disabled.
 #[track_caller]

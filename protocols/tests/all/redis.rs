@@ -1,6 +1,6 @@
 //! Runs the Redis scenarios: the correct implementation passes, and every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, counts, scenario};
 use squall::Harness;
 use squall::engine::scenario::fault::Unsynced;
 use squall::engine::scenario::tables::Nodes;
@@ -89,6 +89,54 @@ fn replicas_continue_from_snapshot_of_restarted_primary() {
         .set("checks.sometimes=['partial-resync']")
         .seeds(0..5)
         .holds();
+}
+
+/// Returns the lost writes of runs in which a primary and its replica acknowledge 16 writes, and
+/// then suffer `faults`.
+fn lost_writes(append_only: bool, faults: &str) -> Vec<u64> {
+    let text = format!(
+        "faults = [{faults}]
+        [scenario]
+        duration = '70s'
+        calm = '35s'
+        [cluster]
+        nodes = {{ redis = 2, sentinel = 3 }}
+        clients = 1
+        [config]
+        down_after = '3s'
+        failover_timeout = '10s'
+        append_only = {append_only}
+        append_fsync = 'always'
+        [workload]
+        arrivals = {{ even = '2/s' }}
+        mix = {{ get = 1 }}
+        phases = [{{ name = 'writes', at = '2s', for = '8s', mix = {{ set = 1 }} }}]"
+    );
+    counts(&squall::check::<Redis>().scenario(&text).seeds(0..3), "lost-acknowledged-writes")
+}
+
+#[test]
+fn restarted_replica_keeps_writes_only_with_append_only_file() {
+    let faults = "{ at = '12s', nodes = 'redis1', crash = { for_good = true } },
+                  { at = '12s', nodes = 'redis2', crash = { down = '8s' } }";
+    assert_eq!(lost_writes(true, faults), [0; 3]);
+    assert_eq!(lost_writes(false, faults), [16; 3]);
+}
+
+#[test]
+fn writes_missing_from_restarted_primary_return_with_promoted_replica() {
+    let restart = "{ at = '12s', nodes = 'redis1', crash = { down = '100ms' } }";
+    assert_eq!(lost_writes(false, restart), [16; 3]);
+    let cut = "{ at = '11s', for = '4s', partition = { isolate = 'redis2' } }";
+    let dies = "{ at = '14s', nodes = 'redis1', crash = { for_good = true } }";
+    assert_eq!(lost_writes(false, &[restart, cut, dies].join(",")), [0; 3]);
+}
+
+#[test]
+fn writes_that_only_a_dead_primary_has_are_lost() {
+    let faults = "{ at = '1500ms', for = '11s', partition = { isolate = 'redis2' } },
+                  { at = '12s', nodes = 'redis1', crash = { for_good = true } }";
+    assert_eq!(lost_writes(true, faults), [16; 3]);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Runs the Redis Cluster scenarios: the correct implementation passes, and every planted bug is
 //! found.
 
-use crate::helpers::{assert_finds_bug, scenario};
+use crate::helpers::{assert_finds_bug, counts, scenario};
 use squall_protocols::redis_cluster::RedisCluster;
 
 #[test]
@@ -37,6 +37,40 @@ fn writes_are_lost_with_disk_of_master_unless_replica_takes_over() {
     let scenario = scenario.set("measures.lost-acknowledged-writes={ max = 2 }");
     scenario.clone().seeds(0..3).finds("lost-acknowledged-writes");
     scenario.set("faults.wipe.wipe.down=8s").seeds(0..10).holds();
+}
+
+/// n1 returns empty and resynchronises n4, while its other replica n7 is cut off.
+#[test]
+fn writes_missing_from_restarted_master_return_with_promoted_replica() {
+    let lost_writes = |faults: &str| {
+        let text = format!(
+            "faults = [
+                {{ at = '7s', for = '3s', partition = {{ isolate = 'n7' }} }},
+                {{ at = '7s', nodes = 'n1', wipe = {{ down = '100ms' }} }},
+                {faults}
+            ]
+            [scenario]
+            duration = '25s'
+            calm = '10s'
+            [config]
+            node_timeout = '4s'
+            [cluster]
+            nodes = 7
+            clients = 1
+            [workload]
+            arrivals = {{ even = '10/s' }}
+            keys = 12
+            mix = {{ read = 1 }}
+            phases = [{{ name = 'writes', at = '2s', for = '4s', mix = {{ write = 1 }} }}]"
+        );
+        let runs = squall::check::<RedisCluster>().scenario(&text).seeds(0..3);
+        counts(&runs, "lost-acknowledged-writes")
+    };
+    assert!(!lost_writes("").contains(&0));
+    assert_eq!(
+        lost_writes("{ at = '9500ms', nodes = ['n1', 'n4'], crash = { for_good = true } }"),
+        [0; 3]
+    );
 }
 
 #[test]
