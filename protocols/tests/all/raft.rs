@@ -236,3 +236,28 @@ fn durability_is_judged_by_membership_of_commit() {
         always = ['durable-on-majority']";
     squall::check::<Raft>().scenario(text).seeds(50..55).holds();
 }
+
+/// The deposed leader is not at rest at the end, because it still works through its inbox.
+#[test]
+fn overloaded_cluster_names_the_server_that_lags() {
+    let text = "
+        [scenario]
+        duration = '1s'
+        calm = '300ms'
+        [cluster]
+        nodes = 3
+        clients = 2
+        [workload]
+        arrivals = { even = '10000/s' }
+        [[faults]]
+        at = '400ms'
+        for = '300ms'
+        partition = { isolate = 'leader' }";
+    let (_, outcome) = squall::check::<Raft>().scenario(text).seed(1).outcomes().next().unwrap();
+    assert_eq!(
+        outcome.violation().unwrap().sentence,
+        "never became true during the 300ms calm: n3 has been at applied index 1 since #13928, \
+         while n2 reached 98 at #21438; n3 is still busy or paused; n2's log ends at index 98 of \
+         term 2"
+    );
+}

@@ -77,9 +77,9 @@ pub(super) fn properties<P: RaftProtocol>() -> Properties<P> {
     let (mut leaders, mut machines) =
         (LeaderCompleteness::default(), StateMachineSafety::default());
     let (mut terms, mut commits) = (MonotonicTerm::default(), MonotonicCommit::default());
-    let (mut disks, mut changes, mut all_applied) =
-        (CommitDurability::default(), LeaderChange::default(), AllApplied::default());
-    let changed_at = Rc::clone(&all_applied.changed_at);
+    let (mut disks, mut changes) = (CommitDurability::default(), LeaderChange::default());
+    let all_applied = Rc::new(RefCell::new(AllApplied::default()));
+    let for_explanation = Rc::clone(&all_applied);
     Properties::none()
         .skip_unchanged(ServerSummary::new::<P>)
         .always(
@@ -127,9 +127,9 @@ pub(super) fn properties<P: RaftProtocol>() -> Properties<P> {
         .eventually(
             "all-applied",
             "Every running server applies all entries that any server has applied (§3.6.3).",
-            move |world, moment| all_applied.observe(world, moment),
+            move |world, moment| all_applied.borrow_mut().observe(world, moment),
         )
-        .explain_with_witnesses(move |world| explain_lag(world, &changed_at.borrow()))
+        .explain_with_witnesses(move |world| for_explanation.borrow().explain_lag(world))
 }
 
 /// A table with one value per server, which grows on demand.
@@ -336,37 +336,22 @@ impl Members {
     }
 }
 
-/// Describes the gap between the lowest and the highest applied index. The last witness is the last
-/// progress of the server that is behind.
-fn explain_lag<P: RaftProtocol>(
-    world: Cluster<'_, P>,
-    changed_at: &PerNode<EventId>,
-) -> (String, Vec<EventId>) {
-    let furthest = at_rest(world).max_by_key(|(_, replica)| replica.applied());
-    let Some((ahead, leading)) = furthest else {
-        return ("no server is idle".to_string(), Vec::new());
-    };
-    let members = leading.members();
-    let members = at_rest(world).filter(|(id, _)| members.contains(id));
-    let (behind, lagging) =
-        members.min_by_key(|(_, replica)| replica.applied()).unwrap_or((ahead, leading));
-    let (stalled, advanced) = (changed_at.get(behind), changed_at.get(ahead));
-    let (name, base, last) = (world.name(behind), lagging.log().base(), lagging.log().last());
-    let mut reason = format!(
-        "{name} has been at applied index {} since {stalled}, while {} reached {} at {advanced}; \
-         {name}'s log ends at index {} of term {}",
-        lagging.applied(),
-        world.name(ahead),
-        leading.applied(),
-        last.index,
-        last.term
-    );
-    if base.index > Index::ZERO {
-        reason += &format!(", after a snapshot up to index {} of term {}", base.index, base.term);
+/// A server's applied index, and the event at which the server started or changed that index.
+#[derive(Clone, Copy)]
+struct AppliedProgress {
+    server: NodeId,
+    index: Index,
+    event: EventId,
+}
+
+/// Describes the end of a server's log, or why that cannot be observed.
+fn describe_log<P: RaftProtocol>(world: Cluster<'_, P>, id: NodeId) -> String {
+    let name = world.name(id);
+    match world.node(id).map(|replica| replica.log().last()) {
+        Some(last) => format!("{name}'s log ends at index {} of term {}", last.index, last.term),
+        None if world.is_up(id) => format!("{name} is still busy or paused"),
+        None => format!("{name} is down"),
     }
-    let (name, last) = (world.name(ahead), leading.log().last());
-    reason += &format!("; {name}'s ends at index {} of term {}", last.index, last.term);
-    (reason, vec![advanced, stalled])
 }
 
 /// Checks that every running member reaches a goal index, which then advances to the highest
@@ -375,13 +360,14 @@ fn explain_lag<P: RaftProtocol>(
 struct AllApplied {
     members: Members,
     goal: Index,
-    furthest: Index,
+    /// The first server to reach the highest applied index.
+    furthest: Option<AppliedProgress>,
     /// The applied index of each running server.
     applied: PerNode<Option<Index>>,
     /// The number of running members that have not reached the goal.
     behind: usize,
     /// The event at which each server last started or changed its applied index.
-    changed_at: Rc<RefCell<PerNode<EventId>>>,
+    changed_at: PerNode<EventId>,
 }
 
 impl AllApplied {
@@ -397,8 +383,10 @@ impl AllApplied {
         let now = replica.map(ObservedServer::applied);
         let before = std::mem::replace(self.applied.get_mut(id), now);
         if now != before {
-            *self.changed_at.borrow_mut().get_mut(id) = world.event();
-            self.furthest = self.furthest.max(now.unwrap_or_default());
+            *self.changed_at.get_mut(id) = world.event();
+            if now > self.furthest.map(|furthest| furthest.index) {
+                self.furthest = self.progress(id);
+            }
             let member = self.members.nodes.contains(&id);
             let lags = |applied: &Option<Index>| member && applied.is_some_and(|at| at < self.goal);
             self.behind = self.behind + usize::from(lags(&now)) - usize::from(lags(&before));
@@ -406,8 +394,10 @@ impl AllApplied {
         if self.behind > 0 {
             return false;
         }
-        if self.goal < self.furthest {
-            self.goal = self.furthest;
+        if let Some(furthest) = self.furthest
+            && self.goal < furthest.index
+        {
+            self.goal = furthest.index;
             self.behind = self.count_behind();
         }
         true
@@ -417,6 +407,45 @@ impl AllApplied {
         let applied = |id: &NodeId| self.applied.0.get(id.index()).copied().flatten();
         let up = self.members.nodes.iter().filter_map(applied);
         up.filter(|at| *at < self.goal).count()
+    }
+
+    /// Returns the last observed progress of a running server.
+    fn progress(&self, server: NodeId) -> Option<AppliedProgress> {
+        let index = self.applied.get(server)?;
+        Some(AppliedProgress { server, index, event: self.changed_at.get(server) })
+    }
+
+    /// Describes the gap between the lowest and the highest applied index, including those of busy
+    /// servers. The last witness is the last progress of the server that is behind.
+    fn explain_lag<P: RaftProtocol>(&self, world: Cluster<'_, P>) -> (String, Vec<EventId>) {
+        let members = self.members.nodes.iter().filter_map(|id| self.progress(*id));
+        let running = (0..world.size()).filter_map(|index| self.progress(NodeId::node(index)));
+        let behind = members.min_by_key(|progress| progress.index);
+        let ahead = self.furthest.into_iter().chain(running).max_by_key(|progress| progress.index);
+        let (behind, ahead) = match (behind, ahead) {
+            (Some(behind), Some(ahead)) if behind.index < ahead.index => (behind, ahead),
+            _ => return ("no server is idle".to_string(), Vec::new()),
+        };
+        let mut reason = format!(
+            "{} has been at applied index {} since {}, while {} reached {} at {}; {}",
+            world.name(behind.server),
+            behind.index,
+            behind.event,
+            world.name(ahead.server),
+            ahead.index,
+            ahead.event,
+            describe_log(world, behind.server)
+        );
+        if let Some(base) = world.node(behind.server).map(|replica| replica.log().base())
+            && base.index > Index::ZERO
+        {
+            reason +=
+                &format!(", after a snapshot up to index {} of term {}", base.index, base.term);
+        }
+        if ahead.server != behind.server {
+            reason += &format!("; {}", describe_log(world, ahead.server));
+        }
+        (reason, vec![ahead.event, behind.event])
     }
 }
 
