@@ -11,6 +11,7 @@ use squall::prelude::*;
 use squall_shared::caller::Caller;
 use squall_shared::lease_monitor::HeldLease;
 use squall_shared::renewals::Renewals;
+use squall_shared::unique_ids::UniqueIds;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
@@ -42,8 +43,7 @@ pub struct Agent {
     session: Option<HeldLease<SessionId>>,
     /// Whether the servers have reported that the session no longer exists.
     session_ended: bool,
-    /// Counter for session ids, which stay unique across restarts.
-    session_counter: u64,
+    session_ids: UniqueIds,
     renewals: Renewals,
     stage: JobStage,
 }
@@ -82,7 +82,7 @@ impl Agent {
             has_instance: false,
             session: None,
             session_ended: false,
-            session_counter: u64::from(boot.restarts) * 1000,
+            session_ids: UniqueIds::new(boot, 1000),
             renewals: Renewals::default(),
             stage: JobStage::Resting,
         }
@@ -163,8 +163,8 @@ impl Agent {
             return self.start_request(cx, JobStage::Looking, Operation::Look(Revision(0)));
         }
         self.session = None;
-        self.session_counter += 1;
-        let session = SessionId { node: cx.id(), number: self.session_counter };
+        self.session_ids.advance();
+        let session = SessionId { node: cx.id(), number: self.session_ids.current() };
         self.start_request(cx, JobStage::Opening(cx.now()), Operation::Open(session));
     }
 
@@ -172,7 +172,7 @@ impl Agent {
     fn advance_job(&mut self, cx: &mut Cx<'_>, response: &Answer) {
         match (self.stage, &response.result) {
             (JobStage::Opening(since), Outcome::Done) => {
-                let session = SessionId { node: cx.id(), number: self.session_counter };
+                let session = SessionId { node: cx.id(), number: self.session_ids.current() };
                 self.session = Some(HeldLease::new(session, since, cx.now()));
                 (self.session_ended, self.renewals) = (false, Renewals::default());
                 cx.set_timer(Timer::Renew, self.config.session_ttl / 2);

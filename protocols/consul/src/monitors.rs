@@ -2,7 +2,7 @@
 
 use super::evidence::Evidence;
 use super::operation::SessionId;
-use super::{Consul, Participant, Server};
+use super::{CONSUMER, Consul, Participant, Server};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_shared::lease_monitor::LeaseMonitor;
@@ -55,6 +55,7 @@ pub(super) fn properties() -> Properties<Consul> {
             "Every consumer knows the instances on all machines that are up, and no others.",
             |world, _| consumers_are_up_to_date(world),
         )
+        .requires_kind(CONSUMER)
         .explain_with_witnesses(move |world| {
             for_consumers.borrow().explain_outdated_consumer(world, &agents_at_rest(world))
         })

@@ -91,11 +91,12 @@ impl Server {
     }
 
     /// Handles a direct or forwarded request. Stale reads are served locally, and all other
-    /// requests are routed to the leader.
+    /// requests are routed to the leader. So are the stale reads of a server that has not reached
+    /// a leader since it booted (`canServeReadRequest` in agent/consul/rpc.go).
     fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         let operation = request.operation();
         let stale = self.config.consistency == ReadMode::Stale && caller.is_client();
-        if stale && Catalogue::is_read(operation) {
+        if stale && Catalogue::is_read(operation) && self.raft.has_recovered() {
             return self.raft.serve_stale_read(cx, caller, &request);
         }
         if let Some(leader) = self.raft.leader()

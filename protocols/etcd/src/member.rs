@@ -82,14 +82,16 @@ impl Member {
     }
 
     /// Handles a direct or forwarded request. Serializable reads are served locally, and all other
-    /// requests are routed to the leader.
+    /// requests are routed to the leader. etcd serves no client until it has rejoined the cluster
+    /// (`ReadyNotify` in server/embed/serve.go), so until then a read waits for the leader too.
     fn handle_request(&mut self, cx: &mut Cx<'_>, caller: NodeId, request: RequestOf<Operation>) {
         if self.stopping {
             // The request may be a retry of one that took effect, so it must not be failed.
             return cx.send(caller, Message::Tell(request.redirect(None)));
         }
         let operation = request.operation();
-        if self.config.serializable && caller.is_client() && Store::is_read(operation) {
+        let is_local = self.config.serializable && caller.is_client() && self.raft.has_recovered();
+        if is_local && Store::is_read(operation) {
             return self.raft.serve_stale_read(cx, caller, &request);
         }
         let Some(request) = self.raft.route(cx, caller, request) else { return };

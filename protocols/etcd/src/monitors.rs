@@ -5,7 +5,7 @@ use super::operation::{Lease, StoreKey};
 use super::store::Change;
 use super::watcher::Observation;
 use super::worker::LockClaim;
-use super::{Etcd, Participant};
+use super::{Etcd, Participant, WATCHER, WORKER};
 use squall::check_histories::{WatchChecker, WatchFlaw};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
@@ -53,21 +53,17 @@ pub(super) fn properties() -> Properties<Etcd> {
         .eventually(
             "lock-is-acquired",
             "A worker acquires the lock during the calm.",
-            |world, moment| matches!(moment, Moment::Mark(_, "locked")) || has_no_worker(world),
+            |_, moment| matches!(moment, Moment::Mark(_, "locked")),
         )
+        .requires_kind(WORKER)
         .explain_with_witnesses(move |world| for_lock.borrow().explain_unavailable_lock(world))
         .eventually(
             "watchers-catch-up",
             "Every running watcher receives all changes.",
             move |world, moment| catch_up.check(world, moment),
         )
+        .requires_kind(WATCHER)
         .explain_with_witnesses(move |world| for_watchers.borrow().explain_lagging_watcher(world))
-}
-
-/// Returns true if all nodes are at rest and none of them is a worker.
-fn has_no_worker(world: Cluster<'_>) -> bool {
-    let mut nodes = (0..world.size()).map(|index| world.node(NodeId::node(index)));
-    nodes.all(|node| node.is_some_and(|node| !matches!(node, Participant::Worker(_))))
 }
 
 /// The full change history of the store, with the event at which each revision was first applied on

@@ -13,6 +13,7 @@ use squall::prelude::*;
 use squall_shared::caller::Caller;
 use squall_shared::lease_monitor::HeldLease;
 use squall_shared::renewals::Renewals;
+use squall_shared::unique_ids::UniqueIds;
 use squall_shared::watches::Revision;
 
 type Cx<'a> = Context<'a, Participant>;
@@ -36,8 +37,9 @@ pub struct Worker {
     session: Option<HeldLease<Lease>>,
     /// Whether the store has reported that the session lease no longer exists.
     session_ended: bool,
-    /// Counter for lease ids, which stay unique across restarts.
-    session_counter: u64,
+    session_ids: UniqueIds,
+    /// A power of ten that exceeds the number of nodes. A lease id ends in the number of its node.
+    lease_multiplier: u64,
     renewals: Renewals,
     stage: WorkerStage,
     /// Id of the current watch.
@@ -88,7 +90,8 @@ impl Worker {
             member: boot.id.index(),
             session: None,
             session_ended: false,
-            session_counter: u64::from(boot.restarts) * 100,
+            session_ids: UniqueIds::new(boot, 100),
+            lease_multiplier: 10_u64.pow((boot.peers().count() + 1).ilog10() + 1).max(100),
             renewals: Renewals::default(),
             stage: WorkerStage::Resting,
             watch_id: 0,
@@ -166,11 +169,16 @@ impl Worker {
             let join = Txn { compares, then: vec![put, get], otherwise: vec![get] };
             return self.start_request(cx, WorkerStage::Queueing, Operation::Txn(join));
         }
-        self.session_counter += 1;
-        let lease = Lease(self.session_counter * 100 + cx.id().index() as u64 + 1);
+        self.session_ids.advance();
+        let lease = self.latest_lease(cx.id());
         self.session = None;
         let grant = Operation::Grant { lease, ttl: self.config.lease_ttl() };
         self.start_request(cx, WorkerStage::Opening(cx.now()), grant);
+    }
+
+    /// Returns the id of the lease that the worker requested last.
+    fn latest_lease(&self, worker: NodeId) -> Lease {
+        Lease(self.session_ids.current() * self.lease_multiplier + worker.index() as u64 + 1)
     }
 
     fn schedule_next_job(&mut self, cx: &mut Cx<'_>) {
@@ -221,7 +229,7 @@ impl Worker {
 
     /// Starts the session once its lease is granted, then joins the lock queue.
     fn on_lease_granted(&mut self, cx: &mut Cx<'_>, since: LocalTime) {
-        let lease = Lease(self.session_counter * 100 + cx.id().index() as u64 + 1);
+        let lease = self.latest_lease(cx.id());
         (self.session, self.session_ended) = (Some(HeldLease::new(lease, since, cx.now())), false);
         self.renewals = Renewals::default();
         cx.set_timer(Timer::KeepAlive, Span::ZERO);

@@ -1,6 +1,7 @@
 //! A Raft server that is embedded in a larger node and forwards requests to the leader.
 
 use super::config::Config;
+use super::log::Position;
 use super::message::Message;
 use super::replica::{Replica, Timer};
 use super::service::Service;
@@ -29,6 +30,8 @@ pub struct Server<S: Service> {
     replica: Replica<S>,
     waiting: Vec<(NodeId, RequestOf<S::Operation>)>,
     accepts_transfers: bool,
+    /// The end of the log at boot, or `None` once [`Server::has_recovered`] is true.
+    recovery_target: Option<Position>,
 }
 
 impl<S: Service> Server<S> {
@@ -36,7 +39,8 @@ impl<S: Service> Server<S> {
     #[must_use]
     pub fn with_members(initial_members: &[NodeId], config: &Config, boot: &Boot) -> Server<S> {
         let replica = Replica::with_members(initial_members.to_vec(), config, boot);
-        Server { replica, waiting: Vec::new(), accepts_transfers: false }
+        let recovery_target = Some(Position::default());
+        Server { replica, waiting: Vec::new(), accepts_transfers: false, recovery_target }
     }
 
     /// Makes the server compact its log only when it can drop `keep_entries` entries at a time.
@@ -80,6 +84,20 @@ impl<S: Service> Server<S> {
     ) {
         let replica = &mut self.replica;
         cx.part(wrap_message::<S, H>, H::TIMER, |cx| handle(replica, cx));
+        let index = replica.applied();
+        if let Some(target) = self.recovery_target
+            && replica.leader().is_some()
+            && replica.log().term(index).is_some_and(|term| Position { term, index } >= target)
+        {
+            self.recovery_target = None;
+        }
+    }
+
+    /// Returns true once the server has known a leader since it booted, and has applied again
+    /// everything that it had applied before. Until then, its state may be empty or very old.
+    #[must_use]
+    pub fn has_recovered(&self) -> bool {
+        self.recovery_target.is_none()
     }
 
     /// Forwards a request to the leader, or queues it if no leader is known. Returns the request if
@@ -121,7 +139,7 @@ impl<S: Service> Server<S> {
     }
 
     /// Answers a read from this server's applied state, without contacting the leader. The result
-    /// may be stale.
+    /// may be stale. Call this only if [`Server::has_recovered`] is true.
     pub fn serve_stale_read<H: Host<S>>(
         &self,
         cx: &mut Context<'_, H>,
@@ -135,6 +153,7 @@ impl<S: Service> Server<S> {
     /// Starts the replica when the node boots.
     pub fn on_start<H: Host<S>>(&mut self, cx: &mut Context<'_, H>) {
         self.with_replica(cx, |replica, cx| replica.on_start(cx));
+        self.recovery_target = Some(self.replica.log().last());
     }
 
     /// Handles a message from another Raft server.

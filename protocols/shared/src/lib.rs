@@ -13,6 +13,7 @@ pub mod outcomes;
 pub mod renewals;
 pub mod requests;
 pub mod rpc;
+pub mod unique_ids;
 pub mod watches;
 
 #[doc(hidden)]

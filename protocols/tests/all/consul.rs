@@ -2,7 +2,12 @@
 //! and every planted bug is found.
 
 use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
-use squall_protocols::consul::Consul;
+use squall::Harness;
+use squall::engine::scenario::fault::Unsynced;
+use squall::engine::scenario::tables::Nodes;
+use squall::prelude::*;
+use squall_protocols::consul::{Answer, Config, Consul, Message, Operation, Outcome, Timer};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[test]
 fn properties_hold_without_faults() {
@@ -19,6 +24,27 @@ fn lock_without_sequencer_allows_lost_updates() {
     let pause = scenario::<Consul>("lock-after-pause");
     pause.clone().seeds(0..5).finds("no-lost-update");
     pause.set("config.sequencer=true").seeds(0..10).holds();
+}
+
+#[test]
+fn session_ids_are_unique_across_restarts() {
+    let kinds = BTreeMap::from([("server".to_string(), 1), ("agent".to_string(), 1)]);
+    let nodes = Nodes::Kinds(kinds);
+    let mut agent = Harness::<Consul>::new(Config::default(), nodes, NodeId::node(1), 1);
+    let mut sessions = BTreeSet::new();
+    for _ in 0..2 {
+        for _ in 0..1100 {
+            let _ = agent.take_sent();
+            agent.fire(Timer::Rest);
+            let sent = agent.take_sent();
+            let [(server, Message::Ask(request))] = &sent[..] else { panic!("{sent:?}") };
+            let Operation::Open(session) = *request.operation() else { panic!("{sent:?}") };
+            assert!(sessions.insert(session), "{session} was used before");
+            let refused = Answer { index: Default::default(), result: Outcome::Refused };
+            agent.deliver(*server, Message::Tell(request.reply(refused)));
+        }
+        agent.crash(Unsynced::Drop);
+    }
 }
 
 #[test]

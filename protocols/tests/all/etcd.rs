@@ -2,8 +2,12 @@
 //! and every planted bug is found.
 
 use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
-use squall::Check;
-use squall_protocols::etcd::Etcd;
+use squall::engine::scenario::fault::Unsynced;
+use squall::engine::scenario::tables::Nodes;
+use squall::prelude::*;
+use squall::{Check, Harness};
+use squall_protocols::etcd::{Answer, Config, Etcd, Message, Operation, Outcome, Timer};
+use std::collections::{BTreeMap, BTreeSet};
 
 #[test]
 fn properties_hold_without_faults() {
@@ -40,6 +44,83 @@ fn serializable_reads_may_be_stale() {
     let reads = scenario::<Etcd>("serializable-reads");
     reads.clone().seed(0).finds("isolation");
     reads.set("config.serializable=false").seeds(0..10).holds();
+}
+
+/// The writes end before the members crash, so every later read must return the last one.
+#[test]
+fn restarted_member_never_answers_from_an_older_store() {
+    let text = "
+        [scenario]
+        duration = '15s'
+        calm = '1s'
+        [config]
+        serializable = true
+        [cluster]
+        nodes = { etcd = 3 }
+        clients = 2
+        [workload]
+        arrivals = { even = '100/s' }
+        mix = { read = 1 }
+        phases = [
+            { name = 'idle', at = '0s', for = '3s', arrivals = { even = '1/s' } },
+            { name = 'writes', at = '3s', for = '1s', mix = { write = 1 } },
+            { name = 'pause', at = '4s', for = '1s', arrivals = { even = '1/s' }, mix = { write = 1 } },
+        ]
+        [[faults]]
+        at = '5s'
+        nodes = 'etcd1'
+        crash = { down = '1s' }
+        [[faults]]
+        at = '5s'
+        nodes = ['etcd2', 'etcd3']
+        crash = { down = '5s' }";
+    squall::check::<Etcd>().scenario(text).seeds(0..3).holds();
+}
+
+#[test]
+fn lock_is_not_checked_without_workers() {
+    let reads = scenario::<Etcd>("serializable-reads").set("config.serializable=false").seed(0);
+    let crash = reads.set("faults=[{at='2s',nodes='etcd1',crash={for_good=true}}]");
+    let (_, outcome) = crash.clone().outcomes().next().unwrap();
+    assert_eq!((outcome.violation(), &outcome.oversights[..]), (None, &[][..]));
+    assert!(outcome.standings.iter().all(|status| status.name != "lock-is-acquired"));
+    let (_, outcome) =
+        crash.set("checks.eventually=['lock-is-acquired']").outcomes().next().unwrap();
+    assert_eq!(
+        outcome.oversights[0].sentence,
+        "`lock-is-acquired` is not checked, because the cluster has no worker."
+    );
+}
+
+/// Lets a worker request `count` leases, each of which has expired by the time it is granted.
+fn request_leases(worker: &mut Harness<Etcd>, count: usize) -> Vec<u64> {
+    worker.fire(Timer::Rest);
+    let next_lease = |_| {
+        let sent = worker.take_sent();
+        let [(member, Message::Ask(request))] = &sent[..] else { panic!("{sent:?}") };
+        let Operation::Grant { lease, ttl } = *request.operation() else { panic!("{sent:?}") };
+        worker.wait(ttl);
+        let granted = Answer { revision: Default::default(), result: Outcome::Done };
+        worker.deliver(*member, Message::Tell(request.reply(granted)));
+        lease.0
+    };
+    (0..count).map(next_lease).collect()
+}
+
+#[test]
+fn lease_ids_are_unique_across_restarts_and_workers() {
+    let kinds = BTreeMap::from([("etcd".to_string(), 1), ("worker".to_string(), 101)]);
+    let mut leases = BTreeSet::new();
+    for index in [1, 101] {
+        let nodes = Nodes::Kinds(kinds.clone());
+        let mut worker = Harness::<Etcd>::new(Config::default(), nodes, NodeId::node(index), 1);
+        for _ in 0..2 {
+            leases.extend(request_leases(&mut worker, 250));
+            worker.crash(Unsynced::Drop);
+            let _ = worker.take_sent();
+        }
+    }
+    assert_eq!(leases.len(), 1000);
 }
 
 #[test]

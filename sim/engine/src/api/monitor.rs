@@ -115,6 +115,8 @@ pub(crate) struct Property<P: Protocol> {
     /// Explains why an `eventually` property never held.
     pub(crate) explain: Option<Box<ExplainFn<P>>>,
     pub(crate) is_deadline: bool,
+    /// The kind of node without which the property is not checked.
+    pub(crate) required_kind: Option<&'static str>,
 }
 
 impl<P: Protocol> PropertyMonitor<P> {
@@ -350,6 +352,18 @@ impl<P: Protocol> Properties<P> {
         self
     }
 
+    /// Declares that the most recently added property is checked only in a cluster that has nodes
+    /// of `kind`, which is one of [`Protocol::KINDS_OPTIONAL`].
+    ///
+    /// # Panics
+    /// Panics if no property has been added.
+    #[must_use]
+    pub fn requires_kind(mut self, kind: &'static str) -> Properties<P> {
+        let last = self.list.last_mut();
+        blame_protocol(|| last.expect("a property must be added first")).required_kind = Some(kind);
+        self
+    }
+
     /// Adds a monitor that checks nothing, and is called for every [`Moment`]. Use it to record
     /// events in a [`WitnessLog`] for a later check.
     #[must_use]
@@ -390,7 +404,13 @@ impl<P: Protocol> Properties<P> {
         monitor: PropertyMonitor<P>,
     ) -> Properties<P> {
         let info = PropertyInfo { name, form: monitor.kind(), about };
-        self.list.push(Property { info, monitor, explain: None, is_deadline: false });
+        self.list.push(Property {
+            info,
+            monitor,
+            explain: None,
+            is_deadline: false,
+            required_kind: None,
+        });
         self
     }
 

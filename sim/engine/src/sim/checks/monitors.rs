@@ -159,6 +159,21 @@ impl PropertyTracker {
 }
 
 impl Core {
+    /// Returns false if the property `name` requires a kind of node that the cluster lacks, and
+    /// warns if the plan's checks name that property.
+    fn has_required_kind(&mut self, name: &str, kind: Option<&str>) -> bool {
+        let Some(kind) = kind else { return true };
+        if self.roster.members_of(kind).is_some_and(|members| members.len() > 0) {
+            return true;
+        }
+        let checks = &self.plan.checks;
+        if checks.always.iter().chain(&checks.eventually).flatten().any(|other| other == name) {
+            let message = format!("`{name}` is not checked, because the cluster has no {kind}.");
+            self.warn("property-unchecked", message);
+        }
+        false
+    }
+
     /// Starts tracking a property if the plan's checks enable it. Returns true if the property is
     /// enabled.
     fn track_if_enabled(
@@ -257,7 +272,8 @@ impl<P: Protocol> Monitors<P> {
         properties.retain(|property| {
             let at_end =
                 matches!(property.monitor, PropertyMonitor::AtEnd(_) | PropertyMonitor::History(_));
-            core.track_if_enabled(&property.info, at_end)
+            core.has_required_kind(property.info.name, property.required_kind)
+                && core.track_if_enabled(&property.info, at_end)
         });
         let eventually = |property: &Property<P>| property.info.form == PropertyKind::Eventually;
         let first_eventually = properties.iter().position(eventually).unwrap_or(properties.len());
