@@ -361,7 +361,9 @@ impl Balancer {
 
     fn next_waiting(&self, now: LocalTime, backend: usize) -> Option<Ticket> {
         let upstream = &self.upstreams[backend];
-        if upstream.is_full(self.config.max_conns) {
+        if upstream.is_full(self.config.max_conns)
+            || !upstream.breaker_allows_request(&self.config, now)
+        {
             return None;
         }
         let own = upstream.waiting.front().copied();
@@ -374,12 +376,14 @@ impl Balancer {
 
     /// Starts an attempt by sending the request to `backend`.
     fn start_attempt(&mut self, cx: Cx<'_, '_>, ticket: Ticket, backend: usize) {
-        let (now, config) = (cx.now(), &self.config);
+        let now = cx.now();
+        let trial = self.breaker_mut(backend).and_then(|breaker| breaker.record_start(now));
+        let config = &self.config;
         let call = self.calls.get_mut(&ticket).expect("what is begun waits here");
         call.attempts += 1;
         call.tried.push(backend);
         let attempt = Attempt(call.attempts);
-        call.in_flight.push(InFlightAttempt { attempt, backend });
+        call.in_flight.push(InFlightAttempt { attempt, backend, trial });
         cx.count("attempts", 1);
         if attempt.0 > 1 {
             cx.count("retries", 1);
@@ -404,9 +408,11 @@ impl Balancer {
         {
             cx.set_timer(Timer::Hedge(ticket), hedge.delay);
         }
-        if let Some(breaker) = &mut self.shared_breaker {
-            breaker.record_start(now);
-        }
+    }
+
+    /// Returns the breaker that guards `backend`, if any.
+    fn breaker_mut(&mut self, backend: usize) -> Option<&mut Breaker> {
+        self.shared_breaker.as_mut().or(self.upstreams[backend].breaker.as_mut())
     }
 
     /// Handles the end of an attempt. `outcome` is `None` if the attempt timed out.
@@ -615,6 +621,9 @@ impl Balancer {
             cx.cancel_timer(Timer::Attempt(ticket, entry.attempt));
             self.cancel_attempt(cx, ticket, entry.attempt, entry.backend);
             self.upstreams[entry.backend].active -= 1;
+            if let (Some(trial), Some(breaker)) = (entry.trial, self.breaker_mut(entry.backend)) {
+                breaker.cancel_trial(trial);
+            }
             self.dispatch_queued(cx, entry.backend);
         }
     }

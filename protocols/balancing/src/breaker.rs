@@ -16,7 +16,13 @@ pub(super) struct Breaker {
     failures: u32,
     /// Number of trial requests sent in the half-open state.
     trial_requests: u32,
+    /// Number of times that the breaker has become half open.
+    trial_count: u32,
 }
+
+/// Identifies the half-open period in which a trial request was sent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Trial(u32);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -35,6 +41,7 @@ impl Breaker {
             requests: 0,
             failures: 0,
             trial_requests: 0,
+            trial_count: 0,
         }
     }
 
@@ -49,13 +56,24 @@ impl Breaker {
     }
 
     /// Records the start of a request, moving from open to half open if the sleep period has ended.
-    pub(super) fn record_start(&mut self, now: LocalTime) {
+    /// Returns the trial that the request is part of, if any.
+    pub(super) fn record_start(&mut self, now: LocalTime) -> Option<Trial> {
         if matches!(self.state, State::Open(until) if now >= until) {
             self.state = State::HalfOpen;
             self.trial_requests = 0;
+            self.trial_count += 1;
         }
-        if self.state == State::HalfOpen {
-            self.trial_requests += 1;
+        if self.state != State::HalfOpen {
+            return None;
+        }
+        self.trial_requests += 1;
+        Some(Trial(self.trial_count))
+    }
+
+    /// Records that a trial request was cancelled without a result, so that another may be sent.
+    pub(super) fn cancel_trial(&mut self, trial: Trial) {
+        if self.state == State::HalfOpen && trial == Trial(self.trial_count) {
+            self.trial_requests -= 1;
         }
     }
 

@@ -1,6 +1,6 @@
 //! A balancer's state for one backend: its load, recent results and availability.
 
-use super::breaker::Breaker;
+use super::breaker::{Breaker, Trial};
 use super::config::{Bug, Checks, Config};
 use super::message::{Attempt, Ticket};
 use super::policy::Candidate;
@@ -92,13 +92,16 @@ impl Upstream {
     /// Returns the backend's state as input to the policy. In panic mode, its health status is
     /// ignored.
     pub(super) fn candidate(&self, config: &Config, now: LocalTime, panic: bool) -> Candidate {
-        let unlimited_trials = config.bug == Bug::HalfOpenLetsAllThrough;
-        let breaker = self.breaker.as_ref();
         let usable = self.weight > 0
             && self.is_present()
             && (panic || self.is_healthy(config, now))
-            && breaker.is_none_or(|breaker| breaker.allows_request(now, unlimited_trials));
+            && self.breaker_allows_request(config, now);
         Candidate { usable, weight: self.current_weight(config, now), load: self.load() }
+    }
+
+    pub(super) fn breaker_allows_request(&self, config: &Config, now: LocalTime) -> bool {
+        let unlimited_trials = config.bug == Bug::HalfOpenLetsAllThrough;
+        self.breaker.as_ref().is_none_or(|breaker| breaker.allows_request(now, unlimited_trials))
     }
 
     /// Returns the number of requests that are in flight to the backend or queued for it.
@@ -168,9 +171,6 @@ impl Upstream {
         self.active += 1;
         if self.checked.is_none_or(|at| now.since(at) > config.fail_timeout) {
             self.checked = Some(now);
-        }
-        if let Some(breaker) = &mut self.breaker {
-            breaker.record_start(now);
         }
     }
 
@@ -281,4 +281,6 @@ pub(super) struct InFlightAttempt {
     pub(super) attempt: Attempt,
     /// Index of the backend that the attempt was sent to.
     pub(super) backend: usize,
+    /// Set if the attempt was sent through a half-open breaker.
+    pub(super) trial: Option<Trial>,
 }

@@ -5,8 +5,8 @@ use squall::Harness;
 use squall::engine::scenario::tables::Nodes;
 use squall::prelude::*;
 use squall_protocols::balancing::{
-    Attempt, AttemptOutcome, Balancing, Budget, Config, Failure, Hedge, Job, Message, Outliers,
-    PageOp, Retry, Stick, Ticket, Timer,
+    Attempt, AttemptOutcome, Balancing, Breaker, Budget, Config, Failure, Hedge, Job, Message,
+    Outliers, PageOp, Policy, Retry, Stick, Ticket, Timer,
 };
 use std::collections::BTreeMap;
 
@@ -275,6 +275,40 @@ fn failed_hedge_starts_next_attempt_immediately() {
     let third = driver.take_sent_jobs()[0];
     assert_eq!(client_replies(&driver.finish_job(third, AttemptOutcome::Error)), ["c1#1 failed"]);
     assert_eq!(driver.millis_until(Timer::Retry(first.ticket)), None);
+}
+
+/// Returns a configuration whose breakers open for a second at the first failure.
+fn with_breaker() -> Config {
+    let breaker = Some(Breaker { volume: 1, sleep: Span::secs(1), ..Breaker::default() });
+    Config { breaker, max_fails: 0, ..Config::default() }
+}
+
+#[test]
+fn breaker_allows_another_trial_after_a_hedge_cancels_the_first() {
+    let hedge = Some(Hedge { delay: Span::millis(100), attempts: 2 });
+    let mut driver = ProxyDriver::with_backends(Config { hedge, ..with_breaker() }, 0, 2);
+    let failed = driver.dispatch_request(POST);
+    driver.finish_job(failed, AttemptOutcome::Error);
+    driver.node.wait(Span::secs(1));
+    let send_until_trial = |driver: &mut ProxyDriver| {
+        (0..4).map(|_| driver.dispatch_request(GET)).find(|sent| sent.to == failed.to)
+    };
+    let trial = send_until_trial(&mut driver).expect("the breaker is half open");
+    assert!(send_until_trial(&mut driver).is_none(), "the trial is in flight");
+    driver.node.fire(Timer::Hedge(trial.ticket));
+    let hedged = driver.take_sent_jobs()[0];
+    driver.finish_job(hedged, AttemptOutcome::Done);
+    assert!(send_until_trial(&mut driver).is_some(), "the trial was cancelled");
+}
+
+#[test]
+fn open_breaker_holds_back_queued_requests() {
+    let config = Config { policy: Policy::IpHash, max_conns: 1, ..with_breaker() };
+    let mut driver = ProxyDriver::with_backends(config, 0, 1);
+    let first = driver.dispatch_request(POST);
+    assert_eq!(driver.send_request(POST).len(), 0, "the backend is full");
+    let sent = driver.finish_job(first, AttemptOutcome::Error);
+    assert!(!sent.iter().any(|(_, message)| matches!(message, Message::Job(..))), "{sent:?}");
 }
 
 #[test]
