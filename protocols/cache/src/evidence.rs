@@ -27,8 +27,6 @@ pub(super) struct Evidence {
 struct NodeRecord {
     last_update: Option<u64>,
     last_write: Option<(Key, u64)>,
-    /// The event since which a web server has had requests in progress.
-    busy_since: Option<EventId>,
     crashed: Option<EventId>,
 }
 
@@ -42,8 +40,7 @@ impl Evidence {
         let Some((id, member)) = moment.node_at_rest(world) else { return };
         let record = &mut self.nodes[id.index()];
         match member {
-            Member::Web(web) if web.is_idle() => record.busy_since = None,
-            Member::Web(_) => _ = record.busy_since.get_or_insert(event),
+            Member::Web(_) => {}
             Member::Cache(cache) => {
                 if let Some((number, update)) = cache.last_update
                     && record.last_update.replace(number) != Some(number)
@@ -65,6 +62,21 @@ impl Evidence {
     fn find_update(&self, update: Update, before: EventId) -> Option<(NodeId, Time, EventId)> {
         let found = self.updates.iter().rfind(|(_, it, _, event)| *it == update && *event < before);
         found.map(|(cache, _, time, event)| (*cache, *time, *event))
+    }
+
+    /// Returns true if the cache granted the later lease of two fills after the earlier one had
+    /// expired, or had been lost in a crash.
+    pub(super) fn had_lease_lapsed(
+        &self,
+        world: &dyn World<Cache>,
+        key: Key,
+        fills: [Fill; 2],
+    ) -> bool {
+        let grants =
+            fills.map(|fill| self.find_update(Update::Granted(key, fill.lease), fill.began));
+        let [Some((_, one_at, _)), Some((_, other_at, _))] = grants else { return false };
+        fills[0].lease.cache_restarts() != fills[1].lease.cache_restarts()
+            || one_at.max(other_at).since(one_at.min(other_at)) >= world.config().lease
     }
 
     /// Describes two concurrent fills of `key`.
@@ -110,9 +122,6 @@ impl Evidence {
             let name = world.name(id);
             if let Some(event) = record.crashed.filter(|_| !world.is_up(id)) {
                 return (format!("{name} has been down since {event}"), vec![event]);
-            }
-            if let Some(event) = record.busy_since {
-                return (format!("{name} has had requests in progress since {event}"), vec![event]);
             }
         }
         ("some node was always busy or down".into(), Vec::new())

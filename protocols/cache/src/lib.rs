@@ -88,6 +88,13 @@ pub struct Ticket {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Lease(pub u64);
 
+impl Lease {
+    /// Returns how often the cache had restarted when it granted the lease.
+    fn cache_restarts(self) -> u64 {
+        self.0 >> 32
+    }
+}
+
 /// A message of the cache protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Message {
@@ -218,7 +225,7 @@ impl Protocol for Cache {
     fn node(config: &Config, boot: Boot) -> Member {
         match boot.kind() {
             "web" => Member::Web(Web::new(config, &boot)),
-            "cache" => Member::Cache(Server::new(config)),
+            "cache" => Member::Cache(Server::new(config, &boot)),
             _ => Member::Store(Store::new(config)),
         }
     }

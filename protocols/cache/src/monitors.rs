@@ -1,8 +1,6 @@
 //! Cache properties: no thundering herds, and eventual agreement between the cache and the store.
 
 use super::evidence::{Evidence, Fill};
-use super::server::Server;
-use super::store::Store;
 use super::{Cache, Lease, Member};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
@@ -17,7 +15,8 @@ pub(super) fn properties() -> Properties<Cache> {
         .observe(move |world, moment| evidence.borrow_mut().observe(world, moment))
         .always(
             "one-fill",
-            "Only one web server at a time reads the store for a key that is never written.",
+            "Only one web server at a time reads the store for a key that is never written, unless \
+             its lease has expired or the cache has crashed.",
             move |world, moment| match moment {
                 Moment::Rest(_) => herds.check(world, &for_herds.borrow()),
                 Moment::Mark(..) | Moment::Down(_) => Ok(()),
@@ -25,7 +24,7 @@ pub(super) fn properties() -> Properties<Cache> {
         )
         .eventually(
             "cache-agrees",
-            "While no web server is busy, the cache has no value that the store does not have.",
+            "The cache has the store's value for each of its keys that is not being written.",
             |world, _| cache_matches_store(world).unwrap_or(false),
         )
         .explain_with_witnesses(move |world| for_agreement.borrow().explain_disagreement(world))
@@ -58,7 +57,8 @@ impl HerdMonitor {
             let began = *self.fills.entry((web, key, lease)).or_insert(world.event());
             let fill = Fill { web, lease, began };
             let Some(other) = first.insert(key, fill) else { continue };
-            if !self.written.contains(&key) {
+            if !self.written.contains(&key) && !evidence.had_lease_lapsed(world, key, [other, fill])
+            {
                 let (message, witnesses) = evidence.explain_herd(world, key, [other, fill]);
                 return Err(PropertyFailure::new("herd", message).with_witnesses(witnesses));
             }
@@ -67,21 +67,21 @@ impl HerdMonitor {
     }
 }
 
-/// Returns whether all cached values match the store, or `None` while a node is busy or down.
+/// Returns whether the cached values match the store, or `None` while a node is busy or down. Web
+/// servers need not be idle: a reader can wait for a lease that nobody uses until that expires.
 fn cache_matches_store(world: &dyn World<Cache>) -> Option<bool> {
-    let (cache, store) = idle_cache_and_store(world)?;
-    Some(cache.values().all(|(key, value)| value == store.value(key)))
-}
-
-/// Returns the cache and the store if all nodes are up and idle.
-fn idle_cache_and_store(world: &dyn World<Cache>) -> Option<(&Server, &Store)> {
-    let (mut cache, mut store, mut idle) = (None, None, true);
+    let (mut cache, mut store, mut being_written) = (None, None, Vec::new());
     for id in (0..world.size()).map(NodeId::node) {
         match world.node(id)? {
-            Member::Web(web) => idle &= web.is_idle(),
+            Member::Web(web) => being_written.extend(web.keys_being_written()),
             Member::Cache(server) => cache = Some(server),
             Member::Store(node) => store = Some(node),
         }
     }
-    idle.then_some((cache?, store?))
+    let (cache, store) = (cache?, store?);
+    Some(
+        cache
+            .values()
+            .all(|(key, value)| value == store.value(key) || being_written.contains(&key)),
+    )
 }

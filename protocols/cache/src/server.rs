@@ -17,6 +17,8 @@ pub struct Server {
     values: VecMap<Key, (Option<u64>, LocalTime)>,
     /// The current lease on each key and the time it was granted.
     leases: VecMap<Key, (Lease, LocalTime)>,
+    /// The number of the latest lease. It increases across restarts, because a web server may
+    /// still hold a lease from before a crash.
     granted: u64,
     /// The latest change and its sequence number, for monitors and the view.
     pub(super) last_update: Option<(u64, Update)>,
@@ -42,14 +44,14 @@ impl fmt::Display for Update {
 }
 
 impl Server {
-    pub(super) fn new(config: &Config) -> Server {
+    pub(super) fn new(config: &Config, boot: &Boot) -> Server {
         Server {
             expire: config.expire,
             lease: config.lease,
             bug: config.bug,
             values: VecMap::new(),
             leases: VecMap::new(),
-            granted: 0,
+            granted: u64::from(boot.restarts) << 32,
             last_update: None,
         }
     }

@@ -72,11 +72,6 @@ impl Web {
         self.tasks.values().filter(writes).map(|task| task.key)
     }
 
-    /// Returns true if no task is in progress.
-    pub(super) fn is_idle(&self) -> bool {
-        self.tasks.is_empty()
-    }
-
     fn on_request(&mut self, cx: Cx<'_, '_>, client: NodeId, request: Request<Kv>) {
         let ticket = Ticket { boot: self.boot, number: self.next_ticket };
         self.next_ticket += 1;
