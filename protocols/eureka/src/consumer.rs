@@ -21,6 +21,9 @@ pub struct Consumer {
     /// Sequence number of the most recent call.
     call_number: u64,
     call_pending: bool,
+    /// Whether the consumer still waits for the first instance of a new cluster. Calls begin after
+    /// that, so that a run without faults has no failed calls.
+    is_starting: bool,
 }
 
 impl Consumer {
@@ -33,6 +36,7 @@ impl Consumer {
             list: Vec::new(),
             call_number: 0,
             call_pending: false,
+            is_starting: boot.restarts == 0,
         }
     }
 
@@ -64,18 +68,23 @@ impl Consumer {
         self.fetch_pending && peer == self.failover.registry(cx)
     }
 
-    /// Calls a random instance from the list. The previous call counts as failed if it is still
-    /// pending.
+    /// Calls a random instance from the list. The call fails at once if the list is empty. The
+    /// previous call counts as failed if it is still pending.
     fn call_random_instance(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Call, self.config.call_interval);
         cx.count("failed-calls", u64::from(self.call_pending));
         self.call_pending = !self.list.is_empty();
-        if self.call_pending {
-            let index = cx.random().below(self.list.len() as u64) as usize;
-            self.call_number += 1;
-            cx.count("calls", 1);
-            cx.send(self.list[index].0, Message::Call(self.call_number));
+        self.is_starting &= self.list.is_empty();
+        if self.is_starting {
+            return;
         }
+        cx.count("calls", 1);
+        if self.list.is_empty() {
+            return cx.count("failed-calls", 1);
+        }
+        let index = cx.random().below(self.list.len() as u64) as usize;
+        self.call_number += 1;
+        cx.send(self.list[index].0, Message::Call(self.call_number));
     }
 
     pub(super) fn on_start(&mut self, cx: &mut Cx<'_>) {

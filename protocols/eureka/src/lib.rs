@@ -148,7 +148,8 @@ impl Protocol for Eureka {
         },
         Measure {
             name: "failed-calls",
-            about: "Number of calls that had no response before the next call.",
+            about: "Number of calls that found the consumer's list empty, or had no response \
+                 before the next call.",
             unit: Unit::Number,
         },
     ];

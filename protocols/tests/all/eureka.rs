@@ -1,7 +1,7 @@
 //! Runs the Eureka scenarios: registries converge, self-preservation mode prevents evictions, and
 //! every planted bug is found.
 
-use crate::helpers::{assert_finds_bug, count_runs_reaching, scenario};
+use crate::helpers::{assert_finds_bug, count_runs_reaching, counts, scenario};
 use squall::Check;
 use squall_protocols::eureka::Eureka;
 
@@ -85,6 +85,21 @@ fn instance_cancels_its_lease_on_restart_but_not_on_crash() {
             .set("config.redeploy_interval=0s");
         assert_eq!(count_runs_reaching(&stopped.seeds(0..3), "cancelled"), cancelled, "{fault}");
     }
+}
+
+#[test]
+fn calls_fail_while_list_of_restarted_registry_is_empty() {
+    let text = "
+        [scenario]
+        duration = '12m'
+        [config]
+        wait_time_when_sync_empty = '0s'
+        [cluster]
+        nodes = { registry = 1, instance = 4, consumer = 2 }";
+    let steady = squall::check::<Eureka>().scenario(text).seed(1);
+    assert_eq!(counts(&steady, "failed-calls"), [0]);
+    let restart = steady.set("faults=[{at='406s',nodes='registry1',crash={down='5s'}}]");
+    assert_eq!(counts(&restart, "failed-calls"), [60], "two consumers, for one fetch interval");
 }
 
 #[test]
