@@ -82,12 +82,15 @@ macro_rules! systems {
 systems! {
     cassandra_model_conforms: "cassandra",
     consul_model_conforms: "consul",
+    consul_stale_model_conforms: "consul-stale",
     etcd_model_conforms: "etcd",
+    etcd_serializable_model_conforms: "etcd-serializable",
     eureka_model_conforms: "eureka",
     haproxy_model_conforms: "haproxy",
     kafka_model_conforms: "kafka",
     nginx_model_conforms: "nginx",
     redis_model_conforms: "redis",
+    redis_append_only_model_conforms: "redis-append-only",
     redis_cluster_model_conforms: "redis-cluster",
 }
 

@@ -27,6 +27,7 @@ pub(crate) enum Fault {
     MajorityDies,
     RollingRestart,
     PowerLoss,
+    OneReturns,
 }
 
 impl Class {
@@ -55,18 +56,22 @@ impl Fault {
         }
     }
 
-    /// Returns the fault as an inline table of a scenario's `faults`.
+    /// Returns the number of inline tables in [`Fault::to_toml`].
+    pub(super) fn table_count(self) -> usize {
+        if self == Fault::OneReturns { 2 } else { 1 }
+    }
+
+    /// Returns the fault as inline tables of a scenario's `faults`.
     pub(super) fn to_toml(self, settings: &Settings, side: &SideSettings) -> String {
         let (nodes, length) = (self.nodes(side), settings.fault_for);
-        let crash = |unsynced: &str| {
-            format!(r#"nodes = {nodes}, crash = {{ down = "{length}", unsynced = "{unsynced}" }}"#)
-        };
+        let crash = |unsynced: &str| crash_keys(&nodes, length, unsynced);
         let keys = match self {
             Fault::FollowerDies
             | Fault::LeaderDies
             | Fault::NodeDies
             | Fault::BackendDies
-            | Fault::MajorityDies => crash("keep"),
+            | Fault::MajorityDies
+            | Fault::OneReturns => crash("keep"),
             Fault::PowerLoss => crash("drop"),
             Fault::LeaderHangs | Fault::NodeHangs | Fault::BackendHangs => {
                 format!(r#"nodes = {nodes}, for = "{length}", pause = {{}}"#)
@@ -82,7 +87,13 @@ impl Fault {
                 format!("nodes = {nodes}, restart = {restart}")
             }
         };
-        format!(r#"{{ name = "{self}", at = "{}", {keys} }}"#, side.at).replace('"', "'")
+        let mut tables = format!(r#"{{ name = "{self}", at = "{}", {keys} }}"#, side.at);
+        if let (Fault::OneReturns, Some(last)) = (self, side.servers.last()) {
+            let Restart { down, .. } = settings.restart.expect("the settings are valid");
+            let keys = crash_keys(&format!("{last:?}"), down, "keep");
+            tables += &format!(r#", {{ at = "{}", {keys} }}"#, side.at);
+        }
+        tables.replace('"', "'")
     }
 
     /// Returns the selector of the affected nodes, as TOML.
@@ -96,10 +107,15 @@ impl Fault {
                 format!("{:?}", servers[0])
             }
             Fault::MajorityDies => format!("{:?}", &servers[..=servers.len() / 2]),
+            Fault::OneReturns => format!("{:?}", &servers[..servers.len() - 1]),
             Fault::RollingRestart => format!("{servers:?}"),
             Fault::PowerLoss => format!("{:?}", [&servers[..], &side.also_lose_power].concat()),
         }
     }
+}
+
+fn crash_keys(nodes: &str, down: Span, unsynced: &str) -> String {
+    format!(r#"nodes = {nodes}, crash = {{ down = "{down}", unsynced = "{unsynced}" }}"#)
 }
 
 impl fmt::Display for Fault {

@@ -1,5 +1,6 @@
 //! Reads from a trace what clients experienced, and when the fault was active.
 
+use super::faults::Fault;
 use super::operations::{Action, decode};
 use super::system::SideSettings;
 use flate2::read::MultiGzDecoder;
@@ -22,6 +23,8 @@ pub(super) struct History {
     pub(super) end: u64,
     /// The model's own count of lost writes, if its clients cannot read.
     pub(super) lost_count: Option<u64>,
+    /// The model's own count of lost writes, if it must agree with the final reads.
+    pub(super) checked_count: Option<u64>,
 }
 
 pub(super) struct Operation {
@@ -75,7 +78,12 @@ struct Measure {
 }
 
 impl History {
-    pub(super) fn read(trace: &Path, side: &SideSettings, end: Span) -> Result<History, String> {
+    pub(super) fn read(
+        trace: &Path,
+        side: &SideSettings,
+        fault: Fault,
+        end: Span,
+    ) -> Result<History, String> {
         let file = File::open(trace).map_err(|error| format!("no trace: {error}"))?;
         let (mut times, mut fetches) = (BTreeMap::new(), BTreeMap::new());
         let (mut operations, mut outcome) = (Vec::new(), None);
@@ -104,8 +112,14 @@ impl History {
         }
         operations.sort_by_key(|operation| operation.invoked);
         let outcome = outcome.ok_or("the trace has no outcome")?;
-        let lost_count = side.lost_measure.as_ref().map(|name| outcome.count(name)).transpose()?;
-        Ok(History { operations, fault: outcome.fault()?, end: end.as_nanos(), lost_count })
+        let count = |measure: &Option<String>| measure.as_ref().map(|name| outcome.count(name));
+        Ok(History {
+            operations,
+            fault: outcome.fault_period(fault.table_count())?,
+            end: end.as_nanos(),
+            lost_count: count(&side.lost_measure).transpose()?,
+            checked_count: count(&side.checked_measure).transpose()?,
+        })
     }
 
     /// Returns the numbers of successful and other operations that began in each second.
@@ -133,14 +147,20 @@ impl View {
 }
 
 impl Outcome {
-    fn fault(&self) -> Result<Range<u64>, String> {
-        let [fault] = &self.strikes[..] else {
-            return Err(format!("expected one fault, but the run has {}", self.strikes.len()));
-        };
-        if let Some(reason) = fault.skipped.as_ref().or(fault.no_effect.as_ref()) {
-            return Err(format!("the fault had no effect: {reason}"));
+    /// Returns the time in which any of the run's `count` faults was active.
+    fn fault_period(&self, count: usize) -> Result<Range<u64>, String> {
+        if self.strikes.len() != count {
+            return Err(format!("the run has {} faults instead of {count}", self.strikes.len()));
         }
-        Ok(fault.at..fault.until.ok_or("the fault never ended")?)
+        let (mut start, mut end) = (u64::MAX, 0);
+        for fault in &self.strikes {
+            if let Some(reason) = fault.skipped.as_ref().or(fault.no_effect.as_ref()) {
+                return Err(format!("the fault had no effect: {reason}"));
+            }
+            start = start.min(fault.at);
+            end = end.max(fault.until.ok_or("the fault never ended")?);
+        }
+        Ok(start..end)
     }
 
     fn count(&self, name: &str) -> Result<u64, String> {

@@ -21,11 +21,17 @@ pub(super) fn is_lost(history: &History, data: Data) -> Result<bool, String> {
     }
     let acknowledged = history.operations.iter().filter(|it| it.acknowledged.is_some());
     let acknowledged: Vec<&Operation> = acknowledged.collect();
-    match data {
-        Data::Registers => is_write_lost(&acknowledged, history),
-        Data::Log => is_entry_lost(&acknowledged, history.end),
-        Data::Listing => is_instance_lost(&acknowledged, history.fault.start),
-        Data::None => Ok(false),
+    let is_lost = match data {
+        Data::Registers => is_write_lost(&acknowledged, history)?,
+        Data::Log => is_entry_lost(&acknowledged, history.end)?,
+        Data::Listing => is_instance_lost(&acknowledged, history.fault.start)?,
+        Data::None => false,
+    };
+    match history.checked_count {
+        Some(count) if (count > 0) != is_lost => {
+            Err(format!("the model counts {count} lost writes, which its final reads contradict"))
+        }
+        _ => Ok(is_lost),
     }
 }
 

@@ -37,6 +37,7 @@ pub(crate) enum Side {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Settings {
     pub(super) class: Class,
+    faults: Option<Vec<Fault>>,
     pub(super) data: Data,
     pub(super) served_if: ServedIf,
     clients: u32,
@@ -73,11 +74,16 @@ pub(super) struct SideSettings {
     #[serde(default)]
     pub(super) also_lose_power: Vec<String>,
     pub(super) lost_measure: Option<String>,
+    pub(super) checked_measure: Option<String>,
     #[serde(default)]
     pub(super) consumer_views: bool,
 }
 
 impl Settings {
+    fn faults(&self) -> &[Fault] {
+        self.faults.as_deref().unwrap_or(self.class.faults())
+    }
+
     fn validate(&self) -> Result<(), &'static str> {
         let has_leader = self.class == Class::Leader;
         for side in [&self.model, &self.real] {
@@ -97,8 +103,15 @@ impl Settings {
         if self.real_seeds.is_some_and(|seeds| seeds.is_multiple_of(2)) {
             return Err("`real_seeds` must be odd");
         }
-        if self.differences.iter().any(|known| !self.class.faults().contains(&known.fault)) {
-            return Err("`differences` names a fault of another class");
+        let is_possible = |fault: &Fault| {
+            self.class.faults().contains(fault)
+                || (*fault == Fault::OneReturns && self.restart.is_some())
+        };
+        if self.faults().is_empty() || !self.faults().iter().all(is_possible) {
+            return Err("`faults` must list faults of the system's class, or `one-returns`");
+        }
+        if self.differences.iter().any(|known| !self.faults().contains(&known.fault)) {
+            return Err("`differences` names a fault that is not run");
         }
         Ok(())
     }
@@ -122,8 +135,8 @@ impl System {
         Ok(System { name: name.to_string(), settings, root: root.to_path_buf(), directory })
     }
 
-    pub(crate) fn faults(&self) -> &'static [Fault] {
-        self.settings.class.faults()
+    pub(crate) fn faults(&self) -> &[Fault] {
+        self.settings.faults()
     }
 
     pub(crate) fn record_path(&self) -> PathBuf {
@@ -167,7 +180,8 @@ impl System {
             arguments.extend(self.overrides(side, fault).iter().map(|it| format!("--set={it}")));
             arguments.push(format!("--trace={}", trace.0.display()));
             runner.squall(&arguments)?;
-            let history = History::read(&trace.0, self.side(side), self.duration(side, fault))?;
+            let end = self.duration(side, fault);
+            let history = History::read(&trace.0, self.side(side), fault, end)?;
             runner.inspect(&|| history.timeline());
             Observation::of(&history, &self.settings, fault)
         };
