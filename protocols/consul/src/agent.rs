@@ -304,9 +304,12 @@ impl Agent {
         } else if self.config.bug == Bug::AntiEntropyReplacesWarmNode {
             self.sync_catalogue(cx);
             cx.set_timer(Timer::Learn, REREGISTER_DELAY);
-        } else {
-            self.has_instance = cx.disk().slot(SERVICES_SLOT).read().unwrap_or(false);
+        } else if let Some(has_instance) = cx.disk().slot(SERVICES_SLOT).read() {
+            self.has_instance = has_instance;
             self.sync_catalogue(cx);
+        } else {
+            // A crash interrupted the first registration, so the service repeats it.
+            self.register_instance(cx);
         }
         self.schedule_next_job(cx);
     }

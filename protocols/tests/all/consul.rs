@@ -27,6 +27,17 @@ fn lock_without_sequencer_allows_lost_updates() {
 }
 
 #[test]
+fn instance_is_listed_after_a_crash_during_its_first_registration() {
+    let crash = "{ when = { nodes = 'agent1', point = 'before-sync' }, nodes = 'it', \
+                 crash = { down = '1s', unsynced = 'drop' } }";
+    scenario::<Consul>("steady")
+        .set(&format!("faults=[{crash}]"))
+        .allow("idle-clients")
+        .seed(0)
+        .holds();
+}
+
+#[test]
 fn session_ids_are_unique_across_restarts() {
     let kinds = BTreeMap::from([("server".to_string(), 1), ("agent".to_string(), 1)]);
     let nodes = Nodes::Kinds(kinds);
