@@ -53,7 +53,8 @@ pub(super) fn properties() -> Properties<Consul> {
         .eventually(
             "consumers-know",
             "Every consumer knows the instances on all machines that are up, and no others.",
-            |world, _| consumers_are_up_to_date(world),
+            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            |world, moment| !matches!(moment, Moment::Mark(..)) && consumers_are_up_to_date(world),
         )
         .requires_kind(CONSUMER)
         .explain_with_witnesses(move |world| {

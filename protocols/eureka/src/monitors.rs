@@ -32,7 +32,8 @@ pub(super) fn properties() -> Properties<Eureka> {
         .eventually(
             "registries-agree",
             "Every registry lists exactly the running instances.",
-            |world, _| registries_agree(world),
+            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            |world, moment| !matches!(moment, Moment::Mark(..)) && registries_agree(world),
         )
         .explain_with_witnesses(move |world| {
             for_agreement.borrow().explain_disagreement(world, &running_instances(world))

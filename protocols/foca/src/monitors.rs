@@ -24,7 +24,8 @@ pub(super) fn properties() -> Properties<Foca> {
         .eventually(
             "membership-converges",
             "The member list of every running node contains exactly the running nodes.",
-            |world, _| membership_converged(world),
+            // A node that reaches a mark is in a handler, where its state cannot be compared.
+            |world, moment| !matches!(moment, Moment::Mark(..)) && membership_converged(world),
         )
         .explain_with_witnesses(move |world| history.borrow().explain_disagreement(world))
 }

@@ -16,6 +16,13 @@ fn self_preservation_keeps_killed_instances_registered() {
 }
 
 #[test]
+fn registries_that_preserve_dead_instances_do_not_agree() {
+    let dead = "faults=[{at='5m',nodes=['instance1','instance2'],crash={for_good=true}}]";
+    let dead = scenario::<Eureka>("killed-instances").set(dead).set("cluster.nodes.registry=1");
+    dead.set("budget={}").seed(0).finds("registries-agree");
+}
+
+#[test]
 fn partition_does_not_evict_instances() {
     scenario::<Eureka>("partition").seeds(0..10).holds();
 }
