@@ -64,7 +64,7 @@ fn restarted_member_never_answers_from_an_older_store() {
         phases = [
             { name = 'idle', at = '0s', for = '3s', arrivals = { even = '1/s' } },
             { name = 'writes', at = '3s', for = '1s', mix = { write = 1 } },
-            { name = 'pause', at = '4s', for = '1s', arrivals = { even = '1/s' }, mix = { write = 1 } },
+            { name = 'end', at = '4s', for = '1s', arrivals.even = '1/s', mix.write = 1 },
         ]
         [[faults]]
         at = '5s'
