@@ -60,6 +60,7 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
         ready = { port = 8080, http = "/health", within = "60s" }
         after = ["shop-cache", "migrate"]
         restart = "on-failure"
+        fail_on = ["{panic}"]
         user = "1000"
         stop_timeout = "90s"
         environment.A = "x\ty 2"

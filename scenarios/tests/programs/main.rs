@@ -3,6 +3,7 @@
 
 mod compose;
 mod diagnostics;
+mod health;
 mod keep;
 mod maelstrom;
 mod needs;
@@ -41,6 +42,8 @@ fn main() -> ExitCode {
         compose::translated_scenario_runs_with_faults,
         diagnostics::strace_log_is_written_only_when_requested,
         diagnostics::repro_names_its_commands_and_changed_files,
+        health::silent_cluster_is_vacuous,
+        health::warnings_are_part_of_every_kind_of_output,
         keep::only_requested_run_writes_to_keep_directory,
         keep::hung_run_keeps_files_and_prints_events,
         keep::interrupted_run_keeps_files,

@@ -38,5 +38,9 @@ pub(crate) fn new_command_generates_runnable_scenario_for_program() {
     let check =
         squall::programs(dir.join("app.toml")).with_executable(env!("CARGO_BIN_EXE_squall"));
     check.clone().seeds(0..2).holds();
-    check.seeds(0..1).set("config.port=81").finds("progress");
+    check.clone().seeds(0..1).set("config.port=81").finds("progress");
+    let dying_thread = "import threading\nthreading.Timer(1, lambda: 1 / 0).start()\n";
+    fs::write(dir.join("app.py"), format!("{dying_thread}{SERVER}"))
+        .expect("cannot write the file");
+    check.seeds(0..1).finds("logs");
 }

@@ -11,7 +11,9 @@ use squall_tracer::ipc::Output;
 use std::cell::RefCell;
 use std::rc::Rc;
 
-const PROPERTY: &str = "logs";
+pub(crate) const PROPERTY: &str = "logs";
+/// The entry of `fail_on` that stands for any panic or uncaught exception that a program survives.
+pub(crate) const ANY_PANIC: &str = "{panic}";
 const MAX_QUOTED_CHARS: usize = 400;
 
 #[derive(Default)]
@@ -31,7 +33,8 @@ impl LogPatterns {
 
     /// Records a failure if `line`, which the node `name` printed, contains one of `patterns`.
     pub(crate) fn check(&self, name: &str, patterns: &[String], line: &str) {
-        if let Some(pattern) = patterns.iter().find(|pattern| line.contains(*pattern)) {
+        let mut texts = patterns.iter().filter(|pattern| *pattern != ANY_PANIC);
+        if let Some(pattern) = texts.find(|pattern| line.contains(*pattern)) {
             let line = preview::truncate(line, MAX_QUOTED_CHARS);
             let message = format!("{name} printed a line with `{pattern}`: {line}");
             self.failure.record(pattern, PropertyFailure::new("printed", message));
@@ -41,6 +44,11 @@ impl LogPatterns {
             let cause = format!("undefined behaviour in {file}");
             self.failure.record(&cause, PropertyFailure::new("undefined-behaviour", message));
         }
+    }
+
+    /// Records a failure for [`ANY_PANIC`]. `event` is the event in which the panic was printed.
+    pub(crate) fn record_panic(&self, cause: &str, message: String, event: EventId) {
+        self.failure.record(cause, PropertyFailure::new("panic", message).with_witnesses([event]));
     }
 
     /// Scans raw output for Go race reports. This covers all commands, including those whose output

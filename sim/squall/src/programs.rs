@@ -1,8 +1,13 @@
 //! Runs scenarios of real programs from `cargo test`.
 
+use serde_json::Value;
+use std::io::Write;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
+
+/// How many failed runs the message of a failed test lists.
+const MAX_LISTED_RUNS: usize = 10;
 
 /// Starts building a test of a scenario with [real programs](crate::guide::programs). The
 /// test invokes the `squall` executable, which must be installed.
@@ -45,39 +50,97 @@ impl Programs {
         Programs { squall: squall.into(), ..self }
     }
 
-    /// Asserts that every property holds for every seed.
+    /// Asserts that every property holds for every seed. Warnings go to standard error, where the
+    /// test runner does not capture them.
     ///
     /// # Panics
-    /// Panics with the command's output if a seed fails or the programs cannot be run.
+    /// Panics with the command's results if a seed fails, the runs are vacuous or the programs
+    /// cannot be run.
     pub fn holds(&self) {
-        let (code, output) = self.run_squall();
-        assert!(code == Some(0), "{}\n{output}", self.scenario.display());
+        let (results, scenario) = (self.run_squall(), self.scenario.display());
+        assert!(results.code == Some(0), "{scenario}\n{}", results.describe());
+        for gap in results.gaps() {
+            let line = format!("squall: {scenario}: {gap}\n");
+            let _ = std::io::stderr().write_all(line.as_bytes());
+        }
     }
 
     /// Asserts that at least one seed violates `property`.
     ///
     /// # Panics
-    /// Panics with the command's output if no seed violates `property` or the programs cannot be
+    /// Panics with the command's results if no seed violates `property` or the programs cannot be
     /// run.
     pub fn finds(&self, property: &str) {
-        let (code, output) = self.run_squall();
-        let is_found = code == Some(1) && output.contains(&format!("{property} at #"));
-        assert!(is_found, "{}: {property} was not violated\n{output}", self.scenario.display());
+        let (results, scenario) = (self.run_squall(), self.scenario.display());
+        let is_violated =
+            results.records.iter().any(|run| run["violation"]["property"] == property);
+        let is_found = results.code == Some(1) && is_violated;
+        assert!(is_found, "{scenario}: {property} was not violated\n{}", results.describe());
     }
 
-    fn run_squall(&self) -> (Option<i32>, String) {
+    fn run_squall(&self) -> Results {
         let mut command = Command::new(&self.squall);
-        command.arg("run").arg(&self.scenario);
+        command.arg("run").arg(&self.scenario).arg("--json");
         command.args(["--seeds", &format!("{}..{}", self.seeds.start, self.seeds.end)]);
         for set in &self.sets {
             command.args(["--set", set]);
         }
-        let result = command.output().unwrap_or_else(|error| {
+        let output = command.output().unwrap_or_else(|error| {
             let squall = self.squall.display();
             panic!("cannot start `{squall}`: {error}; install it with `cargo install`")
         });
-        let output =
-            String::from_utf8_lossy(&result.stdout) + String::from_utf8_lossy(&result.stderr);
-        (result.status.code(), output.into_owned())
+        let stdout = String::from_utf8_lossy(&output.stdout);
+        Results {
+            code: output.status.code(),
+            records: stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect(),
+            stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
+        }
     }
+}
+
+/// The exit code and the output of `squall run --json`.
+struct Results {
+    code: Option<i32>,
+    /// The runs, followed by their summary.
+    records: Vec<Value>,
+    stderr: String,
+}
+
+impl Results {
+    /// Describes the warnings of the runs, and the gaps that make the runs vacuous.
+    fn gaps(&self) -> Vec<String> {
+        let describe = |gap: &Value| {
+            let label = if gap["vacuous"] == true { "vacuous" } else { "warning" };
+            let mut line = format!("{label}: {}", text(&gap["problem"]));
+            line.extend(gap["fix"].as_str().map(|fix| format!("; {fix}")));
+            if let Some(rule) = gap["rule"].as_str() {
+                line += &format!("; if this is intended, add `allow = [\"{rule}\"]` to `[checks]`");
+            }
+            line
+        };
+        let gaps = self.records.iter().filter_map(|summary| summary["gaps"].as_array());
+        gaps.flatten().map(describe).collect()
+    }
+
+    fn describe(&self) -> String {
+        let mut lines = vec![self.stderr.trim_end().to_string()];
+        let failed = self.records.iter().filter(|run| run["kind"] == "run" && run["exit"] != 0);
+        for run in failed.take(MAX_LISTED_RUNS) {
+            let violation = &run["violation"];
+            let result = if violation.is_null() {
+                format!("{} {}", text(&run["outcome"]), text(&run["reason"]))
+            } else {
+                let (property, event) = (text(&violation["property"]), &violation["event"]);
+                format!("{property} at #{event}: {}", text(&violation["sentence"]))
+            };
+            let (seed, again) = (text(&run["seed"]), text(&run["again"]));
+            lines.push(format!("seed {seed}: {result}\n  again: {again}"));
+        }
+        lines.extend(self.gaps());
+        lines.join("\n")
+    }
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
 }

@@ -289,6 +289,47 @@ pub enum ExitStatus {
     Signal(String),
 }
 
+/// Something that one process of a command did.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ProcessEvent {
+    /// The process bound a socket to a port other than 0.
+    Bound(BoundPort),
+    /// The process exited. This event is omitted if a process that is not a main process and owns
+    /// no port exits with 0, and if the failure of a first process ends its command.
+    Exited(ProcessExit),
+}
+
+/// The address to which a socket that can receive IPv4 packets has been bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BoundPort {
+    /// The socket's local address.
+    pub address: SocketAddrV4,
+    /// Whether the socket uses TCP rather than UDP.
+    pub is_tcp: bool,
+}
+
+/// The exit of one process of a command.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessExit {
+    /// The name of the process's executable, cut to 15 bytes.
+    pub name: String,
+    /// How the process ended.
+    pub status: ExitStatus,
+    /// Whether the process was a main process: the command's first process, or an orphan that a
+    /// main process left behind when it exited with 0, as a daemon is.
+    pub is_main: bool,
+    /// Whether the command has another main process, apart from the children of this one.
+    pub has_other_main: bool,
+    /// The ports that the process owned, even if it had closed them. A process owns the ports that
+    /// it has bound. If it exits with 0, those that are still open pass to its children instead.
+    pub ports: Vec<u16>,
+    /// The open ports that the command's other processes own.
+    pub remaining_ports: Vec<u16>,
+}
+
 /// An established TCP connection with another node or a client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -335,6 +376,9 @@ pub struct Response {
     /// normally ends when that process exits. After exit code 0 or [`Input::Terminate`], the
     /// command ends only when its last process exits.
     pub exits: Vec<(JobId, ExitStatus)>,
+    /// The ports that the commands' processes have bound, and the exits of these processes, in
+    /// order.
+    pub processes: Vec<(JobId, ProcessEvent)>,
     /// The unsynced changes that a power loss lost or tore, such as `write to /srv/wal`.
     pub lost: Vec<String>,
     /// Warnings that this node has not reported before.

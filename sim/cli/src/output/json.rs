@@ -11,8 +11,8 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::bound::Unit;
 use squall_engine::sim::{BoundSeries, SeriesPoint};
 use squall_engine::sim::{
-    DerivedValue, MeasureSeries, MeasureStats, PhaseStats, Progress, PropertyStatus, SampleSummary,
-    Stats, Tally, TimeSeries,
+    DerivedValue, MeasureSeries, MeasureStats, PhaseStats, Progress, PropertyStatus,
+    ProtocolWarning, SampleSummary, Stats, Tally, TimeSeries,
 };
 use squall_explore::FinishedRun;
 use squall_explore::verdict::ending_name;
@@ -77,7 +77,18 @@ pub(crate) fn run_to_json(scenario: &str, run: &FinishedRun, rerun_command: &str
         "phases": phases,
         "unfired": outcome.unfired,
         "unsampled": outcome.unsampled,
+        "warnings": outcome.oversights.iter().map(warning_to_json).collect::<Vec<Value>>(),
         "again": rerun_command,
+    })
+}
+
+fn warning_to_json(warning: &ProtocolWarning) -> Value {
+    json!({
+        "reason": warning.reason,
+        "sentence": warning.sentence,
+        "event": warning.event,
+        "at_ns": warning.at.as_nanos(),
+        "times": warning.times,
     })
 }
 

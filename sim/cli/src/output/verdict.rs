@@ -14,6 +14,7 @@ use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::{Ending, Outcome};
+use squall_engine::scenario::Waiver;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
@@ -162,17 +163,21 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
             let head = paint.warning("passed, but a violation was expected");
             vec![format!("{head}: {expected} held; {timing}")]
         }
-        (Ending::Passed, _) => match empty_history_reason(input.run) {
+        (Ending::Passed, _) => match untested_reason(input.run) {
             Some(reason) => vec![format!("{}: {timing}; {reason}", paint.warning("passed"))],
             None => vec![format!("{}: {timing}", paint.success("passed"))],
         },
     }
 }
 
-/// If no client operation succeeded, returns a message that explains why there is nothing to check.
-/// Returns `None` if the run has no clients.
-fn empty_history_reason(run: &FinishedRun) -> Option<&'static str> {
-    let stats = &run.report.outcome.stats;
+/// Returns the reason why a run that passed had nothing to check: no client operation succeeded, or
+/// its programs exchanged no packet.
+fn untested_reason(run: &FinishedRun) -> Option<&'static str> {
+    let Outcome { stats, oversights, .. } = &run.report.outcome;
+    let is_silent = oversights.iter().any(|warning| warning.reason == Waiver::NoPackets.name());
+    if is_silent && run.plan.checks.sometimes.is_empty() {
+        return Some("nothing was tested: the nodes exchanged no packet");
+    }
     match (stats.operations(), stats.ok, stats.failed) {
         _ if run.plan.cluster.clients == 0 => None,
         (0, ..) => Some("no client operations"),
@@ -368,7 +373,7 @@ fn property_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     }
     for (property, label) in history_properties(input) {
         match &input.run.report.outcome.ending {
-            Ending::Passed if empty_history_reason(input.run).is_some() => {}
+            Ending::Passed if untested_reason(input.run).is_some() => {}
             Ending::Passed => held.push(label),
             Ending::Undecided(_) | Ending::OutOfSteps(_) => {}
             Ending::Violated(violation) if violation.property == property => failed.push(label),

@@ -19,7 +19,7 @@ const NO_CATALOG: &str = "no-assertion-catalog";
 /// A real program violated a property that `checks.always` leaves out.
 const UNCHECKED: &str = "unchecked-violation";
 
-pub(crate) const ADVISORY: [&str; 9] = [
+pub(crate) const ADVISORY: &[&str] = &[
     STOPPED_SERVING,
     STREAM_OVERFLOW,
     SLOT_AS_FILE,
@@ -29,4 +29,11 @@ pub(crate) const ADVISORY: [&str; 9] = [
     REFUSED_SYSCALL,
     NO_CATALOG,
     UNCHECKED,
+    // Signs that a real program is not healthy.
+    "idle-nodes",
+    "loopback-only",
+    "no-packets",
+    "repeated-lines",
+    "thread-panic",
+    "unexpected-exit",
 ];

@@ -159,7 +159,8 @@ pub struct Program {
     /// The restart policy for when the program exits by itself.
     #[serde(skip_serializing_if = "is_default")]
     pub restart: Restart,
-    /// An output line that contains one of these strings violates the property `logs`.
+    /// An output line that contains one of these strings violates the property `logs`. The entry
+    /// `{panic}` matches any panic or uncaught exception that the program survives.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fail_on: Vec<String>,
     /// The readiness condition. Default: the program is ready as soon as it starts.

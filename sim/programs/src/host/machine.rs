@@ -245,6 +245,7 @@ impl Machine {
         merged.syncs.extend(later.syncs);
         merged.listening.extend(later.listening);
         merged.exits.extend(later.exits);
+        merged.processes.extend(later.processes);
         merged
     }
 }

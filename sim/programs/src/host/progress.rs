@@ -180,6 +180,11 @@ impl ClusterProgress {
         self.is_set_up
     }
 
+    /// Returns true if a node is down, or is a spare that has not joined.
+    pub(crate) fn is_incomplete(&self) -> bool {
+        self.members.iter().any(|member| matches!(member.status, Status::Absent | Status::Down))
+    }
+
     /// Returns true if the cluster is idle: no command is running, and `stall_timeout` has passed
     /// since the last progress. After time 0, the timeout starts no earlier than the run's planned
     /// end.

@@ -4,8 +4,10 @@ use super::settings::tracer_settings;
 use super::{ClusterProgress, Machine};
 use crate::address::participant_at;
 use crate::assertions::Assertions;
-use crate::config::{Config, Start};
+use crate::client;
+use crate::config::{Config, Start, kind_of};
 use crate::executable::{check_installed, is_on_node};
+use crate::health::Health;
 use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor};
 use crate::transcript::Transcript;
@@ -37,6 +39,12 @@ pub(crate) struct Run {
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
+    /// Whether the engine measures the time under faults. It does so only for
+    /// `checks.wait_for_ready`.
+    pub(crate) measures_fault_time: bool,
+    /// The kind of node and the port to which built-in clients connect.
+    client_target: Option<(String, u16)>,
+    health: RefCell<Health>,
     /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
     /// removes its supervisor from this map at its first event.
     pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
@@ -107,6 +115,9 @@ impl Run {
             assertions: Rc::default(),
             log_patterns: Rc::default(),
             has_prelude: config.start == Start::Ready,
+            measures_fault_time: plan.checks.wait_for_ready == Some(true),
+            client_target: client_target(plan, config),
+            health: RefCell::default(),
             supervisors: RefCell::default(),
             cluster: RefCell::new(ClusterProgress::new(plan, config, &roster)),
             last_job: Cell::new(0),
@@ -129,6 +140,16 @@ impl Run {
 
     pub(crate) fn cluster(&self) -> RefMut<'_, ClusterProgress> {
         self.cluster.borrow_mut()
+    }
+
+    pub(crate) fn health(&self) -> RefMut<'_, Health> {
+        self.health.borrow_mut()
+    }
+
+    /// Returns the port of `node` to which built-in clients connect, if they do.
+    pub(crate) fn client_port(&self, node: NodeId) -> Option<u16> {
+        let (kind, port) = self.client_target.as_ref()?;
+        (kind == kind_of(node, &self.roster)).then_some(*port)
     }
 
     /// Returns a nonzero job id that is unique within the run.
@@ -154,6 +175,7 @@ impl Run {
             self.abort(&error);
         }
         self.log_patterns.read_output(node, &response.output);
+        self.health().network.observe(node, request, &response);
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
         }
@@ -181,7 +203,9 @@ impl Run {
 
     /// Ends the run with an error instead of a verdict.
     pub(crate) fn abort(&self, message: &str) {
-        self.error.get_or_init(|| PlanError(format!("{}: {message}", self.label)));
+        let loopback = self.health().network.describe_loopback(&self.roster);
+        let hint = loopback.map(|problem| format!("; {problem}")).unwrap_or_default();
+        self.error.get_or_init(|| PlanError(format!("{}: {message}{hint}", self.label)));
     }
 
     pub(crate) fn error(&self) -> Option<PlanError> {
@@ -260,6 +284,14 @@ impl Run {
             format!("{state}{separator}{} last printed: {}", names[node], lines[node])
         })
     }
+}
+
+fn client_target(plan: &Plan, config: &Config) -> Option<(String, u16)> {
+    if plan.cluster.clients == 0 {
+        return None;
+    }
+    let client = client::for_kind(config.client)?;
+    Some((config.target_kind()?.to_string(), config.port.unwrap_or(client.port())))
 }
 
 fn setup_error(error: &dyn std::fmt::Display) -> PlanError {

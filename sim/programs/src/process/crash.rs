@@ -136,7 +136,7 @@ fn is_exception_line(line: &str) -> bool {
 
 /// Replaces each word that contains a digit (numbers, addresses, times, node names) with `…`.
 /// Adjacent replacements that are separated only by punctuation become one.
-fn normalize(message: &str) -> String {
+pub(crate) fn normalize(message: &str) -> String {
     let is_word = |c: char| c.is_alphanumeric() || c == '-' || c == '_';
     let mut normalized = String::new();
     for piece in message.split_inclusive(|character| !is_word(character)) {

@@ -5,20 +5,24 @@
 //! [`Process::finish`].
 
 mod crash;
+mod crash_loop;
 mod deadline;
 mod job;
 mod launch;
 mod log;
 mod readiness;
 mod report;
+mod server;
 mod supervisor;
 mod task;
 
+pub(crate) use crash::normalize;
 pub(crate) use deadline::Now;
 pub(crate) use job::{OutputLine, StdoutUse};
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
+use crate::health;
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
@@ -67,7 +71,7 @@ pub(crate) struct Process {
     pub(crate) run: Rc<Run>,
     pub(crate) name: String,
     pub(crate) restarts: u32,
-    id: NodeId,
+    pub(crate) id: NodeId,
     kind: String,
     stdout: StdoutUse,
     state: State,
@@ -78,6 +82,9 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
+    /// What the log said about the latest exit of the server's process, for when that exit ends the
+    /// program only after a delay.
+    server_exit: Option<report::ExitOutput>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
     syncs: VecMap<Ticket, SyncId>,
@@ -85,6 +92,7 @@ pub(crate) struct Process {
 
 impl Process {
     pub(crate) fn new(run: Rc<Run>, boot: &Boot, config: Program, stdout: StdoutUse) -> Process {
+        run.health().record_start(boot.id);
         Process {
             name: run.roster.name(boot.id),
             kind: kind_of(boot.id, &run.roster).to_string(),
@@ -97,6 +105,7 @@ impl Process {
             log: Log::default(),
             handshake: None,
             failed_commands: Vec::new(),
+            server_exit: None,
             wake: None,
             syncs: VecMap::new(),
         }
@@ -256,6 +265,7 @@ impl Process {
         }
         self.report_events(cx);
         self.run.log_patterns.check_races(self.id, &self.name);
+        health::check_panics(&self.run, self.id);
     }
 
     /// Records that the program has finished its protocol handshake, such as Maelstrom's `init`.
@@ -299,6 +309,13 @@ impl Process {
             cx.set_timer(Timer::Patience, Span::nanos(deadline.at - now.monotonic));
         }
         has_expired
+    }
+
+    /// Records that a client has sent the node a request.
+    pub(crate) fn record_request(&self) {
+        if self.is_ready() {
+            self.run.health().clients.record_request(self.id, self.role());
+        }
     }
 
     /// Ends the run with an error, because a client cannot parse the program's response.

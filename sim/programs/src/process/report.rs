@@ -1,13 +1,23 @@
 //! Reports what a node's commands print and how they end, as log records, notes and violations.
 
 use super::job::{OutputLine, describe_exit};
-use super::supervisor::Event;
+use super::server::Exit;
+use super::supervisor::{Event, RESTART_DELAY};
 use super::{Process, State, Timer};
+use crate::health::UnexpectedExit;
+use crate::log_patterns::ANY_PANIC;
 use crate::preview;
 use squall::logs::{self, Level};
 use squall::prelude::{Context, Node, PropertyFailure, Span};
-use squall_tracer::ipc::ExitStatus;
 use std::fmt::Display;
+
+/// What a program's log says about an exit.
+pub(super) struct ExitOutput {
+    /// The quotation for the violation's message.
+    quote: String,
+    /// The crash message without run-specific numbers.
+    cause: Option<String>,
+}
 
 impl Process {
     /// Appends the program's output lines to its log, updates its role, and adds a trace note.
@@ -55,17 +65,19 @@ impl Process {
             Event::CommandPrinted { name, text } => {
                 self.log.push_current(&text);
                 self.record_output_line(format_args!("[{name}] "), &text);
+                self.scan_for_panic(&name, &text);
             }
             Event::Note(text) => cx.note(text),
-            Event::AllowedExit(text) => {
-                self.log.role = "";
-                cx.note(text);
+            Event::ProcessExited { exit, is_server } => self.on_process_exit(cx, &exit, is_server),
+            Event::AllowedExit { exit, is_restarted } => {
+                self.on_allowed_exit(cx, &exit, is_restarted);
             }
-            Event::Exited { status, was_ready } => self.on_exit(cx, &status, was_ready),
+            Event::Exited { exit, was_ready } => self.on_exit(cx, &exit, was_ready),
             Event::Failed(failure) => self.fail(cx, failure.reason, &failure.problem),
             Event::CommandFailed { purpose, title, failure } => {
                 let message = format!("{title} on {} {}", self.name, failure.problem);
                 cx.note(format_args!("{title} failed"));
+                self.run.health().panics.discard_recent(self.id, true);
                 self.run.failed_commands.borrow_mut().entry(purpose.property()).or_insert(title);
                 self.failed_commands.push((purpose, PropertyFailure::new(failure.reason, message)));
             }
@@ -76,6 +88,14 @@ impl Process {
         let text = preview::without_escapes(&line.text);
         self.log.push(&text, now, &self.supervisor.config.roles);
         self.record_output_line("", &text);
+        self.scan_for_panic("", &text);
+        self.run.health().repeats.record(self.id, &text);
+    }
+
+    /// Scans a line of the command with the name `source`, which is empty for the program.
+    fn scan_for_panic(&self, source: &str, line: &str) {
+        let is_fatal = self.supervisor.config.fail_on.iter().any(|pattern| pattern == ANY_PANIC);
+        self.run.health().panics.scan(self.id, source, line, is_fatal);
     }
 
     /// Writes an output line to the run's logs, and checks it against `fail_on`. `line` must be
@@ -92,29 +112,87 @@ impl Process {
         }
     }
 
+    fn exit_output(&self, now: u64) -> ExitOutput {
+        let (quote, cause) =
+            (self.log.describe_output(now), self.log.crash.normalized_message(now));
+        ExitOutput { quote, cause }
+    }
+
+    fn record_unexpected_exit(&self, exit: &Exit, now: u64, is_excusable: bool) {
+        let (text, quote) = (exit.text.clone(), self.log.crash.crash_line(now).map(String::from));
+        let exit = UnexpectedExit { node: self.id, text, quote, is_excusable };
+        self.run.health().exits.record(exit);
+    }
+
+    fn on_process_exit<N: Node>(&mut self, cx: &mut Context<'_, N>, exit: &Exit, is_server: bool) {
+        let now = cx.now().as_nanos();
+        if is_server {
+            self.server_exit = Some(self.exit_output(now));
+        }
+        if exit.is_failure {
+            self.record_unexpected_exit(exit, now, !exit.is_crash());
+            if is_server {
+                self.run.health().panics.discard_recent(self.id, false);
+            }
+        }
+    }
+
+    fn on_allowed_exit<N: Node>(&mut self, cx: &mut Context<'_, N>, exit: &Exit, restarts: bool) {
+        self.log.role = "";
+        if restarts {
+            cx.note(format_args!("{}; starts again in {RESTART_DELAY}", exit.text));
+            self.forget_symptoms_of(exit);
+            self.run.health().record_start(self.id);
+        } else {
+            cx.note(&exit.text);
+        }
+        // A job that has finished is expected to exit, but a server is not.
+        let is_server = self.supervisor.config.ready.as_ref().is_some_and(|it| it.port.is_some())
+            || self.run.client_port(self.id).is_some();
+        if restarts || is_server {
+            // A program may call `abort` on purpose, to be restarted.
+            let is_excusable = restarts && (!exit.is_crash() || exit.is_abort());
+            self.record_unexpected_exit(exit, cx.now().as_nanos(), is_excusable);
+        }
+    }
+
+    /// Drops the panics and process exits that led to the program's exit, so that one failure is
+    /// reported once.
+    fn forget_symptoms_of(&self, exit: &Exit) {
+        let mut health = self.run.health();
+        if exit.is_failure {
+            health.panics.discard_recent(self.id, false);
+        }
+        if exit.names_process {
+            health.exits.discard_last(self.id);
+        }
+    }
+
     fn on_exit<N: Node<Timer = Timer>>(
         &mut self,
         cx: &mut Context<'_, N>,
-        status: &ExitStatus,
+        exit: &Exit,
         was_ready: bool,
     ) {
-        let exit = describe_exit(status);
         if self.has_ended() {
             return;
         }
         if matches!(self.state, State::Stopping) {
             self.state = State::Stopped;
-            cx.note(exit);
+            cx.note(&exit.text);
             return cx.set_timer(Timer::Ended, Span::ZERO);
         }
-        let now = cx.now().as_nanos();
-        let when = if was_ready && self.handshake.is_none() { "" } else { " before it was ready" };
-        let output = self.log.describe_output(now);
-        let cause = match self.log.crash.normalized_message(now) {
-            Some(message) => format!("{} {exit}: {message}", self.kind),
-            None => format!("{} {exit}", self.kind),
+        self.forget_symptoms_of(exit);
+        let earlier = if exit.is_delayed { self.server_exit.take() } else { None };
+        let output = earlier.unwrap_or_else(|| self.exit_output(cx.now().as_nanos()));
+        let status = describe_exit(&exit.status);
+        let cause = match output.cause {
+            Some(message) => format!("{} {status}: {message}", self.kind),
+            None => format!("{} {status}", self.kind),
         };
-        self.record_failure(cx, "ended", &format!("{exit}{when}; {output}"), cause);
+        let when = if was_ready && self.handshake.is_none() { "" } else { " before it was ready" };
+        let problem = format!("{}{when}; {}", exit.text, output.quote);
+        self.record_failure(cx, exit.reason, &problem, cause);
     }
 
     fn record_failure<N: Node<Timer = Timer>>(

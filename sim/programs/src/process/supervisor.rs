@@ -5,18 +5,20 @@
 //! when `start = "ready"` runs the programs without the engine. Call [`Supervisor::take_inputs`]
 //! before each tracer request, and [`Supervisor::observe`] after it.
 
+use super::crash_loop::CrashLoop;
 use super::deadline::Now;
-use super::job::{Job, MAX_OUTPUT, OutputLine, describe_exit};
+use super::job::{Job, MAX_OUTPUT, OutputLine};
 use super::launch;
 use super::readiness::Readiness;
+use super::server::{Change, Exit, Server};
 use super::task::{Failure, Task};
 use crate::config::{Program, Restart};
 use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Status};
 use squall::prelude::*;
-use squall_tracer::ipc::{ExitStatus, Input, JobId, Response};
+use squall_tracer::ipc::{Input, JobId, Response};
 
 const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
-const RESTART_DELAY: Span = Span::secs(1);
+pub(super) const RESTART_DELAY: Span = Span::secs(1);
 /// How often a node polls the cluster's progress while it waits for other nodes.
 const FAST_POLL: Span = Span::millis(50);
 /// How often a node polls the cluster's progress when it has no command waiting to start. Polling
@@ -34,12 +36,19 @@ pub(super) enum Event {
         text: String,
     },
     Note(String),
-    /// The program has exited, and its restart policy allows the exit. Holds the text for the
-    /// trace.
-    AllowedExit(String),
+    /// One process of the program has exited, but the program has not ended.
+    ProcessExited {
+        exit: Exit,
+        is_server: bool,
+    },
+    /// The program has exited, and its restart policy allows the exit.
+    AllowedExit {
+        exit: Exit,
+        is_restarted: bool,
+    },
     /// The program has exited, and the node must halt.
     Exited {
-        status: ExitStatus,
+        exit: Exit,
         was_ready: bool,
     },
     /// The program has violated the property `runs` without exiting, for example by missing its
@@ -73,6 +82,8 @@ pub(crate) struct Supervisor {
     stage: Stage,
     /// The job of the program's most recent start.
     pub(super) job: Job,
+    server: Server,
+    crash_loop: CrashLoop,
     /// The readiness check. It is created when the program starts, and dropped once the program is
     /// ready.
     readiness: Option<Readiness>,
@@ -97,6 +108,8 @@ impl Supervisor {
             has_stdin: false,
             stage: Stage::Waiting,
             job: Job::new(JobId(0)),
+            server: Server::default(),
+            crash_loop: CrashLoop::default(),
             readiness: None,
             is_ready: false,
             is_halting: false,
@@ -118,10 +131,12 @@ impl Supervisor {
         matches!(self.stage, Stage::Running)
     }
 
-    /// Returns true if the node is not ready yet but can still become ready.
+    /// Returns true if the node is not ready yet but can still become ready, or if it is still open
+    /// whether the program has died or is in a crash loop.
     pub(super) fn is_starting(&self, run: &Run) -> bool {
         let is_stuck = matches!(self.stage, Stage::Waiting) && run.cluster().is_stalled();
-        !self.is_ready && !self.is_halting && !is_stuck
+        let is_in_doubt = self.server.deadline().is_some() || self.crash_loop.is_suspected();
+        (!self.is_ready || is_in_doubt) && !self.is_halting && !is_stuck
     }
 
     /// Returns true if the program has exited or failed. Use this only during startup before time
@@ -171,18 +186,25 @@ impl Supervisor {
             self.observe_init(run, now, seen);
             self.observe_assignments(run, now, seen);
             self.observe_readiness(run, now, seen, lines);
+            self.observe_processes(run, now, seen);
         }
         if self.is_running() && self.job.exceeds_output_limit() {
             self.fail(run, "ended", format!("prints more than {} MiB", MAX_OUTPUT >> 20));
         } else if let Some(status) = self.job.exit_status(seen).filter(|_| self.is_running()) {
-            self.on_exit(run, now, status);
+            let exit = self.server.explain_job_exit(status, now);
+            self.on_exit(run, now, exit);
+        } else if !self.is_halting
+            && let Some(exit) = self.server.poll_expired(now)
+        {
+            self.on_exit(run, now, exit);
         } else if !self.is_halting
             && let Some(readiness) = &mut self.readiness
             && readiness.deadline.poll_expired(now)
         {
-            let problem = readiness.describe_timeout();
+            let problem = readiness.describe_timeout() + &self.crash_loop.describe_exits();
             self.fail(run, "not-ready", problem);
         }
+        self.crash_loop.update(now);
     }
 
     /// Returns the monotonic time at which the supervisor next needs to run.
@@ -205,6 +227,7 @@ impl Supervisor {
         };
         let mut wakes: Vec<u64> = stage.into_iter().collect();
         wakes.extend(self.readiness.as_ref().map(Readiness::next_wake));
+        wakes.extend(self.server.deadline().into_iter().chain(self.crash_loop.next_wake()));
         wakes.extend(self.tasks.iter().map(|(_, task)| task.deadline.at));
         if cluster.has_unfinished_commands() {
             wakes.push(poll(if cluster.is_waiting(self.node) { FAST_POLL } else { SLOW_POLL }));
@@ -248,6 +271,11 @@ impl Supervisor {
         self.config.ready.as_ref()?.within.map(Span::from)
     }
 
+    /// Returns how long a program may take to come back after its server has exited.
+    fn recovery_timeout(&self) -> Span {
+        self.ready_within().unwrap_or(Span::ZERO).max(DEFAULT_READY_TIMEOUT)
+    }
+
     fn start_program(&mut self, run: &Run, now: Now) {
         let words = self.config.command.clone();
         if words.is_empty() {
@@ -255,8 +283,13 @@ impl Supervisor {
         } else {
             self.job = Job::new(self.spawn(run, &words, self.has_stdin));
             self.stage = Stage::Running;
+            let port = self.config.ready.as_ref().and_then(|ready| ready.port);
+            self.server = Server::new(run.client_port(self.node), port, self.recovery_timeout());
         }
-        let Some(condition) = self.config.ready.clone() else { return self.set_ready(run, true) };
+        let Some(condition) = self.config.ready.clone() else {
+            self.crash_loop.record_up(now);
+            return self.set_ready(run, true);
+        };
         // The default timeout of the first start is at most three quarters of the run, because a
         // node that takes longer would hardly be tested.
         let is_first = !run.machine(self.node).record_start() && !run.cluster().is_in_prelude();
@@ -341,6 +374,7 @@ impl Supervisor {
         let is_met = readiness.observe_port_and_output(now, seen, &self.job, lines)
             | readiness.observe(now, seen, &mut self.inputs);
         if (is_met || is_announced) && is_running {
+            self.crash_loop.record_up(now);
             self.set_ready(run, true);
         } else if is_met {
             // The probe succeeded while the program was waiting to be restarted, so it does not
@@ -349,25 +383,63 @@ impl Supervisor {
         }
     }
 
-    fn on_exit(&mut self, run: &Run, now: Now, status: &ExitStatus) {
+    fn observe_processes(&mut self, run: &Run, now: Now, response: &Response) {
+        for (job, event) in &response.processes {
+            if *job != self.job.id || !self.is_running() || self.is_halting {
+                continue;
+            }
+            match self.server.observe(event, now) {
+                None => {}
+                Some(Change::Ended(exit)) => self.on_exit(run, now, exit),
+                Some(Change::Replaced) => self.crash_loop.record_up(now),
+                Some(Change::Lost(exit)) => {
+                    // The exit of a wrapper is counted by `on_exit`, and must not count twice.
+                    let is_counted = exit.is_failure && self.job.exit_status(response).is_none();
+                    if is_counted && let Some(exit) = self.detect_crash_loop(run, now, &exit) {
+                        return self.end(run, exit);
+                    }
+                    self.events.push(Event::ProcessExited { exit, is_server: true });
+                }
+                Some(Change::ChildFailed(exit)) => {
+                    self.events.push(Event::ProcessExited { exit, is_server: false });
+                }
+            }
+        }
+    }
+
+    /// Counts an exit. If it shows that the program never stays up, returns the exit to report.
+    fn detect_crash_loop(&mut self, run: &Run, now: Now, exit: &Exit) -> Option<Exit> {
+        if !run.measures_fault_time {
+            return None;
+        }
+        self.crash_loop.record_exit(now, exit, self.recovery_timeout())
+    }
+
+    fn on_exit(&mut self, run: &Run, now: Now, exit: Exit) {
         self.events.extend(self.job.flush(|_| true).into_iter().map(Event::Printed));
-        let exit = describe_exit(status);
+        self.server = Server::default();
         if self.is_halting || self.config.restart == Restart::Never {
-            self.events.push(Event::Exited { status: status.clone(), was_ready: self.is_ready });
+            self.end(run, exit);
+        } else if self.config.restart == Restart::OnFailure && !exit.is_failure {
+            self.events.push(Event::AllowedExit { exit, is_restarted: false });
             self.stage = Stage::Idle;
-            self.halt(run);
-        } else if self.config.restart == Restart::OnFailure && *status == ExitStatus::Code(0) {
-            self.events.push(Event::AllowedExit(exit));
-            self.stage = Stage::Idle;
+            self.crash_loop = CrashLoop::default();
             self.set_ready(run, true);
+        } else if let Some(exit) = self.detect_crash_loop(run, now, &exit) {
+            self.end(run, exit);
         } else {
-            self.events
-                .push(Event::AllowedExit(format!("{exit}; starts again in {RESTART_DELAY}")));
+            self.events.push(Event::AllowedExit { exit, is_restarted: true });
             // Terminate the program's remaining child processes, which could keep its ports open.
             self.inputs.push(Input::Terminate(self.job.id));
             self.stage = Stage::Scheduled(now.after(RESTART_DELAY));
             self.set_ready(run, false);
         }
+    }
+
+    fn end(&mut self, run: &Run, exit: Exit) {
+        self.events.push(Event::Exited { exit, was_ready: self.is_ready });
+        self.stage = Stage::Idle;
+        self.halt(run);
     }
 
     fn fail(&mut self, run: &Run, reason: &'static str, problem: String) {

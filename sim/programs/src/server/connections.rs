@@ -131,7 +131,7 @@ impl Connection {
             && let Some((length, outcome)) = self.decode(client, request.operation())
         {
             let response = &self.received[..length];
-            shared.errors.record(&process.name, &outcome, response);
+            shared.errors.record(process, &outcome, response);
             if let Outcome::Malformed(expected) = outcome {
                 let (operation, response) = (request.operation(), preview::describe(response));
                 process.reject_response(&format!(

@@ -79,7 +79,7 @@ impl<M: LineModel> PendingRequests<M> {
                     self.reject(id, text, expected, process);
                 }
                 Line::Response(id, outcome) => {
-                    shared.errors.record(&process.name, &outcome, text.as_bytes());
+                    shared.errors.record(process, &outcome, text.as_bytes());
                     let request = self.pending.remove(&id).expect("the parser found it pending");
                     respond::<M>(cx, &request, outcome);
                 }

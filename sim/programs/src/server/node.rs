@@ -80,6 +80,7 @@ impl Program {
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
+            self.process.run.health().proxied.record_packets(&self.process, &packets);
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             }
@@ -106,6 +107,7 @@ impl Program {
         if self.process.has_ended() || needs_stdin && !self.process.is_running() {
             return respond::<Service>(cx, &request, Outcome::RetryElsewhere);
         }
+        self.process.record_request();
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => connections.send(cx, request, &self.shared),
             ClientTransport::Lines(requests) => {
@@ -126,6 +128,7 @@ impl Program {
         if self.process.has_ended() || !self.process.is_running() {
             return respond::<WorkloadModel>(cx, request, Outcome::RetryElsewhere);
         }
+        self.process.record_request();
         let input = self.process.stdin_line(requests.workload.add(request.clone()));
         self.run(cx, vec![input]);
     }

@@ -3,6 +3,7 @@
 use super::Program;
 use crate::client::{LineModel, Outcome};
 use crate::preview;
+use crate::process::Process;
 use squall::prelude::*;
 use std::cell::{OnceCell, RefCell};
 
@@ -16,7 +17,9 @@ pub(super) struct ClientErrors {
 }
 
 impl ClientErrors {
-    pub(super) fn record<A>(&self, server: &str, outcome: &Outcome<A>, response: &[u8]) {
+    pub(super) fn record<A>(&self, process: &Process, outcome: &Outcome<A>, response: &[u8]) {
+        let server = &process.name;
+        process.run.health().clients.record_response(process.id, outcome, response);
         if matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }

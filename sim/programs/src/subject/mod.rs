@@ -6,7 +6,7 @@ mod unused_properties;
 
 use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
 use crate::validate::InvalidSetting;
-use crate::{doctor, needs, validate_commands};
+use crate::{doctor, health, needs, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
@@ -140,6 +140,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         }
         outcome.oversights.extend(crate::sanitizers::hidden_report_warnings(&programs));
         run.assertions.update_outcome(&plan, outcome);
+        health::check_remaining_panics(&run);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
         run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);
         omit_unused_properties(&plan, &programs, outcome);
@@ -154,6 +155,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             }
         }
         outcome.reproducible = run.is_repeatable();
+        health::update_outcome(&run, &plan, &programs, P::STDOUT, outcome);
         outcome.oversights.extend(run.warnings());
         outcome.oversights.extend(retry_warning(outcome));
         Ok(output)

@@ -27,6 +27,15 @@ pub(super) struct Job {
     outputs: [(Stream, OwnedFd); 2],
 }
 
+/// Decodes a wait status.
+pub(super) fn exit_status(status: i32) -> ExitStatus {
+    if libc::WIFEXITED(status) {
+        ExitStatus::Code(libc::WEXITSTATUS(status) as u8)
+    } else {
+        ExitStatus::Signal(signal_name(libc::WTERMSIG(status)))
+    }
+}
+
 impl Node {
     pub(super) fn spawn(&mut self, id: JobId, command: &Command) -> Result<(), Error> {
         let sandbox = self.sandbox.as_mut().ok_or("the node is down").during("start a command")?;
@@ -122,13 +131,12 @@ impl Node {
             }
         }
         job.has_ended = true;
-        let status = if libc::WIFEXITED(status) {
-            ExitStatus::Code(libc::WEXITSTATUS(status) as u8)
-        } else {
-            ExitStatus::Signal(signal_name(libc::WTERMSIG(status)))
-        };
-        self.response.exits.push((id, status));
+        self.response.exits.push((id, exit_status(status)));
         Ok(())
+    }
+
+    pub(super) fn is_first_process(&self, id: JobId, pid: Tid) -> bool {
+        self.jobs.get(&id).is_some_and(|job| job.first == pid && job.status.is_none())
     }
 
     /// Closes the pipes of a job that has ended and has no process left.

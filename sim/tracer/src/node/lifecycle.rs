@@ -36,6 +36,7 @@ impl Node {
     pub(super) fn add_first_process(&mut self, host_pid: i32, job: JobId) -> Result<Tid, Error> {
         let (pid, space) = (self.read_tid(host_pid)?, self.new_address_space());
         self.processes.insert(pid, Process::new(host_pid, job, space, self.clock.monotonic)?);
+        self.process_mut(pid).lineage.is_main = true;
         self.add_thread(pid, pid, Tracee::new(host_pid), self.cpus());
         match self.prepare_program(pid) {
             Ok(()) => Ok(pid),
@@ -60,6 +61,7 @@ impl Node {
         let Process { job, address_space, sweeper_trap, .. } = self.processes[&pid];
         let space = if has(libc::CLONE_VM) { address_space } else { self.new_address_space() };
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
+        process.lineage = self.processes[&pid].lineage.for_child(pid);
         process.sweeper_trap = sweeper_trap;
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);
@@ -138,7 +140,11 @@ impl Node {
             }
             Ok(())
         })?;
-        self.process_mut(pid).sweeper_trap = sweeper_trap;
+        let process = self.process_mut(pid);
+        process.sweeper_trap = sweeper_trap;
+        let name = std::fs::read(format!("/proc/{}/comm", process.host_pid));
+        let name = name.during("read the name of a process")?;
+        process.lineage.name = String::from_utf8_lossy(&name).trim_end().to_string();
         self.restore_sdk_variables(pid)
     }
 
@@ -193,6 +199,7 @@ impl Node {
     /// Handles the exit of a process. `status` is the wait status of one of its threads, if the
     /// caller has already reaped that thread.
     pub(super) fn reap_process(&mut self, pid: Tid, status: Option<i32>) -> Result<(), Error> {
+        let lineage = std::mem::take(&mut self.process_mut(pid).lineage);
         let (job, reported) = self.remove_process(pid);
         self.handle_closed_descriptors();
         self.poll_kernel();
@@ -200,7 +207,9 @@ impl Node {
             self.scheduler.wake(key);
         }
         crate::syscall::wake_after_exit(self);
-        self.update_job(job, pid, reported.or(status).unwrap_or(libc::SIGKILL))?;
+        let status = reported.or(status).unwrap_or(libc::SIGKILL);
+        self.record_exit(job, pid, lineage, status);
+        self.update_job(job, pid, status)?;
         self.release_job(job);
         self.check_all_signals()
     }

@@ -14,6 +14,7 @@ mod run;
 mod scheduler;
 pub(crate) mod sdk;
 mod sdk_environment;
+mod servers;
 mod signals;
 mod timers;
 mod watch;

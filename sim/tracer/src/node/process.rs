@@ -2,6 +2,7 @@
 
 use super::descriptors::File;
 use super::scheduler::{Deadline, Polling, ShortWaits};
+use super::servers::Lineage;
 use crate::arch::Call;
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
@@ -89,6 +90,7 @@ pub(crate) struct Process {
     pub(crate) host_pid: i32,
     pidfd: OwnedFd,
     pub(super) job: JobId,
+    pub(super) lineage: Lineage,
     pub(crate) threads: BTreeSet<Tid>,
     pub(crate) address_space: AddressSpace,
     /// A cache of the files that the process's descriptors refer to.
@@ -121,6 +123,7 @@ impl Process {
             host_pid,
             pidfd: pidfd_open(pid, PidfdFlags::empty()).during("open a process")?,
             job,
+            lineage: Lineage::default(),
             threads: BTreeSet::new(),
             address_space,
             files: BTreeMap::new(),

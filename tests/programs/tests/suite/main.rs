@@ -21,6 +21,7 @@ mod exits;
 mod ext4;
 mod extension;
 mod harness;
+mod health;
 mod http;
 mod imports;
 mod isolation;
@@ -50,6 +51,7 @@ const MODULES: &[&[Test]] = &[
     exits::TESTS,
     ext4::TESTS,
     extension::TESTS,
+    health::TESTS,
     http::TESTS,
     imports::TESTS,
     isolation::TESTS,

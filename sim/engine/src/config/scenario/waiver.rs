@@ -33,6 +33,12 @@ pub enum Waiver {
     UncheckedProperties,
     /// A measure has a bound, but no samples.
     NoSamples,
+    /// Several nodes run real programs, but none sends a packet and nothing else is checked.
+    NoPackets,
+    /// A real program serves none of its requests, although others of its kind serve theirs.
+    IdleNodes,
+    /// A real program keeps printing the same line after the faults have ended.
+    RepeatedLines,
 }
 
 impl Waiver {
@@ -48,6 +54,9 @@ impl Waiver {
         Waiver::IdleClients,
         Waiver::UncheckedProperties,
         Waiver::NoSamples,
+        Waiver::NoPackets,
+        Waiver::IdleNodes,
+        Waiver::RepeatedLines,
     ];
 
     /// Returns the rule's name as written in `checks.allow`.
@@ -64,6 +73,9 @@ impl Waiver {
             Waiver::IdleClients => "idle-clients",
             Waiver::UncheckedProperties => "unchecked-properties",
             Waiver::NoSamples => "no-samples",
+            Waiver::NoPackets => "no-packets",
+            Waiver::IdleNodes => "idle-nodes",
+            Waiver::RepeatedLines => "repeated-lines",
         }
     }
 

@@ -102,9 +102,17 @@ pub struct IntentCoverage {
     due: BTreeMap<String, bool>,
     /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
+    /// Number of runs of real programs in which the nodes sent no packet and nothing else was
+    /// checked.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    runs_without_packets: u64,
     /// What a bounded exhaustive search covered, if the runs come from one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bounded: Option<BoundedCoverage>,
+}
+
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl IntentCoverage {
@@ -130,6 +138,10 @@ impl IntentCoverage {
             record_skip_reason(&mut self.reasons, name, "its trigger never fired");
         }
         for warning in &outcome.oversights {
+            if warning.reason == Waiver::NoPackets.name() {
+                self.runs_without_packets += 1;
+                continue;
+            }
             let message = format!("{} (seed {})", warning.sentence, plan.seed);
             record_skip_reason(&mut self.warnings, &warning.reason, &message);
         }
@@ -181,6 +193,7 @@ impl IntentCoverage {
         self.add_operations(&other.operations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
         self.runs_served_before_faults_end += other.runs_served_before_faults_end;
+        self.runs_without_packets += other.runs_without_packets;
         self.has_other_checks |= other.has_other_checks;
         self.has_final_reads |= other.has_final_reads;
         for (name, is_due) in &other.due {
@@ -346,6 +359,12 @@ impl IntentCoverage {
     }
 }
 
+fn no_packets_gap(is_vacuous: bool) -> Gap {
+    let problem = "the nodes exchanged no packet, and no client, command or assertion checked them";
+    let fix = "read `--seed 0 --logs`, or add clients or a driver".to_string();
+    Gap::new(Waiver::NoPackets, is_vacuous, "a packet sent", problem.to_string()).with_fix(fix)
+}
+
 /// Returns the reason why a fault cannot be injected, and a suggested fix.
 fn describe_obstacle(obstacle: &Obstacle) -> (&'static str, Option<String>) {
     let (reason, fix) = match obstacle {
@@ -385,6 +404,10 @@ impl Coverage {
         if applies_all_rules {
             gaps.extend(exercised.workload_gaps(self.answered));
             gaps.extend(exercised.unchecked_property_gaps());
+        }
+        if self.runs > 0 && exercised.runs_without_packets == self.runs {
+            let has_milestones = self.reached.values().any(|seen| seen.asked);
+            gaps.push(no_packets_gap(applies_all_rules && !has_milestones));
         }
         let waivers = &exercised.intent.waivers;
         let is_waived = |rule| {

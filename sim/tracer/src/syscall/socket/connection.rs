@@ -15,6 +15,9 @@ pub(in crate::syscall) fn bind(cx: &mut Context<'_>, fd: Fd, name: Address, size
     let Some(inet) = socket.inet else { return netlink::bind(cx, socket, &name) };
     let local = address::decode(cx, inet, &name, AddressRole::Local)?;
     cx.node.network.bind(inet.id, local)?;
+    if local.port() != 0 {
+        cx.node.record_bind(cx.pid, inet.id, inet.protocol);
+    }
     ok(0)
 }
 

@@ -46,6 +46,7 @@ fn render_kind(kind: &Kind) -> String {
         ("ready", kind.ready.as_ref().map(render_ready)),
         ("after", (!kind.after.is_empty()).then(|| quote_all(&kind.after))),
         ("restart", kind.restart.map(quote)),
+        ("fail_on", Some(quote_all(&["{panic}".to_string()]))),
         ("user", kind.user.as_deref().map(quote)),
         ("stop_timeout", kind.stop_timeout.map(render_duration)),
     ];

@@ -1,0 +1,59 @@
+//! Counts the exits that do not violate the property `runs`, and warns about those that no fault
+//! explains.
+
+use super::{MAX_WARNINGS, Moment, Timeline};
+use squall::engine::scenario::Roster;
+use squall::engine::sim::ProtocolWarning;
+use squall::prelude::*;
+
+/// The exit of a program that its restart policy allows, or the failure of one of its processes.
+pub(crate) struct UnexpectedExit {
+    pub(crate) node: NodeId,
+    /// A verb phrase that follows the node's name, such as `ended with status 1`.
+    pub(crate) text: String,
+    /// The log line that explains the exit.
+    pub(crate) quote: Option<String>,
+    /// Whether a correct program may exit in this way because of a fault.
+    pub(crate) is_excusable: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Exits(Vec<(Moment, UnexpectedExit)>);
+
+impl Exits {
+    pub(crate) fn record(&mut self, exit: UnexpectedExit) {
+        self.0.push((Moment::now(), exit));
+    }
+
+    pub(crate) fn discard_last(&mut self, node: NodeId) {
+        if let Some(index) = self.0.iter().rposition(|(_, exit)| exit.node == node) {
+            self.0.remove(index);
+        }
+    }
+
+    pub(super) fn count(&self, node: NodeId) -> usize {
+        self.0.iter().filter(|(_, exit)| exit.node == node).count()
+    }
+
+    /// Returns a warning for each of the first nodes that have unexplained exits.
+    pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
+        let describe = |node: NodeId| {
+            let mut exits = self.0.iter().filter(|(Moment { at, .. }, exit)| {
+                exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))
+            });
+            let (moment, first) = exits.next()?;
+            let count = 1 + exits.count();
+            let (name, text) = (roster.name(node), &first.text);
+            let mut sentence = if count == 1 {
+                format!("{name} had 1 unexpected exit: it {text}")
+            } else {
+                format!("{name} had {count} unexpected exits: the first time, it {text}")
+            };
+            if let Some(quote) = &first.quote {
+                sentence += &format!("; it printed: {quote}");
+            }
+            Some(moment.warning("unexpected-exit", sentence, count))
+        };
+        roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+    }
+}

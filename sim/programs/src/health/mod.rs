@@ -1,0 +1,133 @@
+//! Warns about programs that are running but are not healthy: they exit without a fault, lose a
+//! thread, serve nothing, cannot be reached, or are stuck in a loop.
+//!
+//! The modules here collect evidence during a run, which they never influence. Most of it is judged
+//! at the end, when the times of all faults are known.
+
+mod exits;
+mod network;
+mod panics;
+mod repeats;
+mod service;
+mod timeline;
+
+pub(crate) use exits::UnexpectedExit;
+
+use crate::config::{Config, kind_of};
+use crate::host::Run;
+use crate::log_patterns::{self, ANY_PANIC};
+use crate::process::StdoutUse;
+use squall::engine::plan::Plan;
+use squall::engine::run::{Ending, Outcome};
+use squall::engine::scenario::Waiver;
+use squall::engine::scenario::protocol_info::ASSERTIONS;
+use squall::engine::sim::Progress;
+use squall::prelude::*;
+use timeline::{Moment, Timeline};
+
+/// How many warnings with the same reason a run reports.
+const MAX_WARNINGS: usize = 3;
+/// The properties that an unreachable server can violate.
+const AVAILABILITY: [&str; 6] =
+    ["progress", "serves", "final-reads", "runs", "drivers", "final-checks"];
+
+/// The evidence of a run.
+#[derive(Default)]
+pub(crate) struct Health {
+    pub(crate) exits: exits::Exits,
+    pub(crate) panics: panics::Panics,
+    pub(crate) network: network::Network,
+    pub(crate) repeats: repeats::Repeats,
+    /// How each node answered the scenario's clients.
+    pub(crate) clients: service::Service,
+    /// How each node answered the HTTP requests of other nodes, such as a proxy.
+    pub(crate) proxied: service::Service,
+}
+
+impl Health {
+    /// Records that the program of `node` starts anew.
+    pub(crate) fn record_start(&mut self, node: NodeId) {
+        self.clients.record_start(node);
+        self.proxied.record_start(node);
+    }
+}
+
+/// Records a violation of `logs` if the program of `node` has survived a panic that its `fail_on`
+/// forbids.
+pub(crate) fn check_panics(run: &Run, node: NodeId) {
+    run.health().panics.report_fatal(Some(node), &run.roster, &run.log_patterns);
+}
+
+/// Like [`check_panics`], for the panics that were too recent to judge when the run ended.
+pub(crate) fn check_remaining_panics(run: &Run) {
+    run.health().panics.report_fatal(None, &run.roster, &run.log_patterns);
+}
+
+/// Adds the warnings of a finished run to its outcome.
+pub(crate) fn update_outcome(
+    run: &Run,
+    plan: &Plan,
+    config: &Config,
+    stdout: StdoutUse,
+    outcome: &mut Outcome,
+) {
+    let (health, roster) = (run.health(), &run.roster);
+    let is_incomplete = run.cluster().is_incomplete();
+    let timeline = Timeline::new(plan, outcome, is_incomplete);
+    let is_enabled = |rule| !plan.checks.allow.contains(&rule);
+    let mut warnings = Vec::new();
+    if let Some(problem) = health.network.describe_loopback(roster) {
+        if let Ending::Violated(violation) = &mut outcome.ending
+            && AVAILABILITY.contains(&violation.property.as_str())
+        {
+            violation.sentence = format!("{problem}; {}", violation.sentence);
+        }
+        let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
+        warnings.push(Moment::START.warning("loopback-only", sentence, 1));
+    }
+    if is_enabled(Waiver::NoPackets) && is_untested(run, config, &health, outcome) {
+        let sentence = "no node sent a packet, and no client, command or assertion checked them";
+        warnings.push(Moment::START.warning(Waiver::NoPackets.name(), sentence.to_string(), 1));
+    }
+    let violation = outcome.violation();
+    if !violation.is_some_and(|it| it.property == log_patterns::PROPERTY && it.reason == "panic") {
+        warnings.extend(health.panics.warnings(roster));
+    }
+    if violation.is_none_or(|violation| violation.reason != "crash-loop") {
+        warnings.extend(health.exits.warnings(roster, &timeline));
+    }
+    if is_enabled(Waiver::IdleNodes) {
+        let idle = health.clients.warnings(roster, &timeline);
+        let is_named = !idle.is_empty();
+        warnings.extend(if is_named { idle } else { health.proxied.warnings(roster, &timeline) });
+    }
+    // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
+    if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
+        let has_load = plan.cluster.clients > 0 || !config.drivers.is_empty();
+        let is_restarting = |node| health.exits.count(node) > 1;
+        warnings.extend(health.repeats.warnings(roster, &timeline, has_load, &is_restarting));
+    }
+    outcome.oversights.extend(warnings);
+}
+
+/// Returns true if several programs ran without any packet, and the run passed only because none of
+/// them exited.
+fn is_untested(run: &Run, config: &Config, health: &Health, outcome: &Outcome) -> bool {
+    let has_program = |node: &NodeId| {
+        let program = config.programs.get(kind_of(*node, &run.roster));
+        !run.roster.is_spare(*node) && program.is_some_and(|it| !it.command.is_empty())
+    };
+    let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
+    let has_assertions = outcome.standings.iter().any(|status| {
+        status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
+    });
+    let has_checks = run.roster.client_count() > 0
+        || !config.drivers.is_empty()
+        || !config.final_checks.is_empty()
+        || has_assertions
+        || patterns.any(|pattern| pattern != ANY_PANIC);
+    outcome.ending == Ending::Passed
+        && run.roster.nodes().filter(has_program).count() > 1
+        && !health.network.has_packets
+        && !has_checks
+}

@@ -1,0 +1,87 @@
+//! Notices whether nodes exchange packets at all, and whether connections fail because a server is
+//! bound only to the loopback interface.
+
+use squall::engine::scenario::Roster;
+use squall::prelude::NodeId;
+use squall::sorted::VecMap;
+use squall_tracer::ipc::{
+    ClientAction, Input, Packet, ProcessEvent, Request, Response, SegmentKind,
+};
+use std::net::SocketAddrV4;
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Port {
+    node: NodeId,
+    number: u16,
+    is_tcp: bool,
+}
+
+enum Binding {
+    /// The port has only ever been bound to a loopback address.
+    Loopback {
+        address: SocketAddrV4,
+        /// Whether a client or another node has tried to reach the port.
+        is_wanted: bool,
+    },
+    Reachable,
+}
+
+#[derive(Default)]
+pub(crate) struct Network {
+    pub(super) has_packets: bool,
+    bindings: VecMap<Port, Binding>,
+}
+
+impl Network {
+    /// Observes a tracer request for `node`, and its response.
+    pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &Response) {
+        self.has_packets |= !response.packets.is_empty();
+        for input in &request.inputs {
+            let (number, is_tcp) = match input {
+                Input::Client(_, ClientAction::Connect { port, .. }) => (*port, true),
+                Input::Packet(packet @ Packet::Tcp(segment))
+                    if segment.kind() == SegmentKind::Syn =>
+                {
+                    (packet.destination().port(), true)
+                }
+                Input::Packet(packet @ Packet::Udp(_)) => (packet.destination().port(), false),
+                _ => continue,
+            };
+            let binding = self.bindings.get_mut(&Port { node, number, is_tcp });
+            if let Some(Binding::Loopback { is_wanted, .. }) = binding {
+                *is_wanted = true;
+            }
+        }
+        for (_, event) in &response.processes {
+            let ProcessEvent::Bound(bound) = event else { continue };
+            let address = bound.address;
+            let port = Port { node, number: address.port(), is_tcp: bound.is_tcp };
+            if address.ip().is_loopback() {
+                self.bindings
+                    .entry(port)
+                    .or_insert(Binding::Loopback { address, is_wanted: false });
+            } else {
+                self.bindings.insert(port, Binding::Reachable);
+            }
+        }
+    }
+
+    /// Describes the first address that others could not reach because it is a loopback address,
+    /// with all nodes on which that happened.
+    pub(crate) fn describe_loopback(&self, roster: &Roster) -> Option<String> {
+        let mut unreachable = self.bindings.iter().filter_map(|(port, binding)| match binding {
+            Binding::Loopback { address, is_wanted: true } => Some((port, *address)),
+            _ => None,
+        });
+        let (first, address) = unreachable.next()?;
+        let others =
+            unreachable.filter(|(it, other)| *other == address && it.is_tcp == first.is_tcp);
+        let mut names = vec![roster.name(first.node)];
+        names.extend(others.map(|(port, _)| roster.name(port.node)));
+        let traffic = if first.is_tcp { "connections" } else { "datagrams" };
+        Some(format!(
+            "{traffic} to {} fail because the server listens on loopback only, at {address}",
+            names.join(", ")
+        ))
+    }
+}

@@ -1,0 +1,178 @@
+//! Finds the panics and uncaught exceptions that end a thread or a task, but not its process.
+
+use super::{MAX_WARNINGS, Moment};
+use crate::log_patterns::{ANY_PANIC, LogPatterns};
+use crate::preview;
+use crate::process::normalize;
+use squall::engine::scenario::Roster;
+use squall::engine::sim::ProtocolWarning;
+use squall::prelude::*;
+
+/// A program that fails this soon after a panic has not survived it. The margin allows shutdown
+/// hooks to run.
+const EXIT_MARGIN: Span = Span::secs(1);
+const MAX_QUOTE_CHARS: usize = 300;
+/// How many panics of a run are kept.
+const MAX_PANICS: usize = 1000;
+
+struct Panic {
+    node: NodeId,
+    /// The name of the command that printed the panic, which is empty for the node's program.
+    source: String,
+    moment: Moment,
+    quote: String,
+    /// Whether the panic's message is still to come, on a later line.
+    is_incomplete: bool,
+    /// Whether the program's `fail_on` forbids panics.
+    is_fatal: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Panics(Vec<Panic>);
+
+impl Panics {
+    pub(crate) fn scan(&mut self, node: NodeId, source: &str, line: &str, is_fatal: bool) {
+        if let Some(is_incomplete) = parse_header(line) {
+            if self.0.len() < MAX_PANICS {
+                let quote =
+                    preview::truncate(preview::without_timestamp(line).trim(), MAX_QUOTE_CHARS);
+                let (source, moment) = (source.to_string(), Moment::now());
+                self.0.push(Panic { node, source, moment, quote, is_incomplete, is_fatal });
+            }
+        } else if let Some(panic) = self.0.iter_mut().rfind(|it| it.node == node)
+            && panic.is_incomplete
+            && panic.source == source
+            && is_message(line)
+        {
+            panic.quote = preview::truncate(&format!("{} {line}", panic.quote), MAX_QUOTE_CHARS);
+            panic.is_incomplete = false;
+        }
+    }
+
+    /// Forgets the panics that have just made the program of `node` fail, or with `of_commands`,
+    /// one of its other commands.
+    pub(crate) fn discard_recent(&mut self, node: NodeId, of_commands: bool) {
+        let now = Moment::now().at;
+        self.0.retain(|panic| {
+            let is_own = panic.node == node && panic.source.is_empty() != of_commands;
+            !is_own || panic.moment.at + EXIT_MARGIN < now
+        });
+    }
+
+    /// Reports the first forbidden panic that `node` has survived. Without a node, the run is over,
+    /// and every remaining panic counts.
+    pub(super) fn report_fatal(&self, node: Option<NodeId>, roster: &Roster, logs: &LogPatterns) {
+        let is_candidate = |it: &&Panic| it.is_fatal && node.is_none_or(|node| node == it.node);
+        let Some(panic) = self.0.iter().find(is_candidate) else { return };
+        if node.is_none() || panic.moment.at + EXIT_MARGIN < Moment::now().at {
+            let message = panic.describe(roster, "");
+            logs.record_panic(&normalize(&panic.quote), message, panic.moment.event);
+        }
+    }
+
+    /// Returns a warning for each of the first different panics.
+    pub(super) fn warnings(&self, roster: &Roster) -> Vec<ProtocolWarning> {
+        let keys: Vec<String> = self.0.iter().map(|panic| normalize(&panic.quote)).collect();
+        let mut warnings = Vec::new();
+        for (index, (panic, key)) in self.0.iter().zip(&keys).enumerate() {
+            if warnings.len() == MAX_WARNINGS || keys[..index].contains(key) {
+                continue;
+            }
+            let count = keys.iter().filter(|other| *other == key).count();
+            let others =
+                if count > 1 { format!(" ({count} alike in this run)") } else { String::new() };
+            let mut sentence = panic.describe(roster, &others);
+            if !panic.is_fatal {
+                sentence += &format!("; `fail_on = [\"{ANY_PANIC}\"]` makes this a violation");
+            }
+            warnings.push(panic.moment.warning("thread-panic", sentence, count));
+        }
+        warnings
+    }
+}
+
+impl Panic {
+    fn describe(&self, roster: &Roster, remark: &str) -> String {
+        let Panic { node, source, quote, .. } = self;
+        let command = if source.is_empty() { String::new() } else { format!("`{source}` on ") };
+        format!("{command}{} kept running after a panic{remark}: {quote}", roster.name(*node))
+    }
+}
+
+/// Recognises the first line of a runtime's report of a panic or an uncaught exception. Returns
+/// whether the message is on a later line, or `None` if `line` begins no report.
+fn parse_header(line: &str) -> Option<bool> {
+    const MARKERS: [&str; 7] = [
+        // Rust, including tokio tasks
+        "panicked at ",
+        // The JVM's default handler, and those of Cassandra and Kafka
+        "Exception in thread \"",
+        "Exception in thread Thread[",
+        "Uncaught exception in thread ",
+        // Go's HTTP server
+        "http: panic serving ",
+        // Python's `_thread`
+        "Exception ignored in thread started by",
+        // Ruby
+        "terminated with exception (report_on_exception is true)",
+    ];
+    if line.contains("Task exception was never retrieved") {
+        // Python's asyncio
+        return Some(true);
+    }
+    let continues = line.ends_with(':') || line.starts_with("Exception ignored");
+    let is_python_thread = line.starts_with("Exception in thread ") && continues;
+    (is_python_thread || MARKERS.iter().any(|marker| line.contains(marker))).then_some(continues)
+}
+
+/// Returns false for the blank lines and stack frames between a header and its message.
+fn is_message(line: &str) -> bool {
+    !line.is_empty() && !line.starts_with([' ', '\t']) && !line.starts_with("Traceback (")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn quotes(output: &str) -> Vec<String> {
+        let mut panics = Panics::default();
+        output.lines().for_each(|line| panics.scan(NodeId::node(0), "", line, false));
+        panics.0.into_iter().map(|panic| panic.quote).collect()
+    }
+
+    #[test]
+    fn reports_of_runtimes_are_quoted_with_their_message() {
+        for (output, expected) in [
+            (
+                "\nthread 'tokio-runtime-worker' (7) panicked at src/a.rs:4:9:\nfull\nnote: run",
+                "thread 'tokio-runtime-worker' (7) panicked at src/a.rs:4:9: full",
+            ),
+            (
+                "Exception in thread \"w\" java.lang.Error: no\n\tat A.b(A.java:3)\nserving",
+                "Exception in thread \"w\" java.lang.Error: no",
+            ),
+            (
+                "Exception in thread Thread-1 (f):\nTraceback (most recent call last):\n  File \
+                 \"a.py\", line 1\n    f()\nKeyError: 1\nserving",
+                "Exception in thread Thread-1 (f): KeyError: 1",
+            ),
+            (
+                "Task exception was never retrieved\nfuture: <Task exception=KeyError(1)>\nup",
+                "Task exception was never retrieved future: <Task exception=KeyError(1)>",
+            ),
+            (
+                "2025/01/01 00:00:01 http: panic serving 10.1.0.1:4: nil map\ngoroutine 7",
+                "http: panic serving 10.1.0.1:4: nil map",
+            ),
+        ] {
+            assert_eq!(quotes(output), [expected]);
+        }
+    }
+
+    #[test]
+    fn handled_exceptions_are_not_panics() {
+        let output = "WARN Exception in thread pool is retried\njava.io.IOException: reset\n\
+                      Traceback (most recent call last):\nConnectionResetError: reset\npanics: 0";
+        assert_eq!(quotes(output), [""; 0]);
+    }
+}

@@ -1,0 +1,183 @@
+//! Finds the log lines of a program that is stuck in a loop after the faults have ended.
+//!
+//! Healthy servers also print lines periodically. A repeating line is therefore reported only if it
+//! describes an attempt to recover, or if no node was repeating it before the first fault.
+
+use super::{MAX_WARNINGS, Moment, Timeline};
+use crate::preview;
+use crate::process::normalize;
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::sim::ProtocolWarning;
+use squall::prelude::*;
+use squall::sorted::VecMap;
+
+/// Lines that are printed within this time of each other count as one occurrence.
+const RESOLUTION: Span = Span::millis(100);
+const MIN_OCCURRENCES: usize = 5;
+/// The shortest time without faults from which anything is concluded.
+const MIN_QUIET: Span = Span::secs(2);
+/// A line must repeat for this long, or for half of the time since the last fault.
+const LONG_ENOUGH: Span = Span::secs(5);
+/// How many different lines are tracked in a run.
+const MAX_LINES: usize = 8192;
+const MAX_QUOTE_CHARS: usize = 200;
+
+/// Texts, in lower case, that describe an attempt to recover.
+const RECOVERY_TEXTS: [&str; 9] = [
+    "retrying",
+    "will retry",
+    "trying again",
+    "reconnecting",
+    "connection refused",
+    "unreachable",
+    "full resync",
+    "resyncing",
+    "new election",
+];
+/// The stems of the verbs with which a node takes over a snapshot. Taking one is routine.
+const SNAPSHOT_VERBS: [&str; 4] = ["install", "restor", "applying", "receiv"];
+const ERROR_WORDS: [&str; 6] = ["error", "failed", "failure", "cannot", "unable", "exception"];
+
+/// How strongly the text of a line suggests a problem.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Tone {
+    Neutral,
+    Error,
+    Recovery,
+}
+
+struct Line {
+    /// The text and the event of the latest occurrence.
+    text: String,
+    moment: Moment,
+    times: Vec<Time>,
+}
+
+/// The lines of each node, by their text without numbers.
+#[derive(Default)]
+pub(crate) struct Repeats(VecMap<(String, NodeId), Line>);
+
+impl Repeats {
+    pub(crate) fn record(&mut self, node: NodeId, line: &str) {
+        // Indented lines are stack frames.
+        if line.is_empty() || line.starts_with([' ', '\t']) {
+            return;
+        }
+        if self.0.len() == MAX_LINES {
+            // Lines with unique words, such as random ids, must not displace those that repeat.
+            self.0.retain(|_, line| line.times.len() > 1);
+            if self.0.len() > MAX_LINES / 2 {
+                self.0.clear();
+            }
+        }
+        let text = preview::truncate(preview::without_timestamp(line), MAX_QUOTE_CHARS);
+        let (key, moment) = ((normalize(&text), node), Moment::now());
+        let line =
+            self.0.entry(key).or_insert(Line { text: String::new(), moment, times: Vec::new() });
+        if line.times.last().is_none_or(|last| *last + RESOLUTION <= moment.at) {
+            line.times.push(moment.at);
+            (line.text, line.moment) = (text, moment);
+        }
+    }
+
+    /// Returns a warning for each of the first nodes that are stuck. `has_load` says whether
+    /// clients or drivers ran, whose requests can cause errors in a healthy server.
+    pub(super) fn warnings(
+        &self,
+        roster: &Roster,
+        timeline: &Timeline,
+        has_load: bool,
+        is_exempt: &dyn Fn(NodeId) -> bool,
+    ) -> Vec<ProtocolWarning> {
+        let describe = |node: NodeId| {
+            let own = self.0.iter().filter(|((_, other), _)| *other == node);
+            let suspects = own.filter_map(|((key, _), line)| {
+                let (count, period) = line.repetition(timeline)?;
+                let tone = tone_of(&line.text);
+                let is_suspect = tone == Tone::Recovery
+                    || tone == Tone::Error && !has_load
+                    || self.is_new(key, period, timeline);
+                is_suspect.then_some(((tone, count), line))
+            });
+            let ((_, count), line) = suspects.max_by_key(|(rank, _)| *rank)?;
+            let (name, text) = (roster.name(node), &line.text);
+            let sentence = format!(
+                "{name} repeated a line until the end, at least {count} times without a fault: {text}"
+            );
+            Some(line.moment.warning(Waiver::RepeatedLines.name(), sentence, count))
+        };
+        let nodes = roster.nodes().filter(|node| !is_exempt(*node));
+        nodes.filter_map(describe).take(MAX_WARNINGS).collect()
+    }
+
+    /// Returns true if no node repeated a line before the first fault, although there was time to.
+    fn is_new(&self, key: &str, period: Span, timeline: &Timeline) -> bool {
+        let Some(first_fault) = timeline.first_fault() else { return false };
+        let needed = (period * MIN_OCCURRENCES as u64).max(MIN_QUIET);
+        let mut alike = self.0.iter().filter(|((other, _), _)| other == key);
+        Time::ZERO + needed <= first_fault
+            && alike.all(|(_, line)| line.times.get(1).is_none_or(|second| first_fault <= *second))
+    }
+}
+
+impl Line {
+    /// If the line was still repeating when the run ended, returns the number of its occurrences
+    /// since the last fault and their mean period.
+    fn repetition(&self, timeline: &Timeline) -> Option<(usize, Span)> {
+        let (start, end) = (timeline.quiet_since(), timeline.end);
+        let times = &self.times[..self.times.partition_point(|at| *at <= end)];
+        let times = &times[times.partition_point(|at| *at < start)..];
+        if times.len() < MIN_OCCURRENCES || end < start + MIN_QUIET {
+            return None;
+        }
+        let (first, last) = (times[0], times[times.len() - 1]);
+        let period = last.since(first) / (times.len() as u64 - 1);
+        let is_long = last.since(first) >= LONG_ENOUGH.min(end.since(start) / 2);
+        (is_long && end.since(last) <= period * 3).then_some((times.len(), period))
+    }
+}
+
+fn tone_of(line: &str) -> Tone {
+    let line = line.to_lowercase();
+    let words = line.split(|character: char| !character.is_alphanumeric());
+    let words: Vec<&str> = words.filter(|word| !word.is_empty()).collect();
+    // Statistics such as `0 failed` and `"error":null` report that nothing is wrong.
+    let is_nothing = |word: &&str| ["0", "no", "null", "nil", "none", "false"].contains(word);
+    let mut affirmed = String::from(" ");
+    for (index, word) in words.iter().enumerate() {
+        if !words[index.saturating_sub(1)..words.len().min(index + 2)].iter().any(is_nothing) {
+            affirmed += &format!("{word} ");
+        }
+    }
+    let has_word =
+        |words: &[&str]| words.iter().any(|word| affirmed.contains(&format!(" {word} ")));
+    let has_stem = |stems: &[&str]| stems.iter().any(|stem| affirmed.contains(stem));
+    if has_word(&RECOVERY_TEXTS) || has_stem(&["snapshot"]) && has_stem(&SNAPSHOT_VERBS) {
+        Tone::Recovery
+    } else if has_word(&ERROR_WORDS) {
+        Tone::Error
+    } else {
+        Tone::Neutral
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recovery_attempts_and_errors_differ_from_routine_lines() {
+        for (line, tone) in [
+            ("installing snapshot at index 42", Tone::Recovery),
+            ("[INFO] raft: Installed remote snapshot", Tone::Recovery),
+            ("dial tcp 10.0.0.2:2380: connect: connection refused", Tone::Recovery),
+            ("ERROR: could not serialize access", Tone::Error),
+            ("HINT: The transaction might succeed if retried.", Tone::Neutral),
+            ("triggering snapshot, applied index 100", Tone::Neutral),
+            ("stats: 12 ok, 0 failed, unreachable=0", Tone::Neutral),
+            (r#"{"msg":"health check","error":null}"#, Tone::Neutral),
+        ] {
+            assert_eq!(tone_of(line), tone, "{line}");
+        }
+    }
+}

@@ -1,0 +1,84 @@
+//! Tracks which processes of a job are its main processes and which own its ports, so that the
+//! simulator can tell the exit of a server from that of a worker or a helper.
+
+use super::Node;
+use super::jobs::exit_status;
+use super::process::{Process, Tid};
+use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit};
+use crate::net::{Protocol, SocketId};
+
+/// A process's place in its job.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Lineage {
+    /// The name of the process's executable, as in `/proc/PID/comm`.
+    pub(super) name: String,
+    /// The parent process, or `None` if the process is a child of init.
+    pub(super) parent: Option<Tid>,
+    /// See [`ProcessExit::is_main`].
+    pub(super) is_main: bool,
+    /// The sockets that the process has bound, or that its parent left to it, with their ports.
+    pub(super) sockets: Vec<(SocketId, u16)>,
+}
+
+impl Lineage {
+    pub(super) fn for_child(&self, parent: Tid) -> Lineage {
+        Lineage { name: self.name.clone(), parent: Some(parent), ..Lineage::default() }
+    }
+}
+
+impl Node {
+    /// Records that a process has bound a socket to a port that it chose itself.
+    pub(crate) fn record_bind(&mut self, pid: Tid, socket: SocketId, protocol: Protocol) {
+        if self.network.options(socket).v6_only {
+            return;
+        }
+        let address = self.network.status(socket).local;
+        let descriptions = &self.descriptions;
+        let process = self.processes.get_mut(&pid).expect("the calling process is alive");
+        let (job, sockets) = (process.job, &mut process.lineage.sockets);
+        // A port that is bound again and again is listed once for each socket that is still open.
+        sockets.retain(|(old, port)| {
+            *port != address.port() || descriptions.of_socket(*old).is_some()
+        });
+        sockets.push((socket, address.port()));
+        let bound = BoundPort { address, is_tcp: protocol == Protocol::Tcp };
+        self.response.processes.push((job, ProcessEvent::Bound(bound)));
+    }
+
+    /// Reports the exit of a process that has been removed from the node. A process that exits with
+    /// 0 may have daemonized, so it leaves its role and its open sockets to its children.
+    pub(super) fn record_exit(&mut self, job: JobId, pid: Tid, mut exited: Lineage, status: i32) {
+        let (is_first, descriptions) = (self.is_first_process(job, pid), &self.descriptions);
+        let is_open = |(socket, _): &(SocketId, u16)| descriptions.of_socket(*socket).is_some();
+        let mut bequest = Vec::new();
+        if status == 0 {
+            bequest.extend(exited.sockets.extract_if(.., |socket| is_open(socket)));
+        }
+        let (mut has_other_main, mut remaining_ports) = (false, Vec::new());
+        for Process { lineage, .. } in self.processes.values_mut().filter(|it| it.job == job) {
+            has_other_main |= lineage.is_main;
+            let is_child = lineage.parent.take_if(|parent| *parent == pid).is_some();
+            if is_child {
+                lineage.sockets.extend(&bequest);
+            }
+            // The first process may be a script whose commands have daemonized earlier.
+            let is_heir = is_child && exited.is_main || is_first && lineage.parent.is_none();
+            lineage.is_main |= is_heir && status == 0;
+            remaining_ports.extend(lineage.sockets.iter().filter(|it| is_open(it)).map(|it| it.1));
+        }
+        let is_routine = status == 0 && !exited.is_main && exited.sockets.is_empty();
+        // If the first process fails, the job ends, which `update_job` reports.
+        if is_routine || is_first && status != 0 {
+            return;
+        }
+        let exit = ProcessExit {
+            name: exited.name,
+            status: exit_status(status),
+            is_main: exited.is_main,
+            has_other_main,
+            ports: exited.sockets.iter().map(|(_, port)| *port).collect(),
+            remaining_ports,
+        };
+        self.response.processes.push((job, ProcessEvent::Exited(exit)));
+    }
+}

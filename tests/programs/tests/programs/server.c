@@ -1,0 +1,67 @@
+// An HTTP server whose arguments are steps, so that tests can give it any process structure.
+#include <arpa/inet.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+static int listener;
+
+static void listen_on(const char *address, int port) {
+    struct sockaddr_in local = {AF_INET, htons(port), {inet_addr(address)}};
+    int on = 1;
+    listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    setsockopt(listener, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on);
+    if (bind(listener, (struct sockaddr *)&local, sizeof local) || listen(listener, 16)) exit(99);
+}
+
+static void serve(const char *status) {
+    signal(SIGCHLD, SIG_IGN);
+    for (;;) {
+        char request[1000];
+        int connection = accept(listener, NULL, NULL);
+        if (!fork()) {
+            while (read(connection, request, sizeof request) > 0)
+                dprintf(connection, "HTTP/1.1 %s X\r\nContent-Length: 0\r\n\r\n", status);
+            exit(0);
+        }
+        close(connection);
+    }
+}
+
+static void get(const char *address) {
+    struct sockaddr_in peer = {AF_INET, htons(80), {inet_addr(address)}};
+    char response[1000];
+    int connection = socket(AF_INET, SOCK_STREAM, 0);
+    if (!connect(connection, (struct sockaddr *)&peer, sizeof peer)) {
+        dprintf(connection, "GET / HTTP/1.1\r\n\r\n");
+        read(connection, response, sizeof response);
+    }
+    close(connection);
+}
+
+int main(int count, char **steps) {
+    while (*++steps) {
+        const char *step = *steps;
+        if (!strcmp(step, "listen")) listen_on("0.0.0.0", 80);
+        else if (!strcmp(step, "loopback")) listen_on("127.0.0.1", 80);
+        else if (!strcmp(step, "admin")) listen_on("127.0.0.1", 81);
+        else if (!strcmp(step, "close")) close(listener);
+        else if (!strcmp(step, "serve")) serve(*++steps);
+        else if (!strcmp(step, "get")) get(*++steps);
+        else if (!strcmp(step, "sleep")) sleep(atoi(*++steps));
+        else if (!strcmp(step, "exit")) exit(atoi(*++steps));
+        else if (!strcmp(step, "abort")) abort();
+        else if (!strcmp(step, "segv")) raise(SIGSEGV);
+        else if (!strcmp(step, "daemon")) { if (fork()) exit(0); }
+        // A child that inherits the listener, and one that loses it in `exec`.
+        else if (!strcmp(step, "worker")) { if (!fork()) for (;;) pause(); }
+        else if (!strcmp(step, "helper")) { if (!fork()) execlp("sleep", "sleep", "999", NULL); }
+        // The remaining steps run in a child, which is replaced whenever it exits.
+        else if (!strcmp(step, "respawn")) while (fork()) wait(NULL);
+        else return 98;
+    }
+    for (;;) pause();
+}

@@ -1,0 +1,257 @@
+//! Tests of servers that are dead or useless although some process runs, and of correct servers
+//! that resemble them. `programs/server.c` takes the steps of its process structure as arguments.
+
+use crate::harness::{compiled, run_ok};
+use serde_json::Value;
+use std::sync::LazyLock;
+
+tests![
+    death_of_a_daemon_ends_the_program,
+    wrapper_names_the_signal_of_its_server,
+    server_that_is_not_replaced_violates_runs,
+    helpers_and_recycled_workers_may_exit,
+    crashed_workers_are_counted,
+    program_that_never_stays_up_violates_runs,
+    exits_without_a_fault_are_counted,
+    jobs_and_exits_during_faults_are_expected,
+    surviving_a_panic_is_a_warning_or_a_violation,
+    node_that_serves_nothing_is_named,
+    loopback_listener_is_diagnosed,
+    cluster_without_packets_is_reported,
+    line_that_repeats_after_the_faults_is_reported,
+];
+
+static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs/server.c"));
+
+/// A scenario whose nodes run a shell script, in which `$S` is the test server. Texts are TOML.
+#[derive(Clone, Copy)]
+struct Case<'a> {
+    cluster: &'a str,
+    /// Keys of `[config.programs.node]`, which further tables may follow.
+    rest: &'a str,
+}
+
+const PLAIN: Case<'static> = Case { cluster: "nodes = 1, clients = 0", rest: "" };
+const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAIN };
+const WITH_CLIENTS: Case<'static> = Case { cluster: "nodes = 2, clients = 6", ..LISTENS };
+
+impl Case<'_> {
+    fn run(self, test: &str, script: &str) -> Run {
+        let Case { cluster, rest } = self;
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '20s', calm = '8s' }}
+            cluster = {{ {cluster} }}
+            workload = {{ arrivals = {{ even = '6/s' }}, mix = {{ read = 1 }} }}
+            [config]
+            client = 'http'
+            [config.programs.node]
+            command = ['sh', '-c', '''{script}''']
+            environment.S = '{}'
+            {rest}",
+            *SERVER
+        );
+        let outcome = run_ok(&format!("health-{test}"), 1, &scenario)["outcome"].take();
+        Run { script: script.to_string(), outcome }
+    }
+}
+
+struct Run {
+    script: String,
+    outcome: Value,
+}
+
+impl Run {
+    fn warnings(&self) -> Vec<String> {
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
+        let warnings = self.outcome["oversights"].as_array().into_iter().flatten();
+        warnings.map(|it| format!("{}: {}", text(&it["reason"]), text(&it["sentence"]))).collect()
+    }
+
+    #[track_caller]
+    fn assert_violates(&self, signature: &str, text: &str) {
+        let violation = &self.outcome["ending"]["violated"];
+        let field = |name: &str| violation[name].as_str().unwrap_or_default();
+        let is_expected = format!("{}/{}", field("property"), field("reason")) == signature;
+        let ending = &self.outcome["ending"];
+        assert!(is_expected && field("sentence").contains(text), "{}: {ending}", self.script);
+    }
+
+    /// Asserts that the run passed with exactly one warning for each of `expected`, which are the
+    /// beginnings of the warnings.
+    #[track_caller]
+    fn assert_passes(&self, expected: &[&str]) {
+        assert_eq!(self.outcome["ending"], "passed", "{}", self.script);
+        let warnings = self.warnings();
+        let matches = warnings.iter().zip(expected).all(|(actual, it)| actual.starts_with(it));
+        assert!(matches && warnings.len() == expected.len(), "{}: {warnings:#?}", self.script);
+    }
+}
+
+fn death_of_a_daemon_ends_the_program() {
+    for (case, steps, text) in [
+        (LISTENS, "daemon listen sleep 2 abort", "sh on n1 was ended by SIGABRT"),
+        (LISTENS, "daemon helper listen sleep 2 abort", "sh on n1 was ended by SIGABRT"),
+        (LISTENS, "listen daemon daemon worker sleep 2 segv", "sh on n1 was ended by SIGSEGV"),
+        (LISTENS, "helper daemon listen sleep 2 close exit 3", "sh on n1 ended with status 3"),
+        (PLAIN, "daemon helper sleep 2 exit 3", "sh on n1 ended with status 3"),
+        (PLAIN, "helper daemon sleep 2 abort", "sh on n1 was ended by SIGABRT"),
+    ] {
+        for script in [format!("exec $S {steps}"), format!("$S {steps}; sleep 1")] {
+            let run = case.run("daemon", &script);
+            run.assert_violates("runs/ended", text);
+            assert_eq!(run.warnings(), [""; 0], "{script}");
+        }
+    }
+}
+
+fn wrapper_names_the_signal_of_its_server() {
+    for (case, script, status) in [
+        (LISTENS, "$S listen sleep 2 abort; exit $?", 134),
+        (LISTENS, "$S listen sleep 2 abort & wait", 0),
+        (PLAIN, "$S sleep 2 abort | cat", 0),
+    ] {
+        let run = case.run("wrapper", script);
+        run.assert_violates("runs/ended", &format!("ended with status {status} after its process"));
+        run.assert_violates("runs/ended", "was ended by SIGABRT");
+        assert_eq!(run.warnings(), [""; 0], "{script}");
+    }
+}
+
+fn server_that_is_not_replaced_violates_runs() {
+    for (case, script, text) in [
+        (LISTENS, "$S listen sleep 2 abort & sleep 999", "was ended by SIGABRT"),
+        (LISTENS, "$S listen worker sleep 2 abort & sleep 999", "was ended by SIGABRT"),
+        (LISTENS, "$S listen daemon sleep 2 exit 1; sleep 999", "ended with status 1"),
+        (LISTENS, "exec $S listen helper sleep 2 exit 0", "ended with status 0"),
+        (PLAIN, "$S listen sleep 2 segv & sleep 999", "was ended by SIGSEGV"),
+    ] {
+        let text = format!("{text}, and none took over port 80 within 30s");
+        case.run("lost", script).assert_violates("runs/ended", &text);
+    }
+}
+
+fn helpers_and_recycled_workers_may_exit() {
+    for script in [
+        "exec $S listen daemon daemon worker",
+        "exec $S listen respawn sleep 1 exit 0",
+        "exec $S listen respawn sleep 1 exit 1",
+        "exec $S respawn listen sleep 3 exit 0",
+        "$S admin sleep 1 exit 0 & $S listen &",
+        "$S listen & sleep 1; kill $!; sleep 2; exec $S listen",
+        "$S listen sleep 3 exit 0 & sleep 1; $S listen &",
+    ] {
+        LISTENS.run("workers", script).assert_passes(&[]);
+    }
+}
+
+fn crashed_workers_are_counted() {
+    let counted = "unexpected-exit: n1 had 3 unexpected exits: the first time, it had a process";
+    LISTENS.run("crashes", "exec $S listen respawn sleep 6 segv").assert_passes(&[counted]);
+    let once = "unexpected-exit: n1 had 1 unexpected exit";
+    LISTENS.run("crashes", "$S listen sleep 2 exit 1; sleep 1; $S listen").assert_passes(&[once]);
+    LISTENS.run("crashes", "$S sleep 1 exit 1 & $S listen &").assert_passes(&[once]);
+}
+
+fn program_that_never_stays_up_violates_runs() {
+    for (rest, script) in [
+        ("restart = 'always'", "exit 1"),
+        ("restart = 'always'", "exit 0"),
+        ("restart = 'on-failure'", "sleep 2; exit 1"),
+        ("restart = 'on-failure'\nready.prints = 'up'", "sleep 12; echo up; exit 1"),
+        ("restart = 'on-failure'\nready.port = 80", "$S listen sleep 2 abort & wait"),
+        ("ready.port = 80", "while true; do $S listen sleep 2 exit 1; done"),
+    ] {
+        Case { rest, ..PLAIN }.run("loop", script).assert_violates("runs/crash-loop", "in a row");
+    }
+}
+
+fn exits_without_a_fault_are_counted() {
+    let case = Case { rest: "restart = 'always'", ..PLAIN };
+    let thrice = "unexpected-exit: n1 had 3 unexpected exits: the first time, it ended with status";
+    case.run("counted", "sleep 5; exit 0").assert_passes(&[thrice]);
+    let settles = "echo >>starts; test $(wc -l <starts) -gt 3 || exit 1; sleep 999";
+    case.run("counted", settles).assert_passes(&[thrice]);
+    let quoted = "unexpected-exit: n1 had 1 unexpected exit: it ended with status 2; it printed: \
+                  panic: no";
+    case.run("counted", "sleep 15; echo panic: no; exit 2").assert_passes(&[quoted]);
+    let stays_down = Case { rest: "restart = 'on-failure'\nready.port = 80", ..PLAIN };
+    stays_down.run("counted", "$S listen sleep 2 exit 0").assert_passes(&["unexpected-exit"]);
+}
+
+fn jobs_and_exits_during_faults_are_expected() {
+    let job = Case { rest: "restart = 'on-failure'", ..PLAIN };
+    job.run("expected", "$S listen & sleep 1; kill $!").assert_passes(&[]);
+    let rest = "restart = 'on-failure'\nfail_on = ['{panic}']
+        [[faults]]\nat = '1s'\nfor = '8s'\nnodes = 'n1'\ndisk = { full = true }";
+    let script = "while head -c 9999 /dev/zero >>data; do sleep 1; done
+        echo \"thread 'main' panicked at a.rs:1:1: no space\"; exit 101";
+    let run = Case { rest, ..PLAIN }.run("expected", script);
+    run.assert_passes(&[]);
+    let without_restart = Case { rest: rest.split_once('\n').unwrap_or_default().1, ..PLAIN };
+    without_restart.run("expected", script).assert_violates("runs/ended", "no space");
+}
+
+fn surviving_a_panic_is_a_warning_or_a_violation() {
+    let script = "sleep 1; echo \"thread 'w' panicked at a.rs:4:9:\"; echo queue 7 full; sleep 999";
+    let quote = "n1 kept running after a panic: thread 'w' panicked at a.rs:4:9: queue 7 full";
+    PLAIN.run("panic", script).assert_passes(&[&format!("thread-panic: {quote}")]);
+    let run = Case { rest: "fail_on = ['{panic}']", ..PLAIN }.run("panic", script);
+    run.assert_violates("logs/panic", quote);
+    assert_eq!(run.outcome["cause"], "thread 'w' panicked at a.rs:…: queue … full");
+}
+
+fn node_that_serves_nothing_is_named() {
+    let second = |steps: &str| {
+        format!("test {{index}} = 1 && exec $S listen serve 200; echo standby; exec $S {steps}")
+    };
+    let idle = "idle-nodes: n2 served nothing";
+    WITH_CLIENTS.run("idle", &second("listen serve 503")).assert_passes(&[idle]);
+    WITH_CLIENTS.run("idle", &second("listen")).assert_passes(&[idle]);
+    WITH_CLIENTS.run("idle", &second("listen serve 200")).assert_passes(&[]);
+    for rest in ["roles.standby.since = 'standby'", "[checks]\nallow = ['idle-nodes']"] {
+        Case { rest, ..WITH_CLIENTS }.run("idle", &second("listen serve 503")).assert_passes(&[]);
+    }
+    let proxy = "test {index} = 3 && exec $S sleep 1 get {ip.n2} get {ip.n1}; ".to_string();
+    let case = Case { cluster: "nodes = 3, clients = 0", ..PLAIN };
+    case.run("idle", &(proxy + &second("listen serve 503"))).assert_passes(&[idle]);
+}
+
+fn loopback_listener_is_diagnosed() {
+    let problem = "fail because the server listens on loopback only, at 127.0.0.1:80";
+    let run = WITH_CLIENTS.run("loopback", "exec $S loopback serve 200");
+    run.assert_violates("serves/never-served", &format!("connections to n1, n2 {problem}"));
+    let probed = Case { rest: "ready = { port = 80, http = '/' }", ..PLAIN };
+    probed.run("loopback", "exec $S loopback serve 200").assert_violates("runs/not-ready", problem);
+    let peers = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
+    let run = peers.run("loopback", "exec $S loopback sleep 1 get {peers}");
+    run.assert_passes(&[&format!("loopback-only: connections to n1, n2 {problem}")]);
+    WITH_CLIENTS.run("loopback", "exec $S admin listen serve 200").assert_passes(&[]);
+    WITH_CLIENTS
+        .run("loopback", "exec $S loopback sleep 1 close listen serve 200")
+        .assert_passes(&[]);
+}
+
+fn cluster_without_packets_is_reported() {
+    let pair = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
+    pair.run("silent", "sleep 999").assert_passes(&["no-packets"]);
+    pair.run("silent", "exec $S get {peers}").assert_passes(&[]);
+    let rest = "[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']";
+    Case { rest, ..pair }.run("silent", "sleep 999").assert_passes(&[]);
+}
+
+fn line_that_repeats_after_the_faults_is_reported() {
+    let rest = "[[faults]]\nat = '6s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let crashes = Case { rest, ..PLAIN };
+    let repeat = |line: &str, count: u32| {
+        format!("for i in $(seq {count}); do echo {line} $i; sleep 1; done; sleep 999")
+    };
+    let after_crash =
+        |script: String| format!("test -e up || {{ touch up; sleep 999; }}; {script}");
+    let repeated = "repeated-lines: n1 repeated a line until the end";
+    PLAIN.run("repeats", &repeat("installing snapshot", 99)).assert_passes(&[repeated]);
+    crashes.run("repeats", &after_crash(repeat("catching up", 99))).assert_passes(&[repeated]);
+    crashes.run("repeats", &after_crash(repeat("installing snapshot", 6))).assert_passes(&[]);
+    crashes.run("repeats", &repeat("saved snapshot", 99)).assert_passes(&[]);
+    PLAIN.run("repeats", &repeat("heartbeat", 99)).assert_passes(&[]);
+}
