@@ -116,8 +116,6 @@ impl<'a> DiskAccess<'a> {
         let (file, to) = (FileName::from(file), FileName::from(to));
         self.release_name(&file, "rename");
         self.env.disk.invalidate_log_index(&to);
-        // If there is no file to rename, a crash must not treat later changes to `to` as its own.
-        let to = if self.env.disk.live.get(&file).is_some() { to } else { file.clone() };
         self.stage_change(Change::Rename { file, to })
     }
 

@@ -195,15 +195,6 @@ impl Change {
         }
     }
 
-    /// Returns the name that the change would free by renaming a file or a slot in `image`.
-    fn vacated_name(&self, image: &DiskImage) -> Option<&FileName> {
-        match self {
-            Change::Rename { file, to } if file != to && image.get(file).is_some() => Some(file),
-            Change::RenameSlot { file, .. } if slot::newest_version(image, file) > 0 => Some(file),
-            _ => None,
-        }
-    }
-
     fn apply(&self, image: &mut DiskImage) {
         match self {
             Change::Write { file, at, bytes } => write_at(image.open(file), *at, bytes),
@@ -573,17 +564,10 @@ impl Disk {
             let never_tears = matches!(choice, Unsynced::Drop | Unsynced::Reorder);
             tear.insert(file.clone(), torn && !never_tears);
         }
-        // The names that still belong to a file because its rename was lost. A later rename to such
-        // a name is lost too, or it would destroy a file that the node never replaced.
-        let mut occupied: Vec<FileName> = Vec::new();
         for (file, change) in performed {
             let remaining = kept.get_mut(&file).expect("every changed file was counted");
             let torn = tear.get_mut(&file).expect("every changed file was counted");
-            if change.new_name().is_some_and(|name| occupied.contains(name)) {
-                (*remaining, *torn) = (0, false);
-            }
             if !self.apply_crash_to_change(&change, remaining, torn, choice, stream) {
-                occupied.extend(change.vacated_name(&self.durable).cloned());
                 lost += 1;
                 losses.iter_mut().for_each(|losses| losses.push(change.describe()));
             }
