@@ -102,7 +102,8 @@ impl Repeats {
             let ((_, count), line) = suspects.max_by_key(|(rank, _)| *rank)?;
             let (name, text) = (roster.name(node), &line.text);
             let sentence = format!(
-                "{name} repeated a line until the end, at least {count} times without a fault: {text}"
+                "{name} repeated a line until the end, at least {count} times without a fault: \
+                 {text}"
             );
             Some(line.moment.warning(Waiver::RepeatedLines.name(), sentence, count))
         };
