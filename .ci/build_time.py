@@ -87,7 +87,7 @@ def report_speed(name: str, measure: Callable[[Path], float]) -> None:
 def install() -> None:
     seconds = []
     for version in VERSIONS:
-        command = "cargo install --force --locked --path scenarios --root".split()
+        command = ["cargo", "install", "--force", "--locked", "--path", "scenarios", "--root"]
         seconds.append(run([*command, work / version], export_sources(version))[0])
     report_build("install", *seconds)
 
