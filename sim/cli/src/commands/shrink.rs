@@ -152,7 +152,7 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     if outcome.is_smaller() {
         lines.extend(format_size_table(shrunk, paint));
     } else {
-        lines.push(format!("  no smaller run was found: {}", format_size(&shrunk.after)));
+        lines.push(format!("  no smaller run was found: {}", format_size(shrunk)));
     }
     lines.push(String::new());
     lines.extend(format_obstacles(&outcome.obstacles, 2, paint));
@@ -167,11 +167,12 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     lines
 }
 
-fn format_size(size: &Size) -> String {
+fn format_size(shrunk: &ShrinkResult) -> String {
+    let size = &shrunk.after;
     format!(
         "{}, {}, {}, {} simulated",
         format_count(size.events, "event"),
-        format_count(size.all_faults(), "fault"),
+        format_count(size.all_faults(&shrunk.plan), "fault"),
         format_count(size.operations, "operation"),
         format_duration(size.simulated_ns)
     )

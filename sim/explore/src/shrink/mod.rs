@@ -204,11 +204,13 @@ impl Size {
         }
     }
 
-    /// Returns the number of injected faults plus that of the messages which the plan drops, delays
-    /// or duplicates.
+    /// Returns the number of injected faults, plus that of the messages which `plan` drops or
+    /// duplicates. An override that only fixes a latency is not a fault.
     #[must_use]
-    pub fn all_faults(&self) -> u64 {
-        self.faults + self.messages
+    pub fn all_faults(&self, plan: &Plan) -> u64 {
+        let dropped = squall_engine::plan::NamedDelivery::Drop;
+        let faulty = plan.overrides.iter().filter(|it| it.fate == dropped || it.copy.is_some());
+        self.faults + faulty.count() as u64
     }
 
     /// Returns true if `self` is larger than `other` in any dimension. Message overrides are

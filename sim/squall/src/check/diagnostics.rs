@@ -136,7 +136,8 @@ impl DiagnosticsCollector<'_> {
         let (obstacles, shrunk) = (outcome.notable_obstacles(), outcome.result);
         let report = run(&shrunk.plan, None).ok()?.report;
         let message = find_violation(&report)?.sentence.clone();
-        let (before, after) = (size_summary(&shrunk.before), size_summary(&shrunk.after));
+        let (before, after) =
+            (size_summary(&shrunk.before, plan), size_summary(&shrunk.after, &shrunk.plan));
         let seed = match shrunk.plan.seed {
             seed if seed == plan.seed => String::new(),
             seed => format!(" (seed {seed})"),
@@ -257,9 +258,9 @@ fn find_violation(report: &Report) -> Option<&Violation> {
 }
 
 /// Formats the size of a run, such as `13 events, 1 fault and 2 operations`.
-fn size_summary(size: &Size) -> String {
+fn size_summary(size: &Size, plan: &Plan) -> String {
     let (events, faults) =
-        (format_count(size.events, "event"), format_count(size.all_faults(), "fault"));
+        (format_count(size.events, "event"), format_count(size.all_faults(plan), "fault"));
     format!("{events}, {faults} and {}", format_count(size.operations, "operation"))
 }
 

@@ -24,7 +24,7 @@ fn one_bug_forms_one_group_and_its_dropped_message_is_a_fault() {
 fn baseline_with_the_unmerged_signature_still_matches() {
     let dir = TempDir::new("merged-baseline");
     // Release b5eac9a wrote the first fingerprint for seed 8.
-    for (fingerprint, exit) in [("678d9ae5af9911d1", 0), ("0000000000000001", 1)] {
+    for (fingerprint, is_known) in [("678d9ae5af9911d1", true), ("0000000000000001", false)] {
         let known = serde_json::json!({ "version": 1, "kind": "baseline", "known": [{
             "scenario": "raft/bugs/no-session-dedup",
             "signature": "linearizable/two-values-at-once",
@@ -37,6 +37,7 @@ fn baseline_with_the_unmerged_signature_still_matches() {
              {known} --out {}",
             out.display()
         ));
-        assert_eq!(output.exit, exit, "{}{}", output.out, output.err);
+        let group = &read_json(out.join("summary.json"))["groups"][0];
+        assert_eq!(group["known"], is_known, "{}{}", output.out, output.err);
     }
 }

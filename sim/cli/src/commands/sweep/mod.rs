@@ -105,6 +105,7 @@ pub(crate) fn sweep(
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
     let mut finished = finalizer.finalize(&progress.findings, console)?;
     let obstacles = std::mem::take(&mut finished.obstacles);
+    let faults = std::mem::take(&mut finished.faults);
     let summary = summary_builder.build_summary(&progress, finished, state);
     let paths = output::host_paths(&summary, &options.out, console);
     let written = output::write_results(catalogue, &summary, &summary.groups, &host, &paths);
@@ -116,7 +117,7 @@ pub(crate) fn sweep(
     });
     let command = options.format_rerun_command(&console.program);
     let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
-    let report_options = ReportOptions { out, json, command, limit, obstacles };
+    let report_options = ReportOptions { out, json, command, limit, obstacles, faults };
     print_sweep_report(&summary, &report_options, console)?;
     if let Some(points) = &points {
         crash_points::report_crash_points(points.points(), &dir, options.json, console)?;

@@ -33,6 +33,8 @@ pub(super) struct ReportOptions<'a> {
     pub(super) limit: Option<&'a LimitArgs>,
     /// The reasons why each group's run is no smaller, indexed by the group's file stem.
     pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
+    /// The number of faults in each shrunk run, including dropped messages, by file stem.
+    pub(super) faults: BTreeMap<String, u64>,
 }
 
 pub(super) fn print_sweep_report(
@@ -56,7 +58,7 @@ pub(super) fn print_sweep_report(
         lines.extend(covered.iter().map(|line| format!("  {line}")));
     }
     for (index, group) in summary.groups.iter().enumerate() {
-        lines.extend(format_group(index, group, paint));
+        lines.extend(format_group(index, group, options.faults.get(&group.stem).copied(), paint));
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
@@ -131,7 +133,12 @@ fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
 }
 
 /// Formats a failure group: its signature, scenario, run count, message and shortest run.
-fn format_group(index: usize, group: &Finding, paint: OutputStyle) -> Vec<String> {
+fn format_group(
+    index: usize,
+    group: &Finding,
+    faults: Option<u64>,
+    paint: OutputStyle,
+) -> Vec<String> {
     let note = match group.judgement {
         // This group matches the baseline only by its signature, which a different bug could share.
         _ if group.known && group.cause.is_none() && group.fingerprint().is_none() => {
@@ -153,7 +160,7 @@ fn format_group(index: usize, group: &Finding, paint: OutputStyle) -> Vec<String
     let scenario = &group.scenario;
     let mut lines = vec![format!("{:>3}  {signature}{note} · {scenario} · {runs}", index + 1)];
     lines.extend(paint.wrap_message(&group.sentence, 5));
-    lines.push(format!("     {}", paint.dim(&describe_shortest_run(group))));
+    lines.push(format!("     {}", paint.dim(&describe_shortest_run(group, faults))));
     if let Some(shrunk) = &group.shrunk {
         lines.extend(
             format_changed_settings(&shrunk.changed, 5, paint).iter().map(|line| paint.dim(line)),
@@ -163,7 +170,7 @@ fn format_group(index: usize, group: &Finding, paint: OutputStyle) -> Vec<String
 }
 
 /// Describes a group's shortest run and the result of shrinking it.
-fn describe_shortest_run(group: &Finding) -> String {
+fn describe_shortest_run(group: &Finding, faults: Option<u64>) -> String {
     let Some(shrunk) = &group.shrunk else {
         return format!(
             "shortest run: seed {}, {}",
@@ -191,7 +198,7 @@ fn describe_shortest_run(group: &Finding) -> String {
         "seed {}, {}, {}, {}{shrink_note}{cause_note}",
         group.seed,
         after.describe_reduction(before),
-        format_count(after.all_faults(), "fault"),
+        format_count(faults.unwrap_or(after.faults), "fault"),
         format_count(after.operations, "operation"),
     )
 }

@@ -41,6 +41,8 @@ pub(super) struct FinalGroups {
     pub(super) unshrunk: u64,
     /// The reasons why each group's run is no smaller, indexed by the group's file stem.
     pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
+    /// The number of faults in each shrunk run, including dropped messages, by file stem.
+    pub(super) faults: BTreeMap<String, u64>,
 }
 
 impl Finalizer<'_> {
@@ -66,11 +68,15 @@ impl Finalizer<'_> {
                 console.show_progress(&format!("shrinking, {done} of {runs}"));
             });
         console.show_progress("");
+        let mut faults = BTreeMap::new();
         for group in &groups {
             self.write_group_repro(group)?;
+            if let (Some(shrunk), Some(plan)) = (&group.finding.shrunk, &group.smaller) {
+                faults.insert(group.finding.stem.clone(), shrunk.after.all_faults(plan));
+            }
         }
         let groups = groups.into_iter().map(|group| group.finding).collect();
-        Ok(FinalGroups { groups, unshrunk: total - done, obstacles })
+        Ok(FinalGroups { groups, unshrunk: total - done, obstacles, faults })
     }
 
     /// Writes up to `limit` of each group's shortest runs without shrinking them.
