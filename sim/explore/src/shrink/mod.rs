@@ -26,6 +26,7 @@ mod program_tests;
 mod tests;
 mod times;
 mod trial;
+mod triggers;
 
 #[doc(hidden)]
 pub use crate::compat::shrink::*;
@@ -34,6 +35,7 @@ pub use changes::SettingChange;
 pub use limits::{RunMany, ShrinkLimits, StopReason};
 pub(crate) use network::has_constant_network;
 pub use obstacles::{Obstacle, ShrinkOutcome};
+pub(crate) use triggers::{TriggerCounts, has_counting_trigger};
 
 use crate::Symptom;
 use crate::exec::panics;
@@ -146,8 +148,21 @@ pub fn shrink_with_obstacles(
     run: &mut Run<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkOutcome, ShrinkError> {
+    shrink_with_trigger_counts(subject, plan, limits, TriggerCounts::Lower, run, progress)
+}
+
+/// Like [`shrink_with_obstacles`], but the caller chooses whether triggers may fire earlier.
+pub(crate) fn shrink_with_trigger_counts(
+    subject: &dyn Subject,
+    plan: &Plan,
+    limits: ShrinkLimits<'_>,
+    trigger_counts: TriggerCounts,
+    run: &mut Run<'_>,
+    progress: &mut Progress<'_>,
+) -> Result<ShrinkOutcome, ShrinkError> {
     panics::with_context(plan, || {
         let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
+        shrinker.trigger_counts = trigger_counts;
         let first = shrinker.fingerprint_and_message()?;
         let bound = shrinker.double_upper_bound_while_violated();
         shrinker.find_minimal_plan();
@@ -267,6 +282,7 @@ struct Shrinker<'a, 'b> {
     loses_messages: bool,
     /// The fingerprint of the best plan, if its run has already provided it.
     fingerprint: Option<Fingerprint>,
+    trigger_counts: TriggerCounts,
 }
 
 impl<'a, 'b> Shrinker<'a, 'b> {
@@ -315,6 +331,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             sent_at: None,
             tried: BTreeSet::new(),
             retries_max: RETRIES,
+            trigger_counts: TriggerCounts::Lower,
         })
     }
 
@@ -371,6 +388,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
         }
         self.shorten_run();
         self.pin_operations();
+        self.lower_trigger_counts();
         self.search_operation_subsets(subset_search::ROUNDS);
         self.minimise_faults();
         self.minimise_operations(CHUNKS_MAX);

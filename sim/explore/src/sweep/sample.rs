@@ -5,7 +5,10 @@ use super::Sample;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::fingerprint::legacy::LegacyCandidates;
-use crate::shrink::{Obstacle, Run, ShrinkLimits, ShrinkResult, shrink_with_obstacles};
+use crate::shrink::{
+    Obstacle, Run, ShrinkLimits, ShrinkResult, TriggerCounts, has_counting_trigger,
+    shrink_with_trigger_counts,
+};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::sim::Violation;
@@ -21,6 +24,12 @@ pub(super) struct ShrunkSample {
     pub(super) has_legacy_entry: bool,
 }
 
+impl ShrunkSample {
+    fn is_known(&self, known: &VecSet<Fingerprint>) -> bool {
+        self.has_legacy_entry || known.contains(&self.shrunk.fingerprints.1)
+    }
+}
+
 /// Shrinks a run, or returns `None` if it no longer reproduces its failure. `known` holds the
 /// baseline's fingerprints for the run's symptom.
 pub(super) fn shrink_sample(
@@ -30,26 +39,49 @@ pub(super) fn shrink_sample(
     limits: ShrinkLimits<'_>,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
+    let mut shrink = |counts| shrink_and_try_unmerged(subject, sample, known, limits, counts, run);
+    let mut shrunk = shrink(TriggerCounts::Lower)?;
+    // The shrinker for real programs does not depend on `TriggerCounts`.
+    let may_differ =
+        has_counting_trigger(&sample.repro.plan) && !subject.capabilities().expensive_runs;
+    if may_differ && !known.is_empty() && !shrunk.is_known(known) {
+        shrunk.has_legacy_entry =
+            shrink(TriggerCounts::Keep).is_some_and(|earlier| earlier.is_known(known));
+    }
+    Some(shrunk)
+}
+
+/// Shrinks a run. If the baseline lacks the result, also looks the run up without merging
+/// signatures.
+fn shrink_and_try_unmerged(
+    subject: &dyn Subject,
+    sample: &Sample,
+    known: &VecSet<Fingerprint>,
+    limits: ShrinkLimits<'_>,
+    counts: TriggerCounts,
+    run: &mut Run<'_>,
+) -> Option<ShrunkSample> {
     let mut seen = VecSet::new();
-    let mut shrunk = shrink_and_look_up(subject, sample, known, limits, &mut |plan, reader| {
-        let finished = run(plan, reader)?;
-        if sample.finding.is_reproduced_by(&finished) {
-            seen.extend(finished.report.outcome.violation().map(Violation::signature));
-        }
-        Ok(finished)
-    })?;
-    let is_known = shrunk.has_legacy_entry || known.contains(&shrunk.shrunk.fingerprints.1);
-    if seen.len() > 1 && !known.is_empty() && !is_known {
-        // Earlier versions did not merge signatures, so their shrinker kept that of the first run.
-        let mut first = None;
-        let strict = shrink_and_look_up(subject, sample, known, limits, &mut |plan, reader| {
-            let mut finished = run(plan, reader)?;
-            let own = finished.report.outcome.violation().map(Violation::signature);
-            if own.is_some() && *first.get_or_insert_with(|| own.clone()) != own {
-                finished.report.outcome.ending = Ending::Passed;
+    let mut shrunk =
+        shrink_and_look_up(subject, sample, known, limits, counts, &mut |plan, reader| {
+            let finished = run(plan, reader)?;
+            if sample.finding.is_reproduced_by(&finished) {
+                seen.extend(finished.report.outcome.violation().map(Violation::signature));
             }
             Ok(finished)
-        });
+        })?;
+    if seen.len() > 1 && !known.is_empty() && !shrunk.is_known(known) {
+        // Earlier versions did not merge signatures, so their shrinker kept that of the first run.
+        let mut first = None;
+        let strict =
+            shrink_and_look_up(subject, sample, known, limits, counts, &mut |plan, reader| {
+                let mut finished = run(plan, reader)?;
+                let own = finished.report.outcome.violation().map(Violation::signature);
+                if own.is_some() && *first.get_or_insert_with(|| own.clone()) != own {
+                    finished.report.outcome.ending = Ending::Passed;
+                }
+                Ok(finished)
+            });
         shrunk.has_legacy_entry = strict.is_some_and(|strict| strict.has_legacy_entry);
     }
     Some(shrunk)
@@ -60,6 +92,7 @@ fn shrink_and_look_up(
     Sample { finding, repro }: &Sample,
     known: &VecSet<Fingerprint>,
     limits: ShrinkLimits<'_>,
+    counts: TriggerCounts,
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
     let (mut variants, mut is_first) = (LegacyCandidates::default(), true);
@@ -76,9 +109,15 @@ fn shrink_and_look_up(
         }
         Ok(finished)
     };
-    let outcome =
-        shrink_with_obstacles(subject, &repro.plan, limits, &mut observed_run, &mut |_, _, _| {})
-            .ok()?;
+    let outcome = shrink_with_trigger_counts(
+        subject,
+        &repro.plan,
+        limits,
+        counts,
+        &mut observed_run,
+        &mut |_, _, _| {},
+    )
+    .ok()?;
     let (obstacles, shrunk) = (outcome.notable_obstacles(), outcome.result);
     let mut has_legacy_entry = false;
     if !known.is_empty() {

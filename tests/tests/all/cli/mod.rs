@@ -41,3 +41,4 @@ mod summaries;
 mod sweep;
 mod sweep_report;
 mod trace;
+mod trigger_counts;
