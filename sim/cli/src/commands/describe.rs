@@ -45,7 +45,7 @@ pub(crate) fn describe(
     let mut page = ManualPage { lines: Vec::new(), paint: console.paint };
     match name {
         "faults" => page.add_faults_topic(),
-        "checks" => page.add_checks_topic(catalogue),
+        "checks" => page.add_checks_topic(),
         "models" => page.add_models_topic(catalogue),
         "format" => table_docs().iter().for_each(|table| page.add_table(table)),
         _ => page.add_by_name(catalogue, name)?,
@@ -208,6 +208,9 @@ impl ManualPage {
         );
         self.add_section("keys of every fault");
         common_fault_key_docs().keys.iter().for_each(|key| self.add_key(key));
+        for table in table_docs().into_iter().filter(|table| table.name == "faults.when") {
+            self.add_table(&TableDoc { name: format!("[{}]", table.name), ..table });
+        }
         for kind in fault_kind_docs() {
             self.add_table(&TableDoc { name: format!("[[faults]] {}", kind.name), ..kind });
         }
@@ -217,7 +220,7 @@ impl ManualPage {
         }
     }
 
-    fn add_checks_topic(&mut self, catalogue: &Catalogue) {
+    fn add_checks_topic(&mut self) {
         for table in
             table_docs().iter().filter(|table| ["checks", "measures"].contains(&&*table.name))
         {
@@ -229,12 +232,9 @@ impl ManualPage {
         {
             self.add_entry(name, about);
         }
-        for (name, subject) in catalogue.subjects() {
-            let info = subject.facts();
-            self.add_title(name, subject.about());
-            self.add_properties(&info);
-            self.add_measures(&info.all_measures());
-        }
+        self.add_section("see also");
+        self.add_entry("squall describe PROTOCOL", "The properties and measures of one protocol.");
+        self.add_entry("squall help guide checks", "How to write [checks], with examples.");
     }
 
     /// Adds the built-in models, followed by the custom models that protocols define.

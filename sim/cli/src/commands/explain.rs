@@ -51,7 +51,7 @@ pub(crate) fn explain(
     let FailingRun { subject, mut plan, origin, is_shrunk, name } =
         load_failing_run(catalogue, &options.failure, console, limits, true)?;
     if !options.json {
-        console.print_title(&format_heading(&name, &plan))?;
+        console.print_title(&format_heading(&name, &plan, &origin, is_shrunk))?;
     }
     let mut changed = Vec::new();
     if !options.no_shrink
@@ -229,9 +229,11 @@ fn format_removal_results(
         lines.push(format!("  deliveries {} earlier in the story, needed", needed.len()));
     }
     if !spare.is_empty() {
-        let count = spare.len();
-        lines
-            .push(format!("  deliveries {count} others can each be lost, and the run still fails"));
+        let others = match spare.len() {
+            1 => "1 other can".to_string(),
+            count => format!("{count} others can each"),
+        };
+        lines.push(format!("  deliveries {others} be lost, and the run still fails"));
     }
     if !collapsed.is_empty() {
         lines.push(format!(

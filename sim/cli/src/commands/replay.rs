@@ -9,6 +9,7 @@ use crate::ops::repro_file::planner_from_origin;
 use crate::ops::what_if::ReplayRunner;
 use crate::options::{LogArgs, SourceArgs, heading};
 use crate::output::formatting::shell_quote_path;
+use crate::output::verdict::format_changed_seed;
 use squall_engine::plan::Plan;
 use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
 
@@ -54,7 +55,8 @@ pub(crate) fn replay(
         let message = "replay needs a terminal; --headless prints one screen as text";
         return Err(CliError::Usage(message.to_string()));
     }
-    let LoadedRun { recording, args, code, .. } = load_run(catalogue, &options.source, console)?;
+    let LoadedRun { recording, args, code, is_shrunk } =
+        load_run(catalogue, &options.source, console)?;
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
         view.cursor = resolve_event_id(&recording, at)?;
@@ -62,6 +64,12 @@ pub(crate) fn replay(
     if options.headless {
         view.remark = None;
         view.small = squall_replay::is_small_screen(size);
+    }
+    if let Some((_, origin)) = &code
+        && let Some(seeds) = format_changed_seed(&recording.header.plan, origin, is_shrunk)
+    {
+        let greeting = view.remark.take().map(|text| format!(" · {text}")).unwrap_or_default();
+        view.remark = Some(format!("{seeds}{greeting}"));
     }
     let planner = code.as_ref().and_then(|(subject, origin)| planner_from_origin(*subject, origin));
     let mut replay_runner = code.map(|(subject, origin)| ReplayRunner {

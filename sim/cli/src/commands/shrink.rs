@@ -52,11 +52,11 @@ pub(crate) fn shrink(
     if let Some(path) = &options.out {
         repro_file::check_path("--out", path)?;
     }
-    let FailingRun { subject, plan, origin, name, .. } =
+    let FailingRun { subject, plan, origin, is_shrunk, name } =
         load_failing_run(catalogue, &options.failure, console, limits, false)?;
     let path = options.out.clone().unwrap_or_else(|| default_repro_path(&name, &origin));
     if !options.json {
-        console.print_title(&format_heading(&name, &plan))?;
+        console.print_title(&format_heading(&name, &plan, &origin, is_shrunk))?;
     }
     let start = (console.clock)();
     let shrunk = shrink_with_progress(subject, &plan, &origin, ShrinkLimits::FULL, console, limits);
@@ -156,7 +156,7 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     }
     lines.push(String::new());
     lines.extend(format_obstacles(&outcome.obstacles, 2, paint));
-    lines.extend(format_changed_settings(&shrunk.changed, 2, paint));
+    lines.extend(format_changed_settings(&shrunk.changed, outcome.is_smaller(), 2, paint));
     lines.push(match wall_ns {
         0 => format!("  {}", format_count(shrunk.runs, "run")),
         wall => format!("  {} in {}", format_count(shrunk.runs, "run"), format_duration(wall)),

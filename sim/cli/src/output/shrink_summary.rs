@@ -15,7 +15,7 @@ pub(crate) fn format_shrink_summary(outcome: &ShrinkOutcome, paint: OutputStyle)
     };
     let mut lines = vec![format!("{}{rest}", shrunk.after.describe_reduction(&shrunk.before))];
     lines.extend(format_obstacles(&outcome.notable_obstacles(), 2, paint));
-    lines.extend(format_changed_settings(&shrunk.changed, 0, paint));
+    lines.extend(format_changed_settings(&shrunk.changed, outcome.is_smaller(), 0, paint));
     lines
 }
 
@@ -43,12 +43,13 @@ pub(crate) fn format_obstacles(
 /// nothing changed.
 pub(crate) fn format_changed_settings(
     changed: &[SettingChange],
+    is_smaller: bool,
     indent: usize,
     paint: OutputStyle,
 ) -> Vec<String> {
     let mut items: Vec<String> = changed.iter().map(ToString::to_string).collect();
     let Some(first) = items.first_mut() else { return Vec::new() };
-    first.insert_str(0, "changed: ");
+    first.insert_str(0, if is_smaller { "changed: " } else { "only settings changed: " });
     let lines = wrap_list(&items, paint.wrap_width().saturating_sub(indent));
     lines.into_iter().map(|line| format!("{:indent$}{line}", "")).collect()
 }

@@ -23,6 +23,7 @@ use squall_engine::sim::{
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
+use squall_explore::repro::Origin;
 use squall_explore::story::Story;
 use squall_explore::text::{truncate_middle, wrap_words};
 use squall_explore::{FinishedRun, RunVerdict};
@@ -430,13 +431,27 @@ pub(crate) fn format_event_count(events: u64, wall_ns: u64) -> String {
 
 /// Formats the heading of a run, such as `seed 42 · raft/partition · 5 nodes, 3 clients · storm 0 s
 /// to 20 s, calm to 30 s`.
-pub(crate) fn format_heading(scenario_name: &str, plan: &Plan) -> String {
-    let seed = plan.seed;
+pub(crate) fn format_heading(
+    scenario_name: &str,
+    plan: &Plan,
+    origin: &Origin,
+    is_shrunk: bool,
+) -> String {
+    let seed = format_changed_seed(plan, origin, is_shrunk);
     format!(
-        "seed {seed} · {scenario_name} · {} · {}",
+        "{} · {scenario_name} · {} · {}",
+        seed.unwrap_or_else(|| format!("seed {}", plan.seed)),
         format_participants(&plan.cluster),
         format_fault_and_recovery_phases(plan)
     )
+}
+
+/// Formats both seeds of a plan whose seed differs from that of its origin, such as `seed 717
+/// (shrunk from seed 16)`.
+pub(crate) fn format_changed_seed(plan: &Plan, origin: &Origin, is_shrunk: bool) -> Option<String> {
+    let original = origin.seed.parse::<u64>().ok().filter(|seed| *seed != plan.seed)?;
+    let verb = if is_shrunk { "shrunk" } else { "derived" };
+    Some(format!("seed {} ({verb} from seed {original})", plan.seed))
 }
 
 pub(crate) fn format_participants(cluster: &Cluster) -> String {

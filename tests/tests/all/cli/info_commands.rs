@@ -30,8 +30,10 @@ fn describe_lists_faults_models_and_checks() {
         assert!(faults.contains(&format!("[[faults]] {kind}\n")), "{faults}");
     }
     assert_snapshot("describe models", expect_file!["snapshots/describe-models.txt"]);
+    assert!(faults.contains("[faults.when]\n") && faults.contains("    nth  "), "{faults}");
     let checks = run_squall("describe checks").out;
-    assert!(checks.contains("one-chief (always)"), "{checks}");
+    assert!(checks.starts_with("[checks]\n") && !checks.contains("one-chief"), "{checks}");
+    assert!(checks.contains("squall help guide checks"), "{checks}");
 }
 
 #[test]

@@ -43,13 +43,10 @@ fn json_phase_and_window_counts_sum_to_totals() {
 #[test]
 fn describe_lists_bound_type_of_each_metric() {
     let shipped = squall_scenarios::catalogue();
-    for page in ["describe balancing", "describe checks"] {
-        let output = run_cli(&shipped, page);
-        for expected in
-            ["goodput (bounds: a rate", "retry-ratio (bounds: a ratio", "latency (bounds:"]
-        {
-            assert!(output.out.contains(expected), "{expected}: {}", output.out);
-        }
+    let output = run_cli(&shipped, "describe balancing");
+    for expected in ["goodput (bounds: a rate", "retry-ratio (bounds: a ratio", "latency (bounds:"]
+    {
+        assert!(output.out.contains(expected), "{expected}: {}", output.out);
     }
-    assert!(run_cli(&shipped, "describe balancing").out.contains("Left out:"));
+    assert!(output.out.contains("Left out:"));
 }

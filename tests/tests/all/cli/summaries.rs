@@ -79,3 +79,60 @@ fn phase_table_omits_latencies_if_no_operation_completes() {
     let header = text.lines().find(|line| line.starts_with("  phases")).expect("a phase table");
     assert!(header.contains("goodput") && !header.contains("p50"), "{text}");
 }
+
+#[test]
+fn passing_sweep_mentions_repros_of_an_earlier_sweep() {
+    let dir = TempDir::new("earlier-repros");
+    let sweep =
+        |name| run_squall(&format!("sweep {name} --seeds 5 --out {}", dir.path().display()));
+    assert_eq!(sweep("office/bugs/stale").err, "");
+    let (files, passing) = (dir.file_names(), sweep("office/quiet"));
+    let notice = "still holds 1 repro from an earlier sweep: ";
+    assert!(passing.err.contains(notice), "{}", passing.err);
+    assert_eq!((passing.exit, dir.file_names()), (0, files));
+}
+
+#[test]
+fn reseeded_repro_names_its_original_seed() {
+    let dir = TempDir::new("original-seed");
+    let path = dir.path().join("small.json").display().to_string();
+    run_squall(&format!("shrink office/bugs/stale --seed 4 --out {path}"));
+    for command in ["run", "explain"] {
+        let text = run_squall(&format!("{command} {path}")).out;
+        assert!(text.starts_with("seed 5 (shrunk from seed 4) · "), "{text}");
+    }
+    let screen = run_squall(&format!("replay {path} --headless")).out;
+    assert!(screen.contains("seed 5 (shrunk from seed 4)"), "{screen}");
+}
+
+#[test]
+fn mark_in_a_trigger_suggests_event() {
+    let dir = TempDir::new("trigger-mark");
+    let scenario = run_squall("describe office/quiet --toml").out;
+    let fault = "[[faults]]\nwhen = { mark = \"elected\" }\ncrash = {}\n";
+    let path = dir.write_file("mark.toml", format!("{scenario}\n{fault}"));
+    let output = run_squall(&format!("run {path}"));
+    assert!(output.err.contains("did you mean `event`?"), "{}", output.err);
+    assert_eq!(output.exit, 2);
+}
+
+/// A minimal repro with one delivery that its failure does not need.
+const SPLIT_DECISION: &str = "../scenarios/regressions/two-phase-commit-decision-not-logged.json";
+
+#[test]
+fn run_that_is_no_smaller_says_that_only_settings_changed() {
+    let text = std::fs::read_to_string(SPLIT_DECISION).expect("the repro exists");
+    let mut repro: Value = serde_json::from_str(&text).expect("a repro is JSON");
+    repro["plan"]["scenario"]["duration"] = "5s".into();
+    let dir = TempDir::new("only-settings");
+    let path = dir.write_file("long.json", repro.to_string());
+    let shrink = format!("shrink {path} --out {path}");
+    let text = run_cli(&squall_scenarios::catalogue(), &shrink).out;
+    assert!(text.contains("UNCHANGED") && text.contains("only settings changed: "), "{text}");
+}
+
+#[test]
+fn explanation_counts_one_spare_delivery_in_the_singular() {
+    let text = run_cli(&squall_scenarios::catalogue(), &format!("explain {SPLIT_DECISION}")).out;
+    assert!(text.contains("deliveries 1 other can be lost,"), "{text}");
+}

@@ -177,6 +177,7 @@ fn merged_shards_equal_unsharded_sweep() {
 
     let output = merge(&paths[..2].join(" "));
     assert_eq!((output.exit, output.err.as_str()), (1, "squall: shard 3/3 is missing\n"));
+    assert!(output.out.starts_with("\nincomplete, "), "{}", output.out);
     let output = merge(&format!("{} {}", paths[0], paths[0]));
     assert_eq!(output.exit, 2);
     assert!(output.err.contains("both have shard 1/3"), "{}", output.err);

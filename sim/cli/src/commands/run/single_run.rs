@@ -126,7 +126,11 @@ fn run_plan(
         prepare_output_paths(options, OutputPaths::take_from_plan(case.subject, &mut plan))?;
     let mut trace =
         options.trace.as_ref().map(|path| TraceFile::create(path, &plan, &kinds)).transpose()?;
-    print_heading(&format_heading(case.name, &plan), options, console)?;
+    print_heading(
+        &format_heading(case.name, &plan, &case.origin, case.is_shrunk),
+        options,
+        console,
+    )?;
 
     let avoids_reruns = case.subject.capabilities().expensive_runs || options.runs_once();
     let mut capture = avoids_reruns.then(Capture::new);
@@ -225,7 +229,11 @@ fn check_stale_repro<'a>(
     let mut begin = |plan: &Plan| {
         let line = "the repro runs differently with this code, so the original run is checked:";
         print_heading(line, options, console)?;
-        print_heading(&format_heading(&repro.origin.scenario, plan), options, console)
+        print_heading(
+            &format_heading(&repro.origin.scenario, plan, &repro.origin, false),
+            options,
+            console,
+        )
     };
     StaleRepro::detect(executor, repro, run, &mut begin)
 }

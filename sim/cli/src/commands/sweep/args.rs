@@ -25,7 +25,7 @@ pub(crate) struct SweepArgs {
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     pub(super) sets: Vec<String>,
     /// Run only one shard of the sweep: 2/8 is the second of eight. `auto` reads the shard from the
-    /// job scheduler's environment.
+    /// job scheduler's environment. A shard leaves shrinking to `squall merge`.
     #[arg(long, value_name = "I/N|auto", help_heading = heading::SELECTION)]
     pub(super) shard: Option<String>,
     /// Run every combination of the [vary] values with every seed, instead of one random

@@ -64,8 +64,15 @@ pub(crate) fn merge(
     let command =
         format!("{} merge {dirs} --out {}", console.program, shell_quote_path(&options.out));
     let (out, json, obstacles) = (options.out.as_str(), options.json, finished.obstacles);
-    let report_options =
-        ReportOptions { out, json, command, limit: None, obstacles, faults: finished.faults };
+    let report_options = ReportOptions {
+        out,
+        json,
+        is_merge: true,
+        command,
+        limit: None,
+        obstacles,
+        faults: finished.faults,
+    };
     print_sweep_report(&merged, &report_options, console)?;
     console.flush()?;
     for remark in problems.iter().chain(&rechecked.warnings) {

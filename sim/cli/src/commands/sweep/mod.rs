@@ -39,6 +39,7 @@ use squall_explore::sweep::{
     RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, StrategyKind, Sweep, SweepEnvironment,
     SweepError, SweepParams, SweepStatus, Variant, sweep as run_all, sweep_exhaustively,
 };
+use std::mem::take;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::time::Duration;
@@ -104,8 +105,7 @@ pub(crate) fn sweep(
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
     let mut finished = finalizer.finalize(&progress.findings, console)?;
-    let obstacles = std::mem::take(&mut finished.obstacles);
-    let faults = std::mem::take(&mut finished.faults);
+    let (obstacles, faults) = (take(&mut finished.obstacles), take(&mut finished.faults));
     let summary = summary_builder.build_summary(&progress, finished, state);
     let paths = output::host_paths(&summary, &options.out, console);
     let written = output::write_results(catalogue, &summary, &summary.groups, &host, &paths);
@@ -117,11 +117,13 @@ pub(crate) fn sweep(
     });
     let command = options.format_rerun_command(&console.program);
     let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
-    let report_options = ReportOptions { out, json, command, limit, obstacles, faults };
+    let report_options =
+        ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults };
     print_sweep_report(&summary, &report_options, console)?;
     if let Some(points) = &points {
         crash_points::report_crash_points(points.points(), &dir, options.json, console)?;
     }
+    output::warn_about_earlier_repros(&summary, &dir, out, console)?;
     github::report_to_github(&summary, &report_options, &paths, console)?;
     // Check for write errors only now, so that the findings are printed even if writing failed.
     if let Some(cause) = written? {
@@ -129,10 +131,8 @@ pub(crate) fn sweep(
         cause.report_divergence(console);
         return Ok(Exit::Nondeterministic);
     }
-    Ok(match state {
-        SweepStatus::Interrupted => Exit::Interrupted,
-        SweepStatus::Running | SweepStatus::Finished => output::sweep_exit_code(&summary),
-    })
+    let is_interrupted = state == SweepStatus::Interrupted;
+    Ok(if is_interrupted { Exit::Interrupted } else { output::sweep_exit_code(&summary) })
 }
 
 /// Creates a strategy, and warns if it has no faults to vary.

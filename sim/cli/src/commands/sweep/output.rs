@@ -11,6 +11,8 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::host::paths::HostPaths;
 use crate::ops::determinism::Cause;
+use crate::ops::repro_file;
+use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
@@ -18,6 +20,7 @@ use squall_explore::sweep::{
 };
 use squall_explore::symptom::group_signature;
 use squall_explore::{Executor, MissingCoverage};
+use std::fs;
 
 /// The parts of a sweep summary that stay constant during the sweep.
 pub(super) struct SummaryBuilder<'a> {
@@ -112,6 +115,35 @@ pub(super) fn write_results(
     dir.write("junit.xml", paths.redact(&super::junit::format_junit_report(summary)).as_bytes())?;
     dir.write_summary(summary)?;
     Ok(divergence)
+}
+
+/// Prints a notice if the output directory `out` holds repros that belong to no group of `summary`.
+pub(super) fn warn_about_earlier_repros(
+    summary: &Summary,
+    dir: &OutputDir,
+    out: &str,
+    console: &mut Console<'_>,
+) -> Result<(), CliError> {
+    let is_earlier_repro = |name: &String| {
+        let Some(stem) = name.strip_suffix(repro_file::EXTENSION) else { return false };
+        // The other files of a group have its stem followed by `+` and a suffix.
+        let is_own = |group: &Finding| format!("{stem}+").starts_with(&format!("{}+", group.stem));
+        stem.contains('+') && !summary.groups.iter().any(is_own) && dir.read_repro(stem).is_ok()
+    };
+    let entries = fs::read_dir(out).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let earlier: Vec<String> = names.filter(is_earlier_repro).collect();
+    if let Some(first) = earlier.iter().min() {
+        console.flush()?;
+        console.eprint_line(&format!(
+            "squall: {} still holds {} from an earlier sweep{} {}",
+            shell_quote_path(out),
+            format_count(earlier.len() as u64, "repro"),
+            if earlier.len() == 1 { ":" } else { ", such as" },
+            shell_quote_path(first)
+        ));
+    }
+    Ok(())
 }
 
 /// Reruns a failure group's plan and writes the trace. Returns the cause if the run did not

@@ -27,6 +27,8 @@ pub(super) struct ReportOptions<'a> {
     /// Path of the sweep's output directory.
     pub(super) out: &'a str,
     pub(super) json: bool,
+    /// Whether the summary combines shards, of which some may be missing.
+    pub(super) is_merge: bool,
     /// The full command line that repeats the sweep.
     pub(super) command: String,
     /// The sweep's `--isolate` and `--handler-timeout`, which its runs need again.
@@ -52,7 +54,7 @@ pub(super) fn print_sweep_report(
         return console.print_line(&summary_json(summary, options).to_string());
     }
     let paint = console.paint;
-    let mut lines = vec![String::new(), format_verdict(summary, paint)];
+    let mut lines = vec![String::new(), format_verdict(summary, options.is_merge, paint)];
     if let [variant] = summary.lanes.as_slice() {
         let covered = exhaustive::describe_coverage(summary, variant);
         lines.extend(covered.iter().map(|line| format!("  {line}")));
@@ -92,7 +94,7 @@ pub(super) fn print_sweep_report(
     lines.iter().try_for_each(|line| console.print_line(line))
 }
 
-fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
+fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> String {
     let total: u64 = summary.lanes.iter().map(|variant| variant.tally.runs).sum();
     let total = format_count(total, "run");
     let new_groups: Vec<&Finding> =
@@ -127,6 +129,7 @@ fn format_verdict(summary: &Summary, paint: OutputStyle) -> String {
         _ => format!("{}: {total}", paint.failure("passed, but vacuous")),
     };
     match summary.state {
+        SweepStatus::Interrupted if is_merge => format!("{}, {head}", paint.warning("incomplete")),
         SweepStatus::Interrupted => format!("{}, {head}", paint.warning("interrupted")),
         SweepStatus::Running | SweepStatus::Finished => head,
     }
@@ -162,9 +165,9 @@ fn format_group(
     lines.extend(paint.wrap_message(&group.sentence, 5));
     lines.push(format!("     {}", paint.dim(&describe_shortest_run(group, faults))));
     if let Some(shrunk) = &group.shrunk {
-        lines.extend(
-            format_changed_settings(&shrunk.changed, 5, paint).iter().map(|line| paint.dim(line)),
-        );
+        let is_smaller = shrunk.after.is_smaller_than(&shrunk.before);
+        let changed = format_changed_settings(&shrunk.changed, is_smaller, 5, paint);
+        lines.extend(changed.iter().map(|line| paint.dim(line)));
     }
     lines
 }

@@ -145,6 +145,9 @@ fn suggest_fault_key_fix(key: &str, path: &[PathSegment]) -> Option<String> {
         {
             Some("a fault's kind is a key: `crash = {}`".to_string())
         }
+        _ if key == "mark" && path_keys(path) == ["faults", "when"] => {
+            Some("did you mean `event`? It also accepts a mark".to_string())
+        }
         (_, Some(kind)) if common_fault_key_docs().keys.iter().any(|common| common.name == key) => {
             Some(format!("`{key}` belongs next to `{kind}`, not inside it"))
         }
