@@ -197,15 +197,19 @@ impl EntryFields {
             Some(Datum::Number(index)) => Some(index),
             _ => None,
         };
-        let instant = match (self.take(Field::At), self.take(Field::Time)) {
-            (Some(at), _) if at != Datum::Nil => Some(Instant::parse(&at, "at", line)?),
-            (_, Some(time)) if time != Datum::Nil => Some(Instant::parse(&time, "time", line)?),
-            _ => None,
-        };
+        let instant = self.take_instant(line)?;
         let is_final = self.take(Field::Final) == Some(Datum::Bool(true));
         let entry = Entry { line, process, kind, function, key, value };
         ready.push_back(Event { entry, index, instant, is_final });
         Ok(())
+    }
+
+    fn take_instant(&mut self, line: u64) -> Result<Option<Instant>, FormatError> {
+        Ok(match (self.take(Field::At), self.take(Field::Time)) {
+            (Some(at), _) if at != Datum::Nil => Some(Instant::parse(&at, "at", line)?),
+            (_, Some(time)) if time != Datum::Nil => Some(Instant::parse(&time, "time", line)?),
+            _ => None,
+        })
     }
 
     /// Parses a Porcupine `Operation`, which has an input, an output, a call time and a return

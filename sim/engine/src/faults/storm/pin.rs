@@ -53,12 +53,8 @@ impl Storm {
         // A pinned plan omits skipped faults, so their events must not be counted.
         let without_skips =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
-        let step_node = || {
-            state
-                .trigger_node
-                .map(|step_node| system.roster().name(step_node))
-                .or_else(|| fault.of.clone())
-        };
+        let trigger_name = state.trigger_node.map(|node| system.roster().name(node));
+        let step_node = || trigger_name.or_else(|| fault.of.clone());
         match state.start_point {
             StartPoint::Between => {
                 pinned.at = Some(SpanRange::exactly(system.now().since(Time::ZERO)));

@@ -205,7 +205,8 @@ proptest! {
             scenario.chaos = Chaos::default();
             scenario.faults = faults;
             let written = toml::to_string(&scenario).expect("the scenario serializes");
-            let document = squall_engine::scenario::Document::parse("s.toml", &written).expect("valid TOML");
+            let document =
+                squall_engine::scenario::Document::parse("s.toml", &written).expect("valid TOML");
             prop_assert_eq!(document.scenario(), Ok(scenario.clone()));
             // Only a plan may have the overlapping groups of a bridge.
             let is_bridge = |cut: &squall_engine::scenario::fault::Partition| {
