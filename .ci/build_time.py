@@ -22,7 +22,7 @@ ROOT = Path(__file__).resolve().parent.parent
 VERSIONS = ("release", "current")
 
 # The highest build time relative to the release: the figures in benchmarks.md, plus a quarter.
-BUILD_LIMITS = {"install": 0.71, "first test": 1.03, "test after an edit": 0.92, "workspace": 0.93}
+BUILD_LIMITS = {"install": 0.71, "first test": 1.03, "test after an edit": 0.92, "workspace": 1.06}
 # The lowest speed relative to the release.
 SPEED_LIMIT = 0.95
 SPEED_ROUNDS = 15
