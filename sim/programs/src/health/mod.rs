@@ -45,7 +45,7 @@ pub(crate) struct Health {
 }
 
 impl Health {
-    /// Records that the program of `node` starts anew.
+    /// Records that the program of `node` restarts.
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);
         self.proxied.record_start(node);
