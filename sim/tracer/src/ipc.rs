@@ -300,12 +300,14 @@ pub enum ProcessEvent {
     Exited(ProcessExit),
 }
 
-/// The address to which a socket that can receive IPv4 packets has been bound.
+/// The address to which a socket has been bound. A socket on `::` with `IPV6_V6ONLY` has none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct BoundPort {
-    /// The socket's local address.
+    /// The socket's local address, with 127.0.0.1 for `::1`.
     pub address: SocketAddrV4,
+    /// Whether the address is `::1`.
+    pub is_ipv6: bool,
     /// Whether the socket uses TCP rather than UDP.
     pub is_tcp: bool,
 }

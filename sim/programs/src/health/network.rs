@@ -7,7 +7,7 @@ use squall::sorted::VecMap;
 use squall_tracer::ipc::{
     ClientAction, Input, Packet, ProcessEvent, Request, Response, SegmentKind,
 };
-use std::net::SocketAddrV4;
+use std::net::{Ipv6Addr, SocketAddr};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Port {
@@ -19,7 +19,7 @@ struct Port {
 enum Binding {
     /// The port has only ever been bound to a loopback address.
     Loopback {
-        address: SocketAddrV4,
+        address: SocketAddr,
         /// Whether a client or another node has tried to reach the port.
         is_wanted: bool,
     },
@@ -54,7 +54,10 @@ impl Network {
         }
         for (_, event) in &response.processes {
             let ProcessEvent::Bound(bound) = event else { continue };
-            let address = bound.address;
+            let mut address = SocketAddr::V4(bound.address);
+            if bound.is_ipv6 {
+                address.set_ip(Ipv6Addr::LOCALHOST.into());
+            }
             let port = Port { node, number: address.port(), is_tcp: bound.is_tcp };
             if address.ip().is_loopback() {
                 self.bindings

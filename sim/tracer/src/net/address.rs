@@ -9,6 +9,10 @@ use std::ops::RangeInclusive;
 /// The range of ephemeral ports (`net.ipv4.ip_local_port_range`).
 const EPHEMERAL: RangeInclusive<u16> = 32768..=60999;
 
+/// Stands for `::1` inside the network stack. This is the broadcast address of the loopback network,
+/// so no IPv4 socket can use it.
+pub(crate) const IPV6_LOOPBACK: Ipv4Addr = Ipv4Addr::new(127, 255, 255, 255);
+
 /// Returns true for a multicast or broadcast address, which the network stack does not support.
 pub(crate) fn is_group_address(address: Ipv4Addr) -> bool {
     address.is_multicast() || address.is_broadcast() || address.octets() == [10, 255, 255, 255]
@@ -54,14 +58,15 @@ impl Binding {
     }
 
     fn overlaps(self, other: Binding) -> bool {
-        let wildcards = (self.address.is_unspecified(), other.address.is_unspecified());
-        if self.device.zip(other.device).is_some_and(|(ours, theirs)| ours != theirs) {
-            false
-        } else if self.v6_only || other.v6_only {
-            self.ipv6 && other.ipv6 && wildcards == (true, true)
-        } else {
-            wildcards != (false, false) || self.address == other.address
-        }
+        let is_apart = self.device.zip(other.device).is_some_and(|(ours, theirs)| ours != theirs);
+        let candidates = [self.address, other.address, IPV6_LOOPBACK];
+        !is_apart && candidates.into_iter().any(|it| self.covers(it) && other.covers(it))
+    }
+
+    /// Returns true if the socket receives the packets for `address`.
+    fn covers(self, address: Ipv4Addr) -> bool {
+        let has_family = if address == IPV6_LOOPBACK { self.ipv6 } else { !self.v6_only };
+        has_family && (self.address.is_unspecified() || self.address == address)
     }
 
     fn may_share_port(self, other: Binding) -> bool {
@@ -95,8 +100,16 @@ impl Stack {
         if !(to.is_loopback() || to.octets()[0] == 10) || is_group_address(to) {
             return Err(NetError::NetworkUnreachable);
         }
+        if from == IPV6_LOOPBACK || to == IPV6_LOOPBACK {
+            let is_ipv6 = to == IPV6_LOOPBACK && (from == to || from.is_unspecified());
+            return if is_ipv6 { Ok((to, to)) } else { Err(NetError::NetworkUnreachable) };
+        }
         if from.is_unspecified() {
             return Ok((if to.is_loopback() { Ipv4Addr::LOCALHOST } else { self.address }, to));
+        }
+        // `IP_FREEBIND` lets a socket bind a foreign address, but not send from it.
+        if !self.is_own(from) {
+            return Err(NetError::NetworkUnreachable);
         }
         if from.is_loopback() && !self.is_own(to) {
             return Err(NetError::Invalid);
@@ -172,7 +185,8 @@ impl Stack {
     }
 
     pub(crate) fn bind(&mut self, id: SocketId, address: SocketAddrV4) -> Result<(), NetError> {
-        if !address.ip().is_unspecified() && !self.is_own(*address.ip()) {
+        let is_local = address.ip().is_unspecified() || self.is_own(*address.ip());
+        if !is_local && !self.sockets[id].options.free_bind {
             return Err(NetError::AddressNotAvailable);
         }
         if self.has_port(id) || self.sockets[id].state != State::Closed {
@@ -181,8 +195,14 @@ impl Stack {
         if address.port() != 0 && self.is_in_use(id, address) {
             return Err(NetError::AddressInUse);
         }
-        self.reserve(id, address)?;
-        self.sockets[id].requested = address;
+        if address.port() == 0 && self.sockets[id].options.defers_port {
+            self.sockets[id].local = address;
+        } else {
+            self.reserve(id, address)?;
+        }
+        let socket = &mut self.sockets[id];
+        socket.requested = address;
+        socket.options.v6_only |= *address.ip() == IPV6_LOOPBACK;
         Ok(())
     }
 
@@ -197,7 +217,8 @@ impl Stack {
             let is_free = |stack: &Stack, port| stack.connections_on(protocol, port).is_empty();
             at.set_port(self.ephemeral_port(protocol, is_free).ok_or(NetError::AddressInUse)?);
         }
-        self.name_server.is_replaced |= (protocol, at.port()) == (Protocol::Udp, dns::PORT);
+        self.name_server.is_replaced |=
+            (protocol, at.port()) == (Protocol::Udp, dns::PORT) && *at.ip() != IPV6_LOOPBACK;
         self.sockets[id].local = at;
         self.ports.insert((protocol, at.port(), id));
         Ok(())
@@ -236,8 +257,7 @@ impl Stack {
             };
             let device = socket.options.device;
             if receives
-                && !socket.options.v6_only
-                && (exact || socket.local.ip().is_unspecified())
+                && Binding::of(socket).covers(*local.ip())
                 && device.is_none_or(|device| device == Device::of(*local.ip()))
             {
                 matches.push(((socket.peer.is_some(), exact, device.is_some(), !socket.ipv6), id));

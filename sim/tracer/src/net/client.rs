@@ -72,6 +72,7 @@ impl Stack {
         };
         let mut socket = Socket::new(Protocol::Tcp, false, Owner::Client(client));
         socket.local = SocketAddrV4::new(from, port);
+        socket.options.no_delay = true;
         socket.options.receive_buffer = usize::MAX / 4;
         let id = self.sockets.insert(socket);
         self.clients.sockets.insert(client, id);

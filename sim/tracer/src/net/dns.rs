@@ -1,7 +1,7 @@
 //! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the names in `/etc/hosts`,
 //! and answers that no other name exists.
 
-use super::Datagram;
+use super::{Datagram, IpHeader};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const PORT: u16 = 53;
@@ -59,7 +59,8 @@ impl NameServer {
             payload.extend(RECORD_START);
             payload.extend(address.octets());
         }
-        Some(Datagram { source: query.destination, destination: query.source, payload })
+        let (source, destination) = (query.destination, query.source);
+        Some(Datagram { source, destination, header: IpHeader::default(), payload })
     }
 
     fn look_up(&self, name: &[u8]) -> Vec<Ipv4Addr> {

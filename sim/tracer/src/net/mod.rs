@@ -1,4 +1,4 @@
-//! The IPv4 network stack of one node: TCP and UDP, in virtual time and without I/O.
+//! The network stack of one node: TCP and UDP over IPv4 and `::1`, in virtual time and without I/O.
 //!
 //! Every message between nodes is an event of the simulator, which costs CPU time and appears in
 //! reports. So the stack coalesces writes, delays ACKs, and bundles the segments for one host into
@@ -16,6 +16,7 @@ mod sender;
 mod socket;
 mod stack;
 mod tcp;
+mod tcp_deferral;
 mod tcp_input;
 mod tcp_output;
 mod tcp_timer;
@@ -23,11 +24,14 @@ mod tcp_timer;
 mod tests;
 mod udp;
 
-pub(crate) use address::{Device, is_group_address};
+pub(crate) use address::{Device, IPV6_LOOPBACK, is_group_address};
 pub(crate) use errno::NetError;
+pub(crate) use packet::IpHeader;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 pub(crate) use socket::{BUFFER_MAX, ERR, Options, Protocol, RDHUP, SocketId};
 pub(crate) use stack::{Stack, Status};
+pub(crate) use tcp_deferral::round_accept_delay;
+pub(crate) use udp::Envelope;
 
 /// One second, in nanoseconds.
 pub(crate) const SECOND: u64 = 1_000_000_000;

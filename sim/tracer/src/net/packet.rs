@@ -68,6 +68,8 @@ pub struct Segment {
     pub(super) window_end: u64,
     /// Whether this is a keepalive or window probe, which asks for an immediate ACK.
     pub(super) probe: bool,
+    /// Whether the sender uses Nagle's algorithm, so that its next data may wait for the ACK.
+    pub(super) nagle: bool,
     #[serde(with = "serde_bytes")]
     pub(super) payload: Vec<u8>,
 }
@@ -98,6 +100,7 @@ impl Segment {
             ack_delay: 0,
             window_end: 0,
             probe: false,
+            nagle: false,
             payload: Vec::new(),
         }
     }
@@ -137,8 +140,24 @@ pub enum SegmentKind {
 pub struct Datagram {
     pub(crate) source: SocketAddrV4,
     pub(crate) destination: SocketAddrV4,
+    pub(crate) header: IpHeader,
     #[serde(with = "serde_bytes")]
     pub(crate) payload: Vec<u8>,
+}
+
+/// The fields of a datagram's IP header that its sender chooses and its receiver can read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct IpHeader {
+    /// The TTL, or IPv6's hop limit.
+    pub(crate) ttl: u8,
+    /// The type of service, or IPv6's traffic class.
+    pub(crate) tos: u8,
+}
+
+impl Default for IpHeader {
+    fn default() -> IpHeader {
+        IpHeader { ttl: 64, tos: 0 }
+    }
 }
 
 /// The parameters of TCP. The default times are those of Linux.

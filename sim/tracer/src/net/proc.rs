@@ -1,7 +1,7 @@
 //! The socket tables in `/proc/net`.
 
 use super::socket::{Owner, State};
-use super::{Protocol, SocketId, Stack};
+use super::{IPV6_LOOPBACK, Protocol, SocketId, Stack};
 use std::net::SocketAddrV4;
 
 const TIME_WAIT: u8 = 6;
@@ -16,6 +16,9 @@ struct Row {
 }
 
 fn format_address(address: SocketAddrV4, v6: bool) -> String {
+    if *address.ip() == IPV6_LOOPBACK {
+        return format!("00000000000000000000000001000000:{:04X}", address.port());
+    }
     let prefix = match (v6, address.ip().is_unspecified()) {
         (false, _) => "",
         (true, true) => "000000000000000000000000",
@@ -80,8 +83,9 @@ impl Stack {
                 inode: if socket.owner == Owner::Program { inode(id) } else { 0 },
             });
         }
-        if protocol == Protocol::Tcp && !v6 {
-            let tuples = self.time_waits.tuples().filter(|(local, _)| self.is_own(*local.ip()));
+        if protocol == Protocol::Tcp {
+            let is_listed = |ip| self.is_own(ip) && v6 == (ip == IPV6_LOOPBACK);
+            let tuples = self.time_waits.tuples().filter(|(local, _)| is_listed(*local.ip()));
             rows.extend(tuples.map(|(local, remote)| Row {
                 local,
                 remote,

@@ -57,6 +57,14 @@ impl Sender {
         self.next
     }
 
+    pub(super) fn written(&self) -> u64 {
+        self.written
+    }
+
+    pub(super) fn acknowledged(&self) -> u64 {
+        self.acknowledged
+    }
+
     pub(super) fn unsent(&self) -> usize {
         self.written.saturating_sub(self.next) as usize
     }

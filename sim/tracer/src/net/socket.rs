@@ -3,6 +3,7 @@
 use super::packet::{ConnectionId, Datagram, Segment, SegmentKind};
 use super::receiver::Receiver;
 use super::sender::Sender;
+use super::tcp_deferral::Deferral;
 use super::{Device, NetError, SECOND};
 use crate::ipc::ClientId;
 use std::collections::{BTreeMap, VecDeque};
@@ -50,6 +51,21 @@ pub(crate) struct Options {
     pub(crate) user_timeout: Option<u64>,
     /// Whether `SO_LINGER` is enabled with a time of zero, so that `close` sends an RST.
     pub(crate) reset_on_close: bool,
+    /// How long `close` waits for the peer's ACK (`SO_LINGER` with a time above zero).
+    pub(crate) linger: Option<u64>,
+    pub(crate) no_delay: bool,
+    pub(crate) cork: bool,
+    /// `TCP_NOTSENT_LOWAT`: the socket is writable only with fewer unsent bytes. 0 means no limit.
+    pub(crate) unsent_low_water: usize,
+    /// `IP_BIND_ADDRESS_NO_PORT`: whether `bind` leaves the choice of an ephemeral port for later.
+    pub(crate) defers_port: bool,
+    /// How long `TCP_DEFER_ACCEPT` keeps a connection without data from being accepted.
+    pub(crate) accept_delay: u64,
+    pub(crate) free_bind: bool,
+    /// `IP_RECVERR`: whether a UDP socket gets ICMP errors even if it is not connected.
+    pub(crate) receive_errors: bool,
+    /// `IPV6_RECVERR`: the same for datagrams to `::1`.
+    pub(crate) receive_v6_errors: bool,
     pub(crate) send_buffer: usize,
     pub(crate) receive_buffer: usize,
     pub(crate) receive_low_water: usize,
@@ -73,6 +89,15 @@ impl Options {
             syn_retries: 6,
             user_timeout: None,
             reset_on_close: false,
+            linger: None,
+            no_delay: false,
+            cork: false,
+            unsent_low_water: 0,
+            defers_port: false,
+            accept_delay: 0,
+            free_bind: false,
+            receive_errors: false,
+            receive_v6_errors: false,
             send_buffer: buffer,
             receive_buffer: buffer,
             receive_low_water: 1,
@@ -160,6 +185,7 @@ pub(super) struct Socket {
     pub(super) loopback: bool,
     pub(super) sender: Sender,
     pub(super) receiver: Receiver,
+    pub(super) deferral: Deferral,
     /// Whether this socket sent its FIN before it received the peer's, and so passes through
     /// TIME_WAIT.
     pub(super) closed_first: bool,
@@ -176,6 +202,11 @@ pub(super) struct Socket {
     pub(super) datagrams: VecDeque<Datagram>,
     /// The number of bytes of the receive buffer that the queued datagrams occupy.
     pub(super) datagram_bytes: usize,
+    /// With `IP_RECVERR`: the beginning of the latest datagram to each destination, which an ICMP
+    /// error would quote.
+    pub(super) quotes: BTreeMap<SocketAddrV4, Datagram>,
+    /// The undeliverable datagrams that `MSG_ERRQUEUE` returns.
+    pub(super) error_queue: VecDeque<Datagram>,
 }
 
 impl Socket {
@@ -199,6 +230,7 @@ impl Socket {
             loopback: false,
             sender: Sender::default(),
             receiver: Receiver::default(),
+            deferral: Deferral::default(),
             closed_first: false,
             was_unwritable: false,
             last_heard: 0,
@@ -208,6 +240,8 @@ impl Socket {
             accept_queue: VecDeque::new(),
             datagrams: VecDeque::new(),
             datagram_bytes: 0,
+            quotes: BTreeMap::new(),
+            error_queue: VecDeque::new(),
         }
     }
 
@@ -224,13 +258,27 @@ impl Socket {
     }
 
     pub(super) fn room(&self) -> usize {
-        self.options.send_buffer.saturating_sub(self.sender.queued())
+        let queued = self.sender.queued() + self.deferral.held();
+        let free = self.options.send_buffer.saturating_sub(queued);
+        match self.options.unsent_low_water {
+            0 => free,
+            limit if self.unsent() >= limit => 0,
+            // Linux checks the limit before each buffer of up to 64 KiB.
+            limit => free.min(limit.max(1 << 16)),
+        }
+    }
+
+    /// Returns the number of bytes that Linux would not have sent yet.
+    pub(super) fn unsent(&self) -> usize {
+        self.sender.unsent() - self.sender.sendable(self.loopback) + self.deferral.held()
     }
 
     /// Returns true if at least a third of the send buffer is free, which is when Linux reports a
     /// TCP socket as writable.
     pub(super) fn is_writable(&self) -> bool {
-        self.room() >= self.sender.queued() / 2
+        let (queued, limit) = (self.sender.queued(), self.options.unsent_low_water);
+        self.options.send_buffer.saturating_sub(queued) >= queued / 2
+            && (limit == 0 || self.unsent() * 2 < limit)
     }
 
     /// Returns the socket's current epoll events, following `tcp_poll` and `udp_poll` in Linux.
@@ -239,7 +287,7 @@ impl Socket {
         if self.state == State::Listen {
             return bits(!self.accept_queue.is_empty(), IN);
         }
-        let common = bits(self.error.is_some(), ERR)
+        let common = bits(self.error.is_some() || !self.error_queue.is_empty(), ERR)
             | bits(self.read_shut, IN | RDHUP)
             | bits(self.read_shut && self.write_shut, HUP);
         if self.protocol == Protocol::Udp {
@@ -282,6 +330,7 @@ impl Socket {
     /// Creates an empty segment that acknowledges everything received and advertises the window.
     pub(super) fn segment(&mut self, kind: SegmentKind, now: u64) -> Segment {
         let (ack, window_end) = self.receiver.advertise(self.options.receive_buffer);
+        self.deferral.ack_deadline = None;
         Segment {
             source: self.local,
             destination: self.remote(),
@@ -292,6 +341,7 @@ impl Socket {
             ack_delay: now - self.receiver.last_arrival,
             window_end,
             probe: false,
+            nagle: !self.options.no_delay,
             payload: Vec::new(),
         }
     }

@@ -54,6 +54,7 @@ pub(crate) struct Status {
     /// The peer's address, or `None` if the socket is not connected.
     pub(crate) peer: Option<SocketAddrV4>,
     pub(crate) listening: bool,
+    pub(crate) quick_ack: bool,
     /// Linux's number for the socket's state, such as `TCP_ESTABLISHED`.
     pub(crate) state: u8,
     /// The result of `FIONREAD`: the number of unread bytes for TCP, or the length of the next
@@ -98,6 +99,8 @@ pub(crate) struct Stack {
     pub(super) listening: Vec<u16>,
     connections: BTreeMap<SocketId, Connection>,
     connections_changed: bool,
+    /// Whether any socket has had a linger time. Until then, `close` need not look at its file.
+    pub(crate) uses_linger: bool,
 }
 
 impl Stack {
@@ -131,6 +134,7 @@ impl Stack {
             listening: Vec::new(),
             connections: BTreeMap::new(),
             connections_changed: false,
+            uses_linger: false,
         }
     }
 
@@ -266,6 +270,12 @@ impl Stack {
         self.deliver_loopback();
     }
 
+    /// Returns true if a socket has been closed, but its data or FIN is still unacknowledged.
+    pub(crate) fn is_flushing(&self, id: SocketId) -> bool {
+        let socket = self.sockets.all.get(&id);
+        socket.is_some_and(|it| matches!(it.owner, Owner::Orphan { .. }) && it.sender.is_busy())
+    }
+
     /// Connects a socket. For TCP, the first call starts the handshake and returns `InProgress`.
     /// Later calls return `Already` until the handshake ends, and then its result.
     pub(crate) fn connect(&mut self, id: SocketId, peer: SocketAddrV4) -> Result<(), NetError> {
@@ -292,6 +302,7 @@ impl Stack {
 
     pub(crate) fn set_options(&mut self, id: SocketId, options: Options) {
         let before = self.readiness(id);
+        self.uses_linger |= options.linger.is_some();
         self.sockets[id].options = options;
         let gained = self.readiness(id) & !before;
         if gained != 0 {
@@ -314,10 +325,11 @@ impl Stack {
             local: socket.local,
             peer: if connected { socket.peer } else { None },
             listening: socket.state == State::Listen,
+            quick_ack: !socket.deferral.is_interactive,
             state: socket.linux_state(),
             readable: datagram.unwrap_or(socket.receiver.available()),
-            unacknowledged: socket.sender.queued(),
-            unsent: socket.sender.unsent() - socket.sender.sendable(socket.loopback),
+            unacknowledged: socket.sender.queued() + socket.deferral.held(),
+            unsent: socket.unsent(),
             backoff: socket.sender.backoff,
             rto: socket.sender.rto(self.settings.retransmit),
             rtt,

@@ -169,10 +169,13 @@ impl Stack {
     /// Appends bytes to the send buffer. For a program's socket, [`Stack::write_room`] must have
     /// reported enough space.
     pub(crate) fn write(&mut self, id: SocketId, bytes: &[u8]) {
-        let socket = &mut self.sockets[id];
-        socket.sender.write(bytes);
-        socket.was_unwritable |= !socket.is_writable();
-        self.request_output(id);
+        self.queue_bytes(id, bytes, false);
+        self.deliver_loopback();
+    }
+
+    /// Like [`Stack::write`] with `MSG_MORE`, which corks the socket until the next write.
+    pub(crate) fn write_more(&mut self, id: SocketId, bytes: &[u8]) {
+        self.queue_bytes(id, bytes, true);
         self.deliver_loopback();
     }
 
@@ -237,6 +240,7 @@ impl Stack {
     }
 
     fn queue_fin(&mut self, id: SocketId) {
+        self.release_held_bytes(id);
         let socket = &mut self.sockets[id];
         if !socket.sender.closed {
             socket.sender.closed = true;
@@ -283,7 +287,9 @@ impl Stack {
     /// its received bytes stay readable.
     pub(super) fn end_connection(&mut self, id: SocketId, error: Option<NetError>) {
         let socket = &mut self.sockets[id];
-        let was_half_open = socket.state == State::SynReceived;
+        let was_deferred = std::mem::take(&mut socket.deferral).deadline.is_some();
+        let was_half_open = socket.state == State::SynReceived
+            || was_deferred && matches!(socket.owner, Owner::Listener(_));
         socket.state = State::Closed;
         socket.error = error;
         (socket.read_shut, socket.write_shut) = (true, true);

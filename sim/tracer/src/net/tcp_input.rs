@@ -106,10 +106,7 @@ impl Stack {
         }
         socket.sender.stop_timer();
         match socket.owner {
-            Owner::Listener(listener) => {
-                self.sockets[listener].accept_queue.push_back(id);
-                self.notify(listener, IN);
-            }
+            Owner::Listener(listener) => self.offer_connection(id, listener),
             Owner::Client(client) => self.clients.connected(client),
             _ => self.notify(id, STATE_CHANGE),
         }
@@ -125,6 +122,7 @@ impl Stack {
             return self.abort(id, NetError::Reset);
         }
         self.receive_ack(id, &segment);
+        self.resume_nagle(id);
         match segment.kind {
             SegmentKind::Data | SegmentKind::Fin => self.receive_data(id, segment),
             SegmentKind::SynAck => self.request_ack(id, true),
@@ -165,6 +163,7 @@ impl Stack {
     }
 
     fn receive_data(&mut self, id: SocketId, segment: Segment) {
+        self.end_accept_delay(id);
         let socket = &mut self.sockets[id];
         let receiver = &mut socket.receiver;
         let (was_finished, old_next) = (receiver.finished, receiver.next());
@@ -177,6 +176,10 @@ impl Stack {
         } else if receiver.next() > old_next {
             self.notify(id, IN);
         }
-        self.request_ack(id, urgent);
+        if segment.nagle && !urgent && !fin {
+            self.acknowledge_promptly(id);
+        } else {
+            self.request_ack(id, urgent);
+        }
     }
 }

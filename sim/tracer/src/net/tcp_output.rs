@@ -48,6 +48,7 @@ impl Stack {
     pub(super) fn send_control(&mut self, id: SocketId, kind: SegmentKind) {
         let segment = self.sockets[id].segment(kind, self.now);
         self.delayed_acks.cancel(*segment.destination.ip(), id);
+        self.schedule(id);
         self.emit(Packet::Tcp(segment));
     }
 
@@ -65,7 +66,6 @@ impl Stack {
         socket.sender.retransmit_at = Some(self.now + socket.sender.rto(0));
         let kind = if socket.outgoing { SegmentKind::Syn } else { SegmentKind::SynAck };
         self.send_control(id, kind);
-        self.schedule(id);
     }
 
     /// Schedules an ACK. An urgent ACK is sent at the end of the simulator's current request. Any

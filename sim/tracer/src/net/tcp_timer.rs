@@ -75,6 +75,8 @@ enum Timer {
     GiveUp,
     Retransmit,
     Keepalive,
+    Deferral,
+    Ack,
 }
 
 fn give_up_time(socket: &Socket, default_timeout: u64) -> Option<u64> {
@@ -111,17 +113,17 @@ fn keepalive_time(socket: &Socket) -> Option<u64> {
 impl Stack {
     fn next_timer(&self, id: SocketId) -> Option<(u64, Timer)> {
         let socket = &self.sockets[id];
-        // An established loopback connection needs no timers. Only a SYN can be lost on loopback,
-        // when the listener's backlog is full.
-        if socket.loopback && !socket.is_connecting() {
-            return None;
-        }
         let timers = [
+            (socket.deferral.deadline, Timer::Deferral),
+            (socket.deferral.ack_deadline, Timer::Ack),
             (give_up_time(socket, self.settings.timeout), Timer::GiveUp),
             (socket.sender.retransmit_at, Timer::Retransmit),
             (keepalive_time(socket), Timer::Keepalive),
         ];
-        timers.into_iter().filter_map(|(time, timer)| Some((time?, timer))).min()
+        // An established loopback connection needs only the first two timers. Only a SYN can be
+        // lost on loopback, when the listener's backlog is full.
+        let count = if socket.loopback && !socket.is_connecting() { 2 } else { timers.len() };
+        timers.into_iter().take(count).filter_map(|(time, timer)| Some((time?, timer))).min()
     }
 
     /// Updates the socket's entry in the timer queue.
@@ -145,6 +147,8 @@ impl Stack {
                 Timer::GiveUp => self.end_connection(id, Some(NetError::TimedOut)),
                 Timer::Retransmit => self.retransmit(id),
                 Timer::Keepalive => self.keep_alive(id),
+                Timer::Deferral => self.expire_deferral(id),
+                Timer::Ack => self.set_quick_ack(id, true),
             },
             _ => self.schedule(id),
         }

@@ -1,7 +1,9 @@
 //! UDP sockets.
 
 use super::socket::{ERR, IN};
-use super::{Datagram, NetError, Packet, Protocol, SocketId, Stack};
+use super::{
+    Datagram, IPV6_LOOPBACK, IpHeader, NetError, Options, Packet, Protocol, SocketId, Stack,
+};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 const MAX_PAYLOAD: usize = 65_507;
@@ -9,6 +11,25 @@ const MAX_PAYLOAD: usize = 65_507;
 /// The bytes that Linux charges to the receive buffer for each datagram, in addition to its
 /// payload.
 const OVERHEAD: usize = 768;
+
+/// The largest payload that fits into one Ethernet frame.
+const MAX_UNFRAGMENTED: usize = 1472;
+/// The number of payload bytes that Linux quotes in an ICMP error.
+const QUOTED: usize = 520;
+/// The maximum length of a socket's error queue.
+const ERRORS_MAX: usize = 128;
+
+/// How a datagram is sent.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Envelope {
+    /// The source address, as `IP_PKTINFO` selects it.
+    pub(crate) from: Option<Ipv4Addr>,
+    /// The destination. Default: the socket's peer.
+    pub(crate) to: Option<SocketAddrV4>,
+    pub(crate) header: IpHeader,
+    /// Whether a datagram that exceeds the MTU is an error (`IP_PMTUDISC_DO`).
+    pub(crate) forbids_fragments: bool,
+}
 
 impl Stack {
     pub(super) fn connect_datagram(
@@ -24,14 +45,12 @@ impl Stack {
         Ok(())
     }
 
-    /// Sends a datagram; this never blocks. `from` overrides the source address, as `IP_PKTINFO`
-    /// does.
+    /// Sends a datagram; this never blocks.
     pub(crate) fn send_datagram(
         &mut self,
         id: SocketId,
         payload: Vec<u8>,
-        from: Option<Ipv4Addr>,
-        to: Option<SocketAddrV4>,
+        Envelope { from, to, header, forbids_fragments }: Envelope,
     ) -> Result<(), NetError> {
         self.autobind(id)?;
         if to.is_some_and(|to| to.port() == 0) {
@@ -43,7 +62,8 @@ impl Stack {
         let local = self.sockets[id].local;
         let peer = to.or(self.sockets[id].peer).ok_or(NetError::DestinationRequired)?;
         let (from, to) = self.route_socket(id, from.unwrap_or(*local.ip()), *peer.ip())?;
-        if payload.len() > MAX_PAYLOAD {
+        let must_fit_frame = forbids_fragments && !self.is_own(to);
+        if payload.len() > if must_fit_frame { MAX_UNFRAGMENTED } else { MAX_PAYLOAD } {
             return Err(NetError::MessageSize);
         }
         if let Some(error) = self.take_error(id) {
@@ -54,7 +74,13 @@ impl Stack {
         }
         let source = SocketAddrV4::new(from, local.port());
         let destination = SocketAddrV4::new(to, peer.port());
-        self.emit(Packet::Udp(Datagram { source, destination, payload }));
+        let socket = &mut self.sockets[id];
+        let Options { receive_errors, receive_v6_errors, .. } = socket.options;
+        if to == IPV6_LOOPBACK && receive_v6_errors || to != IPV6_LOOPBACK && receive_errors {
+            let payload = payload[..payload.len().min(QUOTED)].to_vec();
+            socket.quotes.insert(destination, Datagram { source, destination, header, payload });
+        }
+        self.emit(Packet::Udp(Datagram { source, destination, header, payload }));
         self.deliver_loopback();
         Ok(())
     }
@@ -97,11 +123,24 @@ impl Stack {
     }
 
     pub(super) fn receive_port_unreachable(&mut self, local: SocketAddrV4, remote: SocketAddrV4) {
-        if let Some(id) = self.find_bound(Protocol::Udp, local, remote)
-            && self.sockets[id].peer.is_some()
-        {
-            self.sockets[id].error = Some(NetError::Refused);
-            self.notify(id, ERR);
+        let Some(id) = self.find_bound(Protocol::Udp, local, remote) else { return };
+        let socket = &mut self.sockets[id];
+        let quote = socket.quotes.get(&remote);
+        if quote.is_none() && socket.peer.is_none() {
+            return;
         }
+        if socket.error_queue.len() < ERRORS_MAX {
+            socket.error_queue.extend(quote.cloned());
+        }
+        socket.error = Some(NetError::Refused);
+        self.notify(id, ERR);
+    }
+
+    /// Removes the oldest undeliverable datagram from a socket's error queue.
+    pub(crate) fn take_undeliverable(&mut self, id: SocketId) -> Option<Datagram> {
+        let socket = &mut self.sockets[id];
+        let datagram = socket.error_queue.pop_front()?;
+        socket.error = socket.error_queue.front().map(|_| NetError::Refused);
+        Some(datagram)
     }
 }

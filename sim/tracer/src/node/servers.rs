@@ -5,7 +5,8 @@ use super::Node;
 use super::jobs::exit_status;
 use super::process::{Process, Tid};
 use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit};
-use crate::net::{Protocol, SocketId};
+use crate::net::{IPV6_LOOPBACK, Protocol, SocketId};
+use std::net::Ipv4Addr;
 
 /// A process's place in its job.
 #[derive(Clone, Debug, Default)]
@@ -29,10 +30,13 @@ impl Lineage {
 impl Node {
     /// Records that a process has bound a socket to a port that it chose itself.
     pub(crate) fn record_bind(&mut self, pid: Tid, socket: SocketId, protocol: Protocol) {
-        if self.network.options(socket).v6_only {
+        let mut address = self.network.status(socket).local;
+        let is_ipv6 = *address.ip() == IPV6_LOOPBACK;
+        if is_ipv6 {
+            address.set_ip(Ipv4Addr::LOCALHOST);
+        } else if self.network.options(socket).v6_only {
             return;
         }
-        let address = self.network.status(socket).local;
         let descriptions = &self.descriptions;
         let process = self.processes.get_mut(&pid).expect("the calling process is alive");
         let (job, sockets) = (process.job, &mut process.lineage.sockets);
@@ -41,7 +45,7 @@ impl Node {
             *port != address.port() || descriptions.of_socket(*old).is_some()
         });
         sockets.push((socket, address.port()));
-        let bound = BoundPort { address, is_tcp: protocol == Protocol::Tcp };
+        let bound = BoundPort { address, is_ipv6, is_tcp: protocol == Protocol::Tcp };
         self.response.processes.push((job, ProcessEvent::Bound(bound)));
     }
 

@@ -86,7 +86,7 @@ pub(crate) fn poll_now(file: impl AsFd, events: u32) -> u32 {
 
 impl Node {
     /// Handles the events of all watched files, in an order that does not depend on the host.
-    pub(super) fn poll_kernel(&mut self) {
+    pub(crate) fn poll_kernel(&mut self) {
         const BATCH: usize = 64;
         self.must_poll_kernel = false;
         let mut tokens = Vec::new();

@@ -32,7 +32,8 @@ pub(super) fn contents(node: &mut Node, name: &str) -> Contents {
             format!("{DEV_TITLES}    lo:{counters}\n  eth0:{counters}\n")
         }
         "route" => ROUTE.into(),
-        "if_inet6" | "ipv6_route" => String::new(),
+        "if_inet6" => "00000000000000000000000000000001 01 80 10 80       lo\n".into(),
+        "ipv6_route" => String::new(),
         "unix" => return Contents::Rewritten(unix_table),
         // The kernel's ARP, packet and raw socket tables are empty, because a node has no real
         // interface and cannot create such sockets.

@@ -6,6 +6,16 @@ use crate::ptrace::{Address, Failure};
 use rustix::io::Errno;
 
 pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
+    if let Some(result) = socket::resume_close(cx) {
+        return result;
+    }
+    let lingering = socket::find_lingering(cx, fd);
+    let action = release(cx, fd)?;
+    lingering.map_or(Ok(action), |(id, timeout)| socket::close_lingering(cx, id, timeout))
+}
+
+/// Prepares for a syscall that closes `fd`.
+fn release(cx: &mut Context<'_>, fd: Fd) -> Handled {
     fs::before_close(cx, fd)?;
     lock::before_close(cx, fd);
     cx.node.forget_descriptors(cx.pid, fd..=fd);
@@ -21,7 +31,7 @@ pub(super) fn close_range(cx: &mut Context<'_>, first: u32, last: u32, _: u32) -
 }
 
 pub(super) fn dup2(cx: &mut Context<'_>, _: Fd, new: Fd) -> Handled {
-    close(cx, new)
+    release(cx, new)
 }
 
 /// Records a change to the status flags of an open file description. Other descriptors may share

@@ -15,7 +15,20 @@ macro_rules! families {
     };
 }
 
-families![signals, processes, futexes, timers, pipes, polling, ipc, tcp, udp, files];
+families![
+    signals,
+    processes,
+    futexes,
+    timers,
+    pipes,
+    polling,
+    ipc,
+    tcp,
+    udp,
+    socket_options,
+    ipv6,
+    files
+];
 
 fn compare(family: &str) {
     let name = format!("differential-{family}");

@@ -100,7 +100,9 @@ fn writes_are_coalesced_and_acks_are_delayed_or_piggybacked() {
     use SegmentKind::{Ack, Data};
     let mut link = Link::new(0);
     let ((client, server), (other, _)) = (link.connect(), link.connect());
+    configure(&mut link.server, server, |options| options.no_delay = true);
     for (id, bytes) in [(client, b"a"), (client, b"b"), (other, b"c")] {
+        configure(&mut link.client, id, |options| options.no_delay = true);
         write(&mut link.client, id, bytes).unwrap();
     }
     link.run(10 * MILLISECOND);
@@ -109,6 +111,27 @@ fn writes_are_coalesced_and_acks_are_delayed_or_piggybacked() {
     link.run(1000 * SECOND);
     assert_eq!(kinds(&link), [(6, vec![Data, Data]), (16, vec![Data, Ack]), (137, vec![Ack])]);
     assert_eq!((link.client.next_deadline(), link.server.next_deadline()), (None, None));
+}
+
+#[test]
+fn nagle_holds_a_second_small_write_until_the_delayed_ack() {
+    let mut link = Link::new(0);
+    let (client, server) = link.connect();
+    let mut times = Vec::new();
+    for _ in 0..2 {
+        let start = link.now;
+        write(&mut link.client, client, b"a").unwrap();
+        write(&mut link.client, client, b"b").unwrap();
+        while link.server.status(server).readable < 2 {
+            assert!(link.step(u64::MAX));
+        }
+        times.push((link.now - start) / MILLISECOND);
+        read(&mut link.server, server, 9).unwrap();
+        write(&mut link.server, server, b"c").unwrap();
+        link.run(5 * MILLISECOND);
+    }
+    // The server delays its ACKs only after it has answered a request.
+    assert_eq!(times, [3, 43]);
 }
 
 #[test]

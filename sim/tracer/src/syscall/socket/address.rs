@@ -1,7 +1,7 @@
 //! Reads and writes socket addresses in a program's memory.
 
 use super::Inet;
-use crate::net::{Protocol, is_group_address};
+use crate::net::{IPV6_LOOPBACK, Protocol, is_group_address};
 use crate::ptrace::{Address, Failure, Ptr};
 use crate::syscall::{Context, fail};
 use rustix::io::Errno;
@@ -41,14 +41,22 @@ pub(super) fn family(address: &[u8]) -> Result<i32, Errno> {
 }
 
 /// Encodes an address as a `sockaddr_in`. With `ipv6`, encodes it as a `sockaddr_in6` that holds
-/// `::` or an IPv4-mapped address.
+/// `::`, `::1` or an IPv4-mapped address.
 pub(super) fn encode(address: SocketAddrV4, ipv6: bool) -> Vec<u8> {
     let (ip, port) = (address.ip(), address.port().to_be_bytes());
     if !ipv6 {
         return [&(libc::AF_INET as u16).to_ne_bytes()[..], &port, &ip.octets(), &[0; 8]].concat();
     }
-    let ip = if ip.is_unspecified() { Ipv6Addr::UNSPECIFIED } else { ip.to_ipv6_mapped() };
+    let ip = to_ipv6(*ip);
     [&(libc::AF_INET6 as u16).to_ne_bytes()[..], &port, &[0; 4], &ip.octets(), &[0; 4]].concat()
+}
+
+pub(super) fn to_ipv6(ip: Ipv4Addr) -> Ipv6Addr {
+    match ip {
+        Ipv4Addr::UNSPECIFIED => Ipv6Addr::UNSPECIFIED,
+        IPV6_LOOPBACK => Ipv6Addr::LOCALHOST,
+        _ => ip.to_ipv6_mapped(),
+    }
 }
 
 /// Decodes a `sockaddr` argument for an IPv4 or IPv6 socket. Multicast and broadcast addresses are
@@ -61,13 +69,9 @@ pub(super) fn decode(
 ) -> Result<SocketAddrV4, Failure> {
     let v6_only = cx.node.network.options(socket.id).v6_only;
     let is_udp_peer = socket.protocol == Protocol::Udp && role == AddressRole::Peer;
-    let address = if !socket.ipv6 || (is_udp_peer && !v6_only && family(address)? == libc::AF_INET)
-    {
-        decode_v4(address)?
-    } else {
-        decode_v6(address, role, v6_only)?
-    };
-    if is_group_address(*address.ip()) {
+    let is_v4 = !socket.ipv6 || (is_udp_peer && !v6_only && family(address)? == libc::AF_INET);
+    let address = if is_v4 { decode_v4(address)? } else { decode_v6(address, role, v6_only)? };
+    if is_group_address(*address.ip()) || is_v4 && *address.ip() == IPV6_LOOPBACK {
         let errno =
             if role == AddressRole::Local { Errno::ADDRNOTAVAIL } else { Errno::NETUNREACH };
         return cx.refuse("multicast and broadcast", errno);
@@ -96,14 +100,11 @@ fn decode_v6(address: &[u8], role: AddressRole, v6_only: bool) -> Result<SocketA
     let ip = match (ip.to_ipv4_mapped(), role) {
         (Some(_), AddressRole::Local) if v6_only => return Err(Errno::INVAL),
         (Some(_), AddressRole::Peer) if v6_only => return Err(Errno::NETUNREACH),
-        (Some(mapped), _) => mapped,
-        _ if ip.is_unspecified() && (role == AddressRole::Local || !v6_only) => {
-            Ipv4Addr::UNSPECIFIED
-        }
-        (None, AddressRole::Peer) if !ip.is_loopback() && !ip.is_unspecified() => {
-            return Err(Errno::NETUNREACH);
-        }
-        (None, _) => return Err(Errno::ADDRNOTAVAIL),
+        (Some(mapped), _) if mapped != IPV6_LOOPBACK => mapped,
+        (None, AddressRole::Local) if ip.is_unspecified() => Ipv4Addr::UNSPECIFIED,
+        _ if ip.is_loopback() || ip.is_unspecified() => IPV6_LOOPBACK,
+        (_, AddressRole::Peer) => return Err(Errno::NETUNREACH),
+        (_, AddressRole::Local) => return Err(Errno::ADDRNOTAVAIL),
     };
     Ok(SocketAddrV4::new(ip, u16::from_be_bytes([high, low])))
 }
@@ -124,12 +125,14 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_sockets_reach_only_mapped_addresses() {
+    fn ipv6_sockets_reach_mapped_addresses_and_loopback() {
         let mut bytes = encode(ADDRESS, true);
         assert_eq!(decode_v6(&bytes, AddressRole::Peer, false), Ok(ADDRESS));
         assert_eq!(decode_v6(&bytes, AddressRole::Peer, true), Err(Errno::NETUNREACH));
         assert_eq!(decode_v6(&bytes, AddressRole::Local, true), Err(Errno::INVAL));
         bytes[8..24].copy_from_slice(&Ipv6Addr::LOCALHOST.octets());
+        assert_eq!(encode(decode_v6(&bytes, AddressRole::Local, false).unwrap(), true), bytes);
+        bytes[23] = 2;
         assert_eq!(decode_v6(&bytes, AddressRole::Local, false), Err(Errno::ADDRNOTAVAIL));
         bytes[23] = 0;
         assert!(decode_v6(&bytes, AddressRole::Local, true).unwrap().ip().is_unspecified());

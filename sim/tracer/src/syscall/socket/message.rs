@@ -95,6 +95,7 @@ impl Header {
             self.name_length = got.name.len() as u32;
         }
         self.flags = if got.is_truncated { libc::MSG_TRUNC } else { 0 };
+        self.flags |= if got.is_error { libc::MSG_ERRQUEUE } else { 0 };
         let room = if self.control == 0 { 0 } else { self.control_length as usize };
         let mut control = Vec::new();
         for message in &got.control {

@@ -5,6 +5,7 @@ mod connection;
 mod control;
 mod interfaces;
 mod ioctl;
+mod linger;
 mod message;
 mod netlink;
 mod option_table;
@@ -17,6 +18,7 @@ pub(in crate::syscall) use connection::{
     accept, accept4, bind, connect, getpeername, getsockname, listen, shutdown,
 };
 pub(in crate::syscall) use ioctl::ioctl;
+pub(in crate::syscall) use linger::{close_lingering, find_lingering, resume_close};
 pub(in crate::syscall) use message::{recvfrom, recvmmsg, recvmsg, sendmmsg, sendmsg, sendto};
 pub(in crate::syscall) use options::{getsockopt, setsockopt};
 pub(in crate::syscall) use transfer::{read, try_receive, try_send, write};

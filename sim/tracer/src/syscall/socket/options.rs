@@ -2,7 +2,7 @@
 
 use super::option_table::{self, Stored};
 use super::{Emulated, Target};
-use crate::net::{BUFFER_MAX, Device, MSS, Options, Protocol, SECOND, Status};
+use crate::net::{BUFFER_MAX, Device, MSS, Options, Protocol, SECOND, Status, round_accept_delay};
 use crate::ptrace::{Address, Failure, Ptr};
 use crate::syscall::{Action, Context, Fd, Handled, Timeval, fail, ok};
 use libc::{SOL_IP, SOL_IPV6, SOL_NETLINK, SOL_SOCKET, SOL_TCP, SOL_UDP};
@@ -103,12 +103,23 @@ pub(in crate::syscall) fn setsockopt(
         return fail(Errno::PERM);
     }
     if !set(&mut options, level, name, &value)? {
-        let turns_off = value.iter().all(|byte| *byte == 0) && name != libc::SO_PEEK_OFF;
+        let fixed = option_table::fixed_value(level, name);
+        let turns_off = value.starts_with(&fixed.to_ne_bytes()) && fixed != 0
+            || value.iter().all(|byte| *byte == 0) && fixed >= 0;
         let is_known = option_table::refused(level, name).is_some();
         return if is_known && turns_off { ok(0) } else { refuse(cx, level, name) };
     }
     match socket.inet {
-        Some(inet) => cx.node.network.set_options(inet.id, options),
+        Some(inet) => {
+            cx.node.network.set_options(inet.id, options);
+            match (level, name, value.iter().any(|byte| *byte != 0)) {
+                (SOL_TCP, libc::TCP_NODELAY, true) | (SOL_TCP, libc::TCP_CORK, false) => {
+                    cx.node.network.push(inet.id);
+                }
+                (SOL_TCP, libc::TCP_QUICKACK, on) => cx.node.network.set_quick_ack(inet.id, on),
+                _ => {}
+            }
+        }
         None => socket.netlink(cx)?.options = options,
     }
     ok(0)
@@ -141,7 +152,18 @@ fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<boo
         (SOL_SOCKET, libc::SO_RCVLOWAT) => {
             options.receive_low_water = u32::try_from(number?).unwrap_or(1 << 30).max(1) as usize;
         }
+        (SOL_IP, libc::IP_FREEBIND) | (SOL_IPV6, libc::IPV6_FREEBIND) => {
+            options.free_bind = number? != 0;
+        }
+        (SOL_IP, libc::IP_RECVERR) => options.receive_errors = number? != 0,
+        (SOL_IP, libc::IP_BIND_ADDRESS_NO_PORT) => options.defers_port = number? != 0,
+        (SOL_IPV6, libc::IPV6_RECVERR) => options.receive_v6_errors = number? != 0,
         (SOL_IPV6, libc::IPV6_V6ONLY) => options.v6_only = number? != 0,
+        (SOL_TCP, libc::TCP_NODELAY) => options.no_delay = number? != 0,
+        (SOL_TCP, libc::TCP_QUICKACK) => _ = number?,
+        (SOL_TCP, libc::TCP_NOTSENT_LOWAT) => options.unsent_low_water = number? as u32 as usize,
+        (SOL_TCP, libc::TCP_CORK) => options.cork = number? != 0,
+        (SOL_TCP, libc::TCP_DEFER_ACCEPT) => options.accept_delay = round_accept_delay(number?),
         (SOL_TCP, libc::TCP_KEEPIDLE) => options.keepalive_idle = seconds()?,
         (SOL_TCP, libc::TCP_KEEPINTVL) => options.keepalive_interval = seconds()?,
         (SOL_TCP, libc::TCP_KEEPCNT) => options.keepalive_count = within(1, 127)?,
@@ -155,7 +177,9 @@ fn set(options: &mut Options, level: i32, name: i32, value: &[u8]) -> Result<boo
                 return Ok(false);
             };
             if (level, name) == (SOL_SOCKET, libc::SO_LINGER) {
-                options.reset_on_close = stored[..4] != [0; 4] && stored[4..] == [0; 4];
+                let [enabled, seconds]: [u32; 2] = bytemuck::pod_read_unaligned(&stored);
+                options.reset_on_close = enabled != 0 && seconds == 0;
+                options.linger = (enabled != 0 && seconds > 0).then(|| u64::from(seconds) * SECOND);
             }
             options.stored.insert((level, name), stored);
         }
@@ -270,6 +294,7 @@ fn get_state(
             return fail(Errno::NOPROTOOPT);
         }
         (SOL_IP, libc::IP_MTU) => status.peer.map(|_| 1500).ok_or(Errno::NOTCONN)?,
+        (SOL_TCP, libc::TCP_QUICKACK) => status.quick_ack.into(),
         (SOL_TCP, libc::TCP_INFO) => return Ok(Some(tcp_info(&status))),
         _ => return Ok(None),
     };
@@ -288,7 +313,6 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
         (SOL_SOCKET, libc::SO_RCVBUF) => options.receive_buffer as i32,
         (SOL_SOCKET, libc::SO_RCVLOWAT) => options.receive_low_water as i32,
         (SOL_SOCKET, libc::SO_SNDLOWAT) => 1,
-        (SOL_SOCKET, libc::SO_PEEK_OFF) => -1,
         (SOL_SOCKET, libc::SO_LINGER) => return Some(vec![0; 8]),
         (SOL_SOCKET, libc::SO_RCVTIMEO | libc::SO_SNDTIMEO) => return Some(vec![0; 16]),
         (SOL_SOCKET, libc::SO_PEERCRED) => return Some(bytemuck::bytes_of(&[0, -1, -1]).to_vec()),
@@ -300,7 +324,15 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
             });
         }
         (SOL_IP, libc::IP_OPTIONS) | (SOL_TCP, libc::TCP_ULP) => return Some(Vec::new()),
+        (SOL_IP, libc::IP_FREEBIND) | (SOL_IPV6, libc::IPV6_FREEBIND) => options.free_bind.into(),
+        (SOL_IP, libc::IP_RECVERR) => options.receive_errors.into(),
+        (SOL_IP, libc::IP_BIND_ADDRESS_NO_PORT) => options.defers_port.into(),
+        (SOL_IPV6, libc::IPV6_RECVERR) => options.receive_v6_errors.into(),
         (SOL_IPV6, libc::IPV6_V6ONLY) => options.v6_only.into(),
+        (SOL_TCP, libc::TCP_NODELAY) => options.no_delay.into(),
+        (SOL_TCP, libc::TCP_NOTSENT_LOWAT) => options.unsent_low_water as i32,
+        (SOL_TCP, libc::TCP_CORK) => options.cork.into(),
+        (SOL_TCP, libc::TCP_DEFER_ACCEPT) => (options.accept_delay / SECOND) as i32,
         (SOL_TCP, libc::TCP_KEEPIDLE) => (options.keepalive_idle / SECOND) as i32,
         (SOL_TCP, libc::TCP_KEEPINTVL) => (options.keepalive_interval / SECOND) as i32,
         (SOL_TCP, libc::TCP_KEEPCNT) => options.keepalive_count as i32,
@@ -315,7 +347,8 @@ fn get(options: &Options, level: i32, name: i32) -> Option<Vec<u8>> {
         _ => match option_table::stored(level, name) {
             Some(Stored::Flag { default }) => default.into(),
             Some(Stored::Number { default }) => default,
-            None => option_table::refused(level, name).map(|_| 0)?,
+            None => option_table::refused(level, name)
+                .map(|_| option_table::fixed_value(level, name))?,
         },
     };
     Some(number.to_ne_bytes().to_vec())

@@ -3,13 +3,14 @@
 use super::interfaces::{Interface, NETMASK, PREFIX_LENGTH, QUEUE_LENGTH};
 use crate::net::Stack;
 use crate::ptrace::plain_struct;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, Ipv6Addr};
 
 const HEADER: usize = size_of::<Header>();
 /// The sizes of `struct ifinfomsg` and `struct rtmsg`.
 const LINK_HEADER: usize = 16;
 const ROUTE_HEADER: usize = 12;
 const INET: u8 = libc::AF_INET as u8;
+const INET6: u8 = libc::AF_INET6 as u8;
 
 plain_struct! {
     /// `struct nlmsghdr`.
@@ -78,7 +79,16 @@ fn dump(address: Ipv4Addr, kind: u16, payload: &[u8]) -> Vec<Message> {
     let includes_ipv4 = matches!(payload.first(), None | Some(&(0 | INET)));
     match kind {
         libc::RTM_GETLINK => interfaces.iter().map(link).collect(),
-        libc::RTM_GETADDR if includes_ipv4 => interfaces.iter().map(interface_address).collect(),
+        libc::RTM_GETADDR => {
+            let mut messages = Vec::new();
+            if includes_ipv4 {
+                messages.extend(interfaces.iter().map(interface_address));
+            }
+            if matches!(payload.first(), None | Some(&(0 | INET6))) {
+                messages.push(ipv6_loopback_address(&interfaces[0]));
+            }
+            messages
+        }
         libc::RTM_GETROUTE if includes_ipv4 => {
             let kind = [libc::RTPROT_KERNEL, libc::RT_SCOPE_LINK, libc::RTN_UNICAST];
             vec![route(address & NETMASK, PREFIX_LENGTH, kind, address, interfaces[1].index)]
@@ -146,6 +156,13 @@ fn interface_address(interface: &Interface) -> Message {
     (libc::RTM_NEWADDR, with_attributes(header.concat(), &attributes))
 }
 
+fn ipv6_loopback_address(loopback: &Interface) -> Message {
+    let kind = [INET6, 128, libc::IFA_F_PERMANENT as u8, libc::RT_SCOPE_HOST];
+    let header = [kind, loopback.index.to_ne_bytes()].concat();
+    let address = Ipv6Addr::LOCALHOST.octets();
+    (libc::RTM_NEWADDR, with_attributes(header, &[(libc::IFA_ADDRESS, &address)]))
+}
+
 /// Builds an `RTM_NEWROUTE` message. `kind` holds the route's protocol, scope and type.
 fn route(to: Ipv4Addr, prefix: u8, kind: [u8; 3], source: Ipv4Addr, interface: u32) -> Message {
     let header = [&[INET, prefix, 0, 0, libc::RT_TABLE_MAIN][..], &kind, &[0; 4]].concat();
@@ -201,12 +218,12 @@ mod tests {
     }
 
     #[test]
-    fn the_address_dump_has_both_interfaces_and_no_ipv6() {
+    fn the_address_dump_has_both_interfaces_and_the_ipv6_loopback() {
         let messages = ask(libc::RTM_GETADDR, libc::NLM_F_DUMP, &[0]);
         let local = |index: usize| find_attribute(&messages[index].1, 8, libc::IFA_LOCAL).unwrap();
         assert_eq!([local(0), local(1)], [[127, 0, 0, 1], [10, 0, 0, 3]]);
-        assert_eq!(messages[2].0, libc::NLMSG_DONE as u16);
-        assert_eq!(ask(libc::RTM_GETADDR, libc::NLM_F_DUMP, &[libc::AF_INET6 as u8]).len(), 1);
+        assert_eq!(messages[3].0, libc::NLMSG_DONE as u16);
+        assert_eq!(ask(libc::RTM_GETADDR, libc::NLM_F_DUMP, &[INET6]).len(), 2);
     }
 
     #[test]

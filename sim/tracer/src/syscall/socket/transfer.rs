@@ -29,6 +29,8 @@ pub(super) struct Received {
     /// copied.
     pub(super) length: usize,
     pub(super) is_truncated: bool,
+    /// Whether the message comes from the error queue.
+    pub(super) is_error: bool,
     pub(super) name: Vec<u8>,
     pub(super) control: Vec<Vec<u8>>,
 }
@@ -88,7 +90,11 @@ fn send_to_stream(
             Err(Failure::Errno(_)) if *sent > 0 => return Ok(true),
             result => result?,
         };
-        cx.node.network.write(id, &bytes);
+        if message.flags & libc::MSG_MORE == 0 {
+            cx.node.network.write(id, &bytes);
+        } else {
+            cx.node.network.write_more(id, &bytes);
+        }
         cx.made_progress();
         *sent += bytes.len();
         if *sent >= message.buffers.len() {
@@ -117,8 +123,8 @@ fn send_datagram(
         [] => None,
         name => Some(address::decode(cx, socket, name, AddressRole::Peer)?),
     };
-    let from = control::source_address(cx, message.control)?;
-    Ok(cx.node.network.send_datagram(socket.id, payload, from, to)?)
+    let envelope = control::envelope(cx, socket.id, to, message.control)?;
+    Ok(cx.node.network.send_datagram(socket.id, payload, envelope)?)
 }
 
 /// Sends one message on an emulated socket. May block, except with `O_NONBLOCK` or `MSG_DONTWAIT`.
@@ -142,7 +148,7 @@ pub(super) fn receive_some(
     filled: &mut usize,
 ) -> Result<Option<Received>, Failure> {
     if flags & libc::MSG_ERRQUEUE != 0 {
-        return fail(Errno::AGAIN);
+        return receive_error(cx, socket, buffers).map(Some);
     }
     if let Some(Inet { id, protocol: Protocol::Tcp, .. }) = socket.inet {
         let length = receive_from_stream(cx, id, buffers, flags, may_wait, filled)?;
@@ -171,7 +177,27 @@ pub(super) fn receive_some(
         cx.made_progress();
     }
     let length = if flags & libc::MSG_TRUNC != 0 { payload.len() } else { copied };
-    Ok(Some(Received { length, is_truncated: copied < payload.len(), name, control }))
+    let is_truncated = copied < payload.len();
+    Ok(Some(Received { length, is_truncated, is_error: false, name, control }))
+}
+
+/// Handles `MSG_ERRQUEUE`, which never blocks.
+fn receive_error(
+    cx: &mut Context<'_>,
+    socket: Emulated,
+    buffers: &Buffers,
+) -> Result<Received, Failure> {
+    let inet = socket.inet.ok_or(Errno::AGAIN)?;
+    let datagram = cx.node.network.take_undeliverable(inet.id).ok_or(Errno::AGAIN)?;
+    let length = datagram.payload.len().min(buffers.len());
+    cx.tracee.scatter(buffers, 0, &datagram.payload[..length])?;
+    Ok(Received {
+        length,
+        is_truncated: length < datagram.payload.len(),
+        is_error: true,
+        name: address::encode(datagram.destination, inet.ipv6),
+        control: vec![control::for_undeliverable(&datagram, inet.ipv6)],
+    })
 }
 
 fn receive_from_stream(
@@ -272,7 +298,8 @@ pub(in crate::syscall) fn try_send(
 ) -> Result<usize, Failure> {
     let Inet { id, protocol, .. } = Emulated::of(cx, id)?.inet.ok_or(Errno::INVAL)?;
     if protocol == Protocol::Udp {
-        cx.node.network.send_datagram(id, bytes.to_vec(), None, None)?;
+        let envelope = control::envelope(cx, id, None, &[])?;
+        cx.node.network.send_datagram(id, bytes.to_vec(), envelope)?;
         return Ok(bytes.len());
     }
     let room = cx.node.network.write_room(id).map_err(|error| raise_sigpipe(cx, error, 0))?;
