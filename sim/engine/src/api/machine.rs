@@ -3,7 +3,7 @@
 
 use crate::base::ids::{LocalTime, NodeId, WallTime};
 use crate::base::units::Span;
-use crate::config::scenario::fault::Unsynced;
+use crate::config::scenario::fault::{Fault, Unsynced};
 
 /// The clocks of a machine.
 #[derive(Clone, Copy, Debug)]
@@ -15,7 +15,35 @@ pub struct MachineClock {
     pub wall: WallTime,
 }
 
-/// Something that happens to a machine whose program is not running.
+/// The point in the life of a fault at which a machine is notified.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FaultPhase {
+    /// The fault takes effect.
+    Begin,
+    /// The fault is over.
+    End,
+}
+
+/// A fault that the machine itself implements.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct FaultNotice {
+    /// The index of the fault in the plan.
+    pub index: u32,
+    /// Whether the fault begins or ends.
+    pub phase: FaultPhase,
+    /// The fault as it is in the plan.
+    pub fault: Fault,
+    /// All nodes that get this notice.
+    pub targets: Vec<NodeId>,
+    /// The time until the fault ends at the latest, or `None` if it may never end.
+    pub remaining: Option<Span>,
+    /// The seed for all random choices that the machine makes for this notice.
+    pub seed: u64,
+}
+
+/// Something that happens to a machine. Except for a fault, its program is not running.
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum MachineInput<M> {
@@ -31,6 +59,8 @@ pub enum MachineInput<M> {
         /// The age of the backup on the new disk, or `None` if the disk is empty.
         backup: Option<Span>,
     },
+    /// A fault begins or ends. A running program is woken afterwards.
+    Fault(Box<FaultNotice>),
     /// A message arrived.
     Message(M),
     /// The program was paused, or the time requested in [`MachineOutput::wake_after`] has passed.
@@ -49,10 +79,18 @@ pub struct MachineOutput<M> {
     pub note: Option<String>,
     /// The number of unsynced changes that were lost.
     pub writes_lost: u64,
+    /// After [`MachineInput::Fault`]: why the fault has had no effect on this machine.
+    pub no_effect: Option<String>,
 }
 
 impl<M> Default for MachineOutput<M> {
     fn default() -> Self {
-        MachineOutput { sends: Vec::new(), wake_after: None, note: None, writes_lost: 0 }
+        MachineOutput {
+            sends: Vec::new(),
+            wake_after: None,
+            note: None,
+            writes_lost: 0,
+            no_effect: None,
+        }
     }
 }

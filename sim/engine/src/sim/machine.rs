@@ -6,7 +6,7 @@ use super::{InFlight, Scheduled, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::{Host, MessageOf};
-use crate::api::machine::{MachineClock, MachineInput};
+use crate::api::machine::{FaultNotice, MachineClock, MachineInput};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::units::Span;
@@ -53,12 +53,27 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.run_machine(id, MachineInput::Wake, event);
     }
 
+    /// Passes a fault to a machine. Returns why it has had no effect there, if the machine says so.
+    pub(super) fn pass_fault_to_machine(
+        &mut self,
+        id: NodeId,
+        notice: FaultNotice,
+        cause: EventId,
+    ) -> Option<String> {
+        let no_effect = self.run_machine(id, MachineInput::Fault(Box::new(notice)), cause);
+        if self.core.nodes[id.index()].is_running() {
+            self.core.wake_machine(id.index());
+        }
+        no_effect
+    }
+
+    /// Returns the machine's `no_effect`.
     pub(super) fn run_machine(
         &mut self,
         id: NodeId,
         input: MachineInput<MessageOf<P>>,
         event: EventId,
-    ) {
+    ) -> Option<String> {
         let now = self.core.now;
         let clock = &self.core.nodes[id.index()].env.clock;
         let readings = MachineClock { now: clock.now(now), wall: clock.wall(now) };
@@ -73,5 +88,6 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         for (to, message) in output.sends {
             self.send_message(id, to, message, event);
         }
+        output.no_effect
     }
 }

@@ -38,10 +38,13 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             return true;
         }
         let Some(timeout) = P::STOP_TIMEOUT else { return false };
-        if is_paused || is_stopping {
+        if (is_paused || is_stopping) && self.core.plan.faults[waiter.0 as usize].revision() == 0 {
             return false;
         }
         state.stopping_for.push(waiter);
+        if is_stopping {
+            return true;
+        }
         let expiry = Scheduled::StopTimeout { node: id.raw(), boot: state.boots };
         self.core.enqueue_input(id.index(), QueuedInput::Shutdown { cause });
         self.core.schedule(self.core.now + timeout, expiry);

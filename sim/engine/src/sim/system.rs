@@ -6,7 +6,7 @@ use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::fault_points::EnabledPoint;
 use crate::api::host::Host;
-use crate::api::machine::MachineInput;
+use crate::api::machine::{FaultNotice, MachineInput};
 use crate::api::monitor::Moment;
 use crate::api::protocol::{Change, Protocol};
 use crate::base::ids::{EventId, NodeId, Time};
@@ -19,6 +19,7 @@ use crate::config::scenario::fault::{self, Unsynced};
 use crate::config::scenario::roster::Roster;
 use crate::env::clock::Clock;
 use crate::env::disk::ActiveDiskFault;
+use crate::env::disk::RenameOrder;
 use crate::env::network::Network;
 use crate::faults::storm::{Alarm, Slowness, System};
 use serde_json::Value;
@@ -153,26 +154,26 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId) {
-        if Self::HAS_MACHINES {
-            return self.crash_machine(node, unsynced, rng, cause);
-        }
-        if unsynced == Unsynced::Keep {
-            self.close_connections(node);
-        } else {
-            self.record_power_loss(node);
-        }
-        if self.core.nodes[node.index()].up {
-            let event = self.kill_process(node, cause);
-            let disk = &mut self.core.nodes[node.index()].env.disk;
-            disk.set_history_time(self.core.now);
-            let mut losses = Vec::new();
-            let wanted = self.core.text_enabled.then_some(&mut losses);
-            self.core.stats.writes_lost += disk.crash_and_describe(unsynced, rng, wanted);
-            if !losses.is_empty() {
-                self.core.annotate(event, &format_lost_changes(losses));
-            }
-            self.run_monitors(Moment::Down(node), event);
-        }
+        self.crash_node(node, (unsynced, RenameOrder::Causal), rng, cause);
+    }
+
+    fn crash_revision_0(
+        &mut self,
+        node: NodeId,
+        unsynced: Unsynced,
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        self.crash_node(node, (unsynced, RenameOrder::PerFile), rng, cause);
+    }
+
+    fn notify_machine(
+        &mut self,
+        node: NodeId,
+        notice: FaultNotice,
+        cause: EventId,
+    ) -> Option<String> {
+        self.pass_fault_to_machine(node, notice, cause)
     }
 
     fn wipe(&mut self, node: NodeId, cause: EventId) {
@@ -305,6 +306,35 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.run_machine(node, MachineInput::Wipe { backup }, event.unwrap_or(cause));
         }
         if let Some(event) = event {
+            self.run_monitors(Moment::Down(node), event);
+        }
+    }
+
+    fn crash_node(
+        &mut self,
+        node: NodeId,
+        (unsynced, order): (Unsynced, RenameOrder),
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        if Self::HAS_MACHINES {
+            return self.crash_machine(node, unsynced, rng, cause);
+        }
+        if unsynced == Unsynced::Keep {
+            self.close_connections(node);
+        } else {
+            self.record_power_loss(node);
+        }
+        if self.core.nodes[node.index()].up {
+            let event = self.kill_process(node, cause);
+            let disk = &mut self.core.nodes[node.index()].env.disk;
+            disk.set_history_time(self.core.now);
+            let mut losses = Vec::new();
+            let wanted = self.core.text_enabled.then_some(&mut losses);
+            self.core.stats.writes_lost += disk.crash_and_describe(unsynced, order, rng, wanted);
+            if !losses.is_empty() {
+                self.core.annotate(event, &format_lost_changes(losses));
+            }
             self.run_monitors(Moment::Down(node), event);
         }
     }

@@ -48,6 +48,65 @@ fn node_that_does_not_exit_is_killed_after_the_timeout() {
 }
 
 #[test]
+fn paused_node_shuts_down_when_it_resumes() {
+    assert_transcript(
+        r#"n1 shutdown: exit
+           fault { name = "gc", at = "5ms", for = "20ms", nodes = "n1", pause = {} }
+           fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" } }"#,
+        expect![[r#"
+            5 + pause n1 ("gc")
+            5 n1 is paused
+            10 + restart n1 ("deploy")
+            25 - pause ends: n1 ("gc")
+            25 n1 goes on
+            25 n1 timer Shutdown · halts: shut down
+            25 n1 crashes
+            75 - restart ends: n1 ("deploy")
+            75 n1 restarts
+        "#]],
+    );
+}
+
+#[test]
+fn paused_node_is_stopped_at_once_in_revision_0() {
+    assert_transcript(
+        r#"n1 shutdown: exit
+           fault { name = "gc", at = "5ms", for = "20ms", nodes = "n1", pause = {} }
+           fault { name = "deploy", at = "10ms", nodes = "n1", restart = { down = "50ms" },
+           + revision = 0 }"#,
+        expect![[r#"
+            5 + pause n1 ("gc")
+            5 n1 is paused
+            10 + restart n1 ("deploy")
+            10 n1 crashes
+            25 - pause ends: n1 ("gc")
+            60 - restart ends: n1 ("deploy")
+            60 n1 restarts
+        "#]],
+    );
+}
+
+#[test]
+fn second_restart_waits_for_the_same_shutdown() {
+    assert_transcript(
+        r#"n1 shutdown: set t 20ms
+           n1 timer t: exit
+           fault { name = "first", at = "10ms", nodes = "n1", restart = { down = "50ms" } }
+           fault { name = "second", at = "15ms", nodes = "n1", restart = { down = "60ms" } }"#,
+        expect![[r#"
+            10 + restart n1 ("first")
+            10 n1 timer Shutdown
+            15 + restart n1 ("second")
+            30 n1 timer "t" · halts: shut down
+            30 n1 crashes
+            80 - restart ends: n1 ("first")
+            90 - restart ends: n1 ("second")
+            90 n1 restarts
+        "#]],
+    );
+}
+
+#[test]
 fn killed_process_closes_and_refuses_connections() {
     assert_transcript(
         r#"n2 start: send n1 a; set t 20ms

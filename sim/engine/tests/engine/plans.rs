@@ -24,6 +24,19 @@ fn run_transcript(plan: Plan) -> String {
 }
 
 #[test]
+fn stored_fault_without_revision_has_revision_0() {
+    let new = plan(r#"fault { at = "1ms", nodes = "n1", crash = { down = "1ms" } }"#, 1);
+    assert_eq!((new.faults[0].revision(), &new.faults[0].chance), (1, &None));
+    let stored = serde_json::to_string(&new).expect("a plan is serializable");
+    assert_eq!(serde_json::from_str::<Plan>(&stored).expect("the plan is valid"), new);
+
+    let released = stored.replace(r#""revision":1,"#, "");
+    let old: Plan = serde_json::from_str(&released).expect("the plan is valid");
+    assert_eq!((old.faults[0].revision(), old.faults[0].kind_names()), (0, vec!["crash"]));
+    assert_eq!(serde_json::to_string(&old).expect("a plan is serializable"), released);
+}
+
+#[test]
 fn overrides_drop_delay_or_duplicate_only_matching_messages() {
     let mut fixed = plan(LOSSY_SENDS, 1);
     expect![[r#"

@@ -64,6 +64,8 @@ pub(super) struct KernelActivity {
     pub(super) wake: Option<u64>,
     pub(super) note: Option<String>,
     pub(super) writes_lost: u64,
+    /// Why a fault has had no effect.
+    pub(super) no_effect: Option<String>,
 }
 
 impl Machine {

@@ -1,6 +1,7 @@
 //! The [`Host`] implementation for real programs, which owns the tracer and all other state of a
 //! run.
 
+mod faults;
 mod machine;
 pub(crate) mod prelude;
 mod progress;
@@ -143,6 +144,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         let activity = match input {
             MachineInput::Crash { unsynced, seed } => machine.crash(run, unsynced, seed),
             MachineInput::Wipe { backup } => machine.wipe(run, backup),
+            MachineInput::Fault(notice) => faults::apply(&mut machine, run, &notice),
             MachineInput::Message(message) => {
                 let packets = P::packets(&message).iter().cloned();
                 machine.run_kernel(run, packets.map(ipc::Input::Packet).collect())
@@ -155,6 +157,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         }
         output.wake_after = activity.wake.map(|deadline| machine.time_until(deadline));
         output.note = activity.note;
+        output.no_effect = activity.no_effect;
         output.writes_lost = activity.writes_lost;
         output
     }

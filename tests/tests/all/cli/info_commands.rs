@@ -26,7 +26,7 @@ fn describe_scenario_includes_its_toml() {
 #[test]
 fn describe_lists_faults_models_and_checks() {
     let faults = run_squall("describe faults").out;
-    for kind in squall_engine::scenario::fault::Fault::KINDS {
+    for kind in squall_engine::scenario::fault::Fault::ALL_KINDS {
         assert!(faults.contains(&format!("[[faults]] {kind}\n")), "{faults}");
     }
     assert_snapshot("describe models", expect_file!["snapshots/describe-models.txt"]);

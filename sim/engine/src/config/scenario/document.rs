@@ -461,6 +461,6 @@ pub(crate) fn element_name(table: &Table, index: usize) -> Option<String> {
     if let Some(name) = table.get("name").and_then(Value::as_str) {
         return Some(name.to_string());
     }
-    let kind = |entry: &&Entry| Fault::KINDS.contains(&entry.key.as_str());
+    let kind = |entry: &&Entry| Fault::ALL_KINDS.contains(&entry.key.as_str());
     table.entries.iter().find(kind).map(|entry| Fault::default_name(&entry.key, index))
 }

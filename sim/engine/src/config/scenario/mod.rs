@@ -39,8 +39,8 @@ pub mod fault {
     #[doc(hidden)]
     pub use crate::compat::scenario_fault::*;
     pub use crate::faults::kinds::{
-        Chance, ClientSide, Clock, Clog, Crash, Degrade, Disk, Fault, FaultKind, Hold, Join, Lag,
-        LinkEndpoints, Membership, Partition, Pause, Restart, Shape, Slow, Stall, Strobe, Unsynced,
-        Wipe, assign_default_names,
+        AddedKeys, Chance, ClientSide, Clock, Clog, Crash, Degrade, Disk, Fault, FaultKind, Hold,
+        Join, Lag, LinkEndpoints, Membership, Partition, Pause, Restart, Shape, Slow, Stall,
+        Strobe, Unsynced, Wipe, assign_default_names,
     };
 }

@@ -116,7 +116,8 @@ impl<'a> DiskAccess<'a> {
         let (file, to) = (FileName::from(file), FileName::from(to));
         self.release_name(&file, "rename");
         self.env.disk.invalidate_log_index(&to);
-        self.stage_change(Change::Rename { file, to })
+        let has_source = self.env.disk.live.get(&file).is_some();
+        self.stage_change(Change::Rename { file, to, has_source })
     }
 
     /// Removes a file or a log, if it exists. The change is not durable until the next sync. Halts

@@ -73,7 +73,7 @@ impl DiskError {
 enum Change {
     Write { file: FileName, at: u64, bytes: Bytes },
     Truncate { file: FileName, length: u64 },
-    Rename { file: FileName, to: FileName },
+    Rename { file: FileName, to: FileName, has_source: bool },
     Remove { file: FileName },
     RenameSlot { file: FileName, to: FileName },
     RemoveSlot { file: FileName },
@@ -165,6 +165,15 @@ pub struct Disk {
     refuses_reads: bool,
 }
 
+/// Which earlier changes must survive a crash for a rename to survive it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RenameOrder {
+    /// Those of the renamed file, and the rename that freed the new name.
+    Causal,
+    /// Only those under the old name, even if no file had it. Crashes of revision 0 use this order.
+    PerFile,
+}
+
 impl Change {
     fn file(&self) -> &FileName {
         match self {
@@ -195,11 +204,22 @@ impl Change {
         }
     }
 
+    /// Returns the name that the change would free by renaming a file or a slot in `image`.
+    fn vacated_name(&self, image: &DiskImage) -> Option<&FileName> {
+        match self {
+            Change::Rename { file, to, .. } if file != to && image.get(file).is_some() => {
+                Some(file)
+            }
+            Change::RenameSlot { file, .. } if slot::newest_version(image, file) > 0 => Some(file),
+            _ => None,
+        }
+    }
+
     fn apply(&self, image: &mut DiskImage) {
         match self {
             Change::Write { file, at, bytes } => write_at(image.open(file), *at, bytes),
             Change::Truncate { file, length } => image.open(file).resize(*length as usize, 0),
-            Change::Rename { file, to } => {
+            Change::Rename { file, to, .. } => {
                 if let Some(contents) = image.remove(file) {
                     *image.open(to) = contents;
                 }
@@ -230,13 +250,16 @@ impl Change {
 
 /// Pairs each change with the original name of its file, so that changes after a rename stay
 /// ordered after the changes made under the old name.
-fn pair_with_original_names(changes: Vec<Change>) -> Vec<(FileName, Change)> {
+fn pair_with_original_names(changes: Vec<Change>, order: RenameOrder) -> Vec<(FileName, Change)> {
     let mut renamed: VecMap<FileName, FileName> = VecMap::new();
     let slots = WholeSlots::from_changes(changes.iter());
     let mut with_original_name = |change: Change| {
         let name = slots.resolve(change.file());
         let file = renamed.get(name).unwrap_or(name).clone();
-        if let Some(to) = change.new_name() {
+        let moves_nothing = matches!(change, Change::Rename { has_source: false, .. });
+        if let Some(to) = change.new_name()
+            && !(moves_nothing && order == RenameOrder::Causal)
+        {
             renamed.insert(slots.resolve(to).clone(), file.clone());
         }
         (file, change)
@@ -520,13 +543,14 @@ impl Disk {
     /// `stream` determine which unsynced changes survive. Returns the number of unsynced changes
     /// that were lost or torn.
     pub(crate) fn crash(&mut self, choice: Unsynced, stream: &mut Stream) -> u64 {
-        self.crash_and_describe(choice, stream, None)
+        self.crash_and_describe(choice, RenameOrder::Causal, stream, None)
     }
 
     /// Like [`Disk::crash`], and adds a description of each lost or torn change to `losses`.
     pub(crate) fn crash_and_describe(
         &mut self,
         choice: Unsynced,
+        order: RenameOrder,
         stream: &mut Stream,
         mut losses: Option<&mut Vec<String>>,
     ) -> u64 {
@@ -540,7 +564,8 @@ impl Disk {
             self.changes.front().is_some_and(|(number, _)| *number < self.falsely_synced);
         let changes = std::mem::take(&mut self.changes);
         let performed = changes.into_iter().take_while(|(number, _)| *number < self.performed);
-        let performed = pair_with_original_names(performed.map(|(_, change)| change).collect());
+        let performed =
+            pair_with_original_names(performed.map(|(_, change)| change).collect(), order);
         for (file, _) in &performed {
             *kept.entry(file.clone()).or_default() += 1;
         }
@@ -564,10 +589,19 @@ impl Disk {
             let never_tears = matches!(choice, Unsynced::Drop | Unsynced::Reorder);
             tear.insert(file.clone(), torn && !never_tears);
         }
+        // The names that still belong to a file because its rename was lost. A later rename to such
+        // a name is lost too, or it would destroy a file that the node never replaced.
+        let mut occupied: Vec<FileName> = Vec::new();
         for (file, change) in performed {
             let remaining = kept.get_mut(&file).expect("every changed file was counted");
             let torn = tear.get_mut(&file).expect("every changed file was counted");
+            if order == RenameOrder::Causal
+                && change.new_name().is_some_and(|name| occupied.contains(name))
+            {
+                (*remaining, *torn) = (0, false);
+            }
             if !self.apply_crash_to_change(&change, remaining, torn, choice, stream) {
+                occupied.extend(change.vacated_name(&self.durable).cloned());
                 lost += 1;
                 losses.iter_mut().for_each(|losses| losses.push(change.describe()));
             }

@@ -61,9 +61,12 @@ fn check_points(table: &TableValidator<'_>, points: &[String]) -> Result<(), Sce
 /// The nodes on which the fault has enabled fault points.
 struct ActiveChance(Vec<NodeId>);
 
-impl FaultBehaviour for Chance {
+/// A real `chance` fault, as opposed to a table that carries an added kind.
+pub(super) struct EnablePoints(pub(super) Chance);
+
+impl FaultBehaviour for EnablePoints {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
-        check_points(table, &self.points)
+        check_points(table, &self.0.points)
     }
 
     fn inject(
@@ -71,14 +74,15 @@ impl FaultBehaviour for Chance {
         targets: ResolvedTargets,
         state: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
+        let Chance { points: selection, enabled, taken } = &self.0;
         let points = state.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
-            let selected = self.points.is_empty() || self.points.iter().any(|other| other == name);
+            let selected = selection.is_empty() || selection.iter().any(|other| other == name);
             // Consume a random value for every fault point, selected or not. Removing a point from
             // the selection then does not affect the other points.
-            if state.effect_stream.chance(self.enabled) && selected {
+            if state.effect_stream.chance(*enabled) && selected {
                 for node in targets.selected_nodes() {
-                    state.system.enable_point(*node, state.fault_index, point as u32, self.taken);
+                    state.system.enable_point(*node, state.fault_index, point as u32, *taken);
                 }
             }
         }

@@ -83,7 +83,12 @@ impl FaultBehaviour for Crash {
             if self.for_good {
                 state.system.bury(*node);
             }
-            state.system.crash(*node, self.unsynced, state.effect_stream, state.cause);
+            let (stream, cause) = (&mut *state.effect_stream, state.cause);
+            if state.fault.revision() == 0 {
+                state.system.crash_revision_0(*node, self.unsynced, stream, cause);
+            } else {
+                state.system.crash(*node, self.unsynced, stream, cause);
+            }
             state.system.hold(*node, state.fault_index);
         }
         if self.for_good {

@@ -32,7 +32,7 @@ impl FaultBehaviour for Lag {
         targets: ResolvedTargets,
         cx: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
-        let key = name_id(cx.name);
+        let key = name_id(&cx.fault.name);
         degrade_links(targets, cx, Degradation::Lag { by: self.by, key })
     }
 }

@@ -60,13 +60,14 @@ impl Membership {
     }
 
     /// Returns, for each node, whether this fault may add or remove it. At the minimum cluster
-    /// size, only permanently lost nodes may be removed.
+    /// size, only the nodes that do not count towards it may be removed.
     fn eligible_nodes(&self, system: &dyn System, operator: &Operator) -> Vec<bool> {
         let (at_min, at_max) =
             (self.is_at_min_size(system, operator), self.is_at_max_size(operator));
         let is_eligible = |node| {
             if operator.is_member(node) {
-                self.remove.is_some() && (!at_min || system.is_lost(node))
+                let is_uncounted = system.is_lost(node) || operator.has_abandoned_removal(node);
+                self.remove.is_some() && (!at_min || is_uncounted)
             } else {
                 self.add.is_some() && !at_max
             }
@@ -181,7 +182,9 @@ impl FaultBehaviour for Membership {
                 Change::Remove(node)
             };
             let (fault, cause) = (cx.fault_index, cx.cause);
-            let wanted = PendingChange { fault, cause, change, stop: self.stop, retry: self.retry };
+            let (stop, retry) = (self.stop, self.retry);
+            let counts_if_abandoned = cx.fault.revision() > 0;
+            let wanted = PendingChange { fault, cause, change, stop, retry, counts_if_abandoned };
             cx.operator.enqueue_change(wanted);
         }
         cx.operator.start_next_change(cx.system);
@@ -291,6 +294,51 @@ mod tests {
             2200ms: membership ends: n2
         "#]]
         .assert_eq(&transcript);
+    }
+
+    #[test]
+    fn abandoned_removal_counts_against_minimum_cluster_size() {
+        let transcript = run_faults_on_mock(
+            "[[faults]]
+            at = '1s'
+            for = '100ms'
+            membership = { remove = 'n2', least = 2 }
+            [[faults]]
+            at = '2s'
+            for = '100ms'
+            membership = { remove = 'n3', least = 2 }
+            [[faults]]
+            at = '3s'
+            for = '100ms'
+            membership = { remove = 'n2', least = 2 }",
+        );
+        expect![[r#"
+            1s: membership n2
+            1s: the operator asks n1: Remove(n2)
+            1100ms: membership ends: n2
+            2s: membership skipped: the cluster is at its minimum or maximum size
+            3s: membership n2
+            3s: the operator asks n1: Remove(n2)
+            3100ms: membership ends: n2
+        "#]]
+        .assert_eq(&transcript);
+    }
+
+    #[test]
+    fn abandoned_removal_does_not_count_in_revision_0() {
+        let transcript = run_faults_on_mock(
+            "[[faults]]
+            at = '1s'
+            for = '100ms'
+            revision = 0
+            membership = { remove = 'n2', least = 2 }
+            [[faults]]
+            at = '2s'
+            for = '100ms'
+            revision = 0
+            membership = { remove = 'n3', least = 2 }",
+        );
+        assert!(transcript.contains("2s: membership n3\n"), "{transcript}");
     }
 
     #[test]

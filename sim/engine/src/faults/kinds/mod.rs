@@ -2,9 +2,10 @@
 //! budget limits that it counts against, how `[chaos]` generates it, and how it is injected and
 //! undone.
 //!
-//! To add a kind, create a file here and add a line to each of the two lists below. ARCHITECTURE.md
+//! To add a kind, create a file here and add a line to both lists of `added kinds`. ARCHITECTURE.md
 //! has the full recipe.
 
+mod added;
 mod chance;
 mod clock;
 mod clog;
@@ -20,7 +21,9 @@ mod membership;
 mod partition;
 mod pause;
 mod restart;
+pub(crate) mod revision;
 mod slow;
+mod tables;
 mod wipe;
 
 pub use chance::{Chance, ChaosChance};
@@ -43,6 +46,7 @@ pub use slow::{ChaosSlow, Slow};
 pub use wipe::{ChaosWipe, Wipe};
 
 use crate::api::event::EventKind;
+use crate::api::machine::{FaultNotice, FaultPhase};
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::stream::Stream;
 use crate::base::units::{Span, SpanRange, not_zero};
@@ -53,75 +57,144 @@ use crate::config::scenario::validate::TableValidator;
 use crate::faults::chaos::{ChaosContext, Intensity, sample_swarm_table};
 use crate::faults::storm::NameSuffix;
 use crate::faults::storm::{Alarm, Operator, ResolvedTargets, System, TargetResolver};
-use fault::{chaos_kinds, fault_kinds};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt;
+use tables::{chaos_kinds, fault_kinds, through_file_type};
 
 fault_kinds! {
-    /// Blocks links between groups of nodes and clients.
-    partition: Partition,
-    /// Stops nodes. They lose their memory and some of their unsynced writes.
-    crash: Crash,
-    /// Pauses nodes. They keep their memory, and their clocks keep running.
-    pause: Pause,
-    /// Degrades links temporarily.
-    degrade: Degrade,
-    /// Delays messages, causing a latency spike.
-    lag: Lag,
-    /// Prevents messages from being sent until the fault ends.
-    clog: Clog,
-    /// Holds messages at the receiving end of their link, and delivers them in one burst when the
-    /// fault ends.
-    hold: Hold,
-    /// Crashes nodes and erases their disks.
-    wipe: Wipe,
-    /// Shuts nodes down cleanly and restarts them with new settings. Ends when all are running.
-    restart: Restart,
-    /// Slows down the CPU or disk of nodes.
-    slow: Slow,
-    /// Makes disks return errors, lose or misplace writes, fill up or slow down.
-    disk: Disk,
-    /// Makes clocks drift or jump.
-    clock: Clock,
-    /// Triggers fault points in the protocol's code.
-    chance: Chance,
-    /// Boots spare nodes and adds them to the cluster permanently.
-    join: Join,
-    /// Has an operator add or remove members. Ends when the change is complete.
-    membership: Membership,
+    common {
+        /// The name of the fault in `[vary]`, results and `squall replay`. Default: its kind
+        /// and position (`crash-1`).
+        pub name: String,
+        /// The time at which the fault begins.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub at: Option<SpanRange>,
+        /// With `at`: the fault begins after this event among those at that time. Used in
+        /// repros.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub past: Option<u64>,
+        /// The fault begins just before the node's n-th step (disk effect or send), counted
+        /// from 1 at the start of the run.
+        #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+        #[schemars(range(min = 1))]
+        pub step: Option<u64>,
+        /// The fault begins just after the node's n-th step (disk effect or send). With `past`,
+        /// it counts the simulator's steps after that event, which produce no event.
+        #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+        #[schemars(range(min = 1))]
+        pub after_step: Option<u64>,
+        /// With `step` or `after_step`: the node whose steps are counted. Default: the node in
+        /// `nodes`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub of: Option<String>,
+        /// The fault begins after the handler of the event with this id returns, and before its
+        /// effects are performed. Used in repros.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub handler: Option<u64>,
+        /// The fault begins when a node fires this trigger.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub when: Option<Trigger>,
+        /// The fault begins when the fault with this name ends.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub after: Option<String>,
+        /// With `after` or `when`: the delay before the fault begins. Default: no delay.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub delay: Option<SpanRange>,
+        /// How long the fault lasts. Default: until the calm.
+        #[serde(rename = "for", skip_serializing_if = "Option::is_none")]
+        pub lasts: Option<SpanRange>,
+        /// Whether the fault continues in the calm, until its own end or the end of the run.
+        #[serde(skip_serializing_if = "std::ops::Not::not")]
+        pub through_calm: bool,
+        /// The nodes that the fault affects.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub nodes: Option<Target>,
+        /// How long to wait for a node to have the role given in `nodes`. Default: do not wait.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub within: Option<Span>,
+        /// Gives the chosen nodes a name. Later faults refer to them as `$name`.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        pub bind: Option<String>,
+    }
+    kinds {
+        /// Blocks links between groups of nodes and clients.
+        partition: Partition,
+        /// Stops nodes. They lose their memory and some of their unsynced writes.
+        crash: Crash,
+        /// Pauses nodes. They keep their memory, and their clocks keep running.
+        pause: Pause,
+        /// Degrades links temporarily.
+        degrade: Degrade,
+        /// Delays messages, causing a latency spike.
+        lag: Lag,
+        /// Prevents messages from being sent until the fault ends.
+        clog: Clog,
+        /// Holds messages at the receiving end of their link, and delivers them in one burst when the
+        /// fault ends.
+        hold: Hold,
+        /// Crashes nodes and erases their disks.
+        wipe: Wipe,
+        /// Shuts nodes down cleanly and restarts them with new settings. Ends when all are running.
+        restart: Restart,
+        /// Slows down the CPU or disk of nodes.
+        slow: Slow,
+        /// Makes disks return errors, lose or misplace writes, fill up or slow down.
+        disk: Disk,
+        /// Makes clocks drift or jump.
+        clock: Clock,
+        /// Triggers fault points in the protocol's code.
+        chance: Chance,
+        /// Boots spare nodes and adds them to the cluster permanently.
+        join: Join,
+        /// Has an operator add or remove members. Ends when the change is complete.
+        membership: Membership,
+    }
+    added common {
+        /// With `crash`, `restart` or `membership`: 0 selects the behaviour of the first releases,
+        /// which their repros need. Default: 1.
+        revision: u32,
+    }
+    added kinds {
+    }
 }
 
 // The order of this list determines the order of the generated faults in a plan.
 chaos_kinds! {
-    /// Crashes, followed by restarts.
-    crash: ChaosCrash,
-    /// Network partitions.
-    partition: ChaosPartition,
-    /// Process pauses.
-    pause: ChaosPause,
-    /// Clocks that drift or jump.
-    clock: ChaosClock,
-    /// Temporarily degraded links.
-    degrade: ChaosDegrade,
-    /// Latency spikes.
-    lag: ChaosLag,
-    /// Links that temporarily accept no messages.
-    clog: ChaosClog,
-    /// Links that hold messages and then deliver them in one burst.
-    hold: ChaosHold,
-    /// Crashes that also erase the disk.
-    wipe: ChaosWipe,
-    /// Clean restarts with new settings.
-    restart: ChaosRestart,
-    /// Disks that return errors, lose or misplace writes, fill up or slow down.
-    disk: ChaosDisk,
-    /// Fault points in the protocol's code.
-    chance: ChaosChance,
-    /// Nodes with a slow CPU or disk.
-    slow: ChaosSlow,
-    /// Membership changes requested by an operator.
-    membership: ChaosMembership,
+    kinds {
+        /// Crashes, followed by restarts.
+        crash: ChaosCrash,
+        /// Network partitions.
+        partition: ChaosPartition,
+        /// Process pauses.
+        pause: ChaosPause,
+        /// Clocks that drift or jump.
+        clock: ChaosClock,
+        /// Temporarily degraded links.
+        degrade: ChaosDegrade,
+        /// Latency spikes.
+        lag: ChaosLag,
+        /// Links that temporarily accept no messages.
+        clog: ChaosClog,
+        /// Links that hold messages and then deliver them in one burst.
+        hold: ChaosHold,
+        /// Crashes that also erase the disk.
+        wipe: ChaosWipe,
+        /// Clean restarts with new settings.
+        restart: ChaosRestart,
+        /// Disks that return errors, lose or misplace writes, fill up or slow down.
+        disk: ChaosDisk,
+        /// Fault points in the protocol's code.
+        chance: ChaosChance,
+        /// Nodes with a slow CPU or disk.
+        slow: ChaosSlow,
+        /// Membership changes requested by an operator.
+        membership: ChaosMembership,
+    }
+    added common {
+    }
+    added kinds {
+    }
 }
 
 /// The validation and run-time behaviour of one kind of fault.
@@ -170,6 +243,16 @@ pub(crate) trait FaultBehaviour {
     /// Returns true if the fault ends when its work is complete rather than after a fixed duration.
     fn ends_on_completion(&self) -> bool {
         false
+    }
+
+    /// Returns true if a fault of an added kind takes effect even if its duration is zero.
+    fn is_instantaneous(&self) -> bool {
+        false
+    }
+
+    /// Returns the fault's parameters, for the event with which it begins.
+    fn magnitude(&self) -> Option<String> {
+        None
     }
 
     /// Resolves the fault's targets. Returns `None` if a selector currently matches no participant.
@@ -255,7 +338,9 @@ pub(crate) struct FaultContext<'a> {
     pub(crate) slowdowns: &'a mut ActiveSlowdowns,
     /// The fault's index in the plan, which identifies its effects in the system.
     pub(crate) fault_index: u32,
-    pub(crate) name: &'a str,
+    pub(crate) fault: &'a Fault,
+    /// Why the fault has had no effect, or `None` if it has had one.
+    pub(crate) no_effect: &'a mut Option<String>,
     pub(crate) kind: &'static str,
     /// The hash of the fault's name, as recorded in the digest.
     pub(crate) id: u64,
@@ -276,9 +361,29 @@ impl FaultContext<'_> {
         self.system.schedule(at, Alarm::GoOn { fault: self.fault_index, alarm });
     }
 
+    /// Passes the fault to the machines of real programs. If each of them gives a reason why the
+    /// fault has had no effect, the fault does not count as injected.
+    pub(crate) fn notify_machines(&mut self, nodes: &[NodeId], phase: FaultPhase) {
+        let mut reasons = Vec::new();
+        for node in nodes.iter().filter(|node| !node.is_client()) {
+            let notice = FaultNotice {
+                index: self.fault_index,
+                phase,
+                fault: self.fault.clone(),
+                targets: nodes.to_vec(),
+                remaining: (self.until != Time::MAX).then(|| self.until.since(self.system.now())),
+                seed: self.effect_stream.next_u64(),
+            };
+            reasons.push(self.system.notify_machine(*node, notice, self.cause));
+        }
+        if let Some(reasons) = reasons.into_iter().collect::<Option<Vec<_>>>() {
+            *self.no_effect = reasons.into_iter().next();
+        }
+    }
+
     /// Emits an event recording that the fault has entered a new phase.
     pub(crate) fn record_phase_change(&mut self, description: fmt::Arguments<'_>) {
-        let name = NameSuffix { name: self.name, kind: self.kind };
+        let name = NameSuffix { name: &self.fault.name, kind: self.kind };
         let text = format_args!("{} turns: {description}{name}", self.kind);
         self.system.emit(EventKind::Turn { fault: self.fault_index }, self.cause, self.id, text);
     }

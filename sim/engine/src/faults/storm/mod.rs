@@ -464,7 +464,8 @@ impl Storm {
             operator: &mut self.operator,
             slowdowns: &mut self.speeds,
             fault_index: index,
-            name: &state.fault.name,
+            fault: &state.fault,
+            no_effect: &mut self.injections[state.injection_index].no_effect,
             kind: state.fault.kind().name(),
             id: state.id,
             cause,
@@ -489,7 +490,9 @@ impl Storm {
         };
         let kind = fault.kind().name();
         let name = NameSuffix { name: &fault.name, kind };
-        let text = format_args!("{kind} {target_text}{name}");
+        let magnitude = fault.behaviour().magnitude().map(|text| format!(": {text}"));
+        let magnitude = magnitude.unwrap_or_default();
+        let text = format_args!("{kind} {target_text}{magnitude}{name}");
         let event = system.emit(EventKind::Begin { fault: index }, cause, *id, text);
         self.record_injection(system, index, event, target_text, None);
         event

@@ -35,6 +35,7 @@ pub(super) fn no_effect_reason(
             FaultKind::Wipe(_) | FaultKind::Restart(_) | FaultKind::Clock(_) | FaultKind::Disk(_),
             _,
         ) => None,
+        _ if fault.behaviour().is_instantaneous() => None,
         _ if duration == Some(Span::ZERO) => Some("its duration is zero"),
         (FaultKind::Partition(partition), ResolvedTargets::Cut { cut, pool, .. }) => {
             let moves = matches!(partition.shape, Some(Shape::Rolling | Shape::Swizzle));

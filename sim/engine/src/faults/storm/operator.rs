@@ -16,6 +16,9 @@ use std::collections::VecDeque;
 pub(crate) struct Operator {
     /// For each node, whether the operator believes it to be a cluster member.
     members: Vec<bool>,
+    /// For each node, whether its removal was requested and has not been confirmed. The request can
+    /// take effect even after the operator has given up.
+    unconfirmed_removals: Vec<bool>,
     /// Queue of membership changes. The first change is in progress.
     pending: VecDeque<PendingChange>,
     request_in_flight: bool,
@@ -38,6 +41,8 @@ pub(crate) struct PendingChange {
     /// Whether to stop the node's process once the change completes.
     pub(crate) stop: bool,
     pub(crate) retry: Span,
+    /// Whether a removal counts against the minimum cluster size after the operator has given up.
+    pub(crate) counts_if_abandoned: bool,
 }
 
 /// Maximum number of redirects that the operator follows before it waits for the retry timeout.
@@ -46,7 +51,8 @@ const MAX_REDIRECTS: u32 = 16;
 impl Operator {
     pub(super) fn new(roster: &Roster) -> Operator {
         let members = roster.nodes().map(|node| !roster.is_spare(node)).collect();
-        Operator { members, ..Operator::default() }
+        let unconfirmed_removals = roster.nodes().map(|_| false).collect();
+        Operator { members, unconfirmed_removals, ..Operator::default() }
     }
 
     /// Returns, for each node, whether the operator believes it to be a cluster member.
@@ -69,15 +75,23 @@ impl Operator {
         size as u64 >= u64::from(max_size)
     }
 
-    /// Returns true if at most `min_size` live members remain. Pending removals are treated as
-    /// complete, and pending additions are ignored.
+    /// Returns true if at most `min_size` live members remain. Pending and abandoned removals are
+    /// treated as complete, and pending additions are ignored.
     pub(crate) fn is_at_min_size(&self, min_size: u32, system: &dyn System) -> bool {
-        let removed =
-            |node| self.pending.iter().any(|pending| pending.change == Change::Remove(node));
+        let removed = |node: NodeId| self.is_removing(node) || self.has_abandoned_removal(node);
         let nodes = (0..self.members.len() as u32).map(NodeId::node);
         let is_live =
             |node: &NodeId| self.is_member(*node) && !system.is_lost(*node) && !removed(*node);
         nodes.filter(is_live).count() as u64 <= u64::from(min_size)
+    }
+
+    fn is_removing(&self, node: NodeId) -> bool {
+        self.pending.iter().any(|pending| pending.change == Change::Remove(node))
+    }
+
+    /// Returns true if the operator gave up on removing `node`, and does not know the result.
+    pub(crate) fn has_abandoned_removal(&self, node: NodeId) -> bool {
+        self.unconfirmed_removals[node.index()] && !self.is_removing(node)
     }
 
     /// Returns true if `fault` has a pending change.
@@ -116,10 +130,15 @@ impl Operator {
     }
 
     fn send_request(&mut self, system: &mut dyn System) {
-        let Some(PendingChange { change, cause, retry, .. }) = self.pending.front().copied() else {
+        let Some(PendingChange { change, cause, retry, counts_if_abandoned, .. }) =
+            self.pending.front().copied()
+        else {
             return;
         };
         self.attempt += 1;
+        if let Change::Remove(node) = change {
+            self.unconfirmed_removals[node.index()] = counts_if_abandoned;
+        }
         system.request_change(change, self.next_recipient(), cause);
         system.schedule(system.now() + retry, Alarm::Operator { turn: self.attempt });
     }
@@ -183,6 +202,7 @@ impl Operator {
         let same_node = |pending: &PendingChange| pending.change.node() == change.node();
         if current || !self.pending.iter().any(same_node) {
             self.members[change.node().index()] = matches!(change, Change::Add(_));
+            self.unconfirmed_removals[change.node().index()] = false;
         }
         if !current {
             return None;

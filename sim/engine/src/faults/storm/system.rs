@@ -1,6 +1,7 @@
 //! The interface through which the fault injector observes and manipulates a running cluster.
 
 use crate::api::event::EventKind;
+use crate::api::machine::FaultNotice;
 use crate::api::protocol::Change;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::stream::Stream;
@@ -128,6 +129,30 @@ pub trait System {
     fn leave(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId);
+    /// Like [`System::crash`], for a fault of revision 0, in which a rename can overtake the changes
+    /// that it depends on.
+    #[doc(hidden)]
+    fn crash_revision_0(
+        &mut self,
+        node: NodeId,
+        unsynced: Unsynced,
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        self.crash(node, unsynced, rng, cause);
+    }
+    /// Passes a fault to the machine of a real program. Returns why the fault has had no effect
+    /// there, if that is so. The default implementation has no machines.
+    #[doc(hidden)]
+    fn notify_machine(
+        &mut self,
+        node: NodeId,
+        notice: FaultNotice,
+        cause: EventId,
+    ) -> Option<String> {
+        let _ = (node, notice, cause);
+        Some("its nodes are not real programs".to_string())
+    }
     /// Crashes the node if it is running, and erases its disk whether or not it was running.
     fn wipe(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running, and replaces its disk with a backup of the given age. The

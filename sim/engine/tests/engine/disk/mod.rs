@@ -70,6 +70,40 @@ fn write_after_rename_survives_only_if_rename_does() {
     }
 }
 
+/// Returns the distinct contents of `files` that random crashes leave after `effects`.
+fn contents_after_random_crashes(effects: &str, files: &[&str], revision: u32) -> Vec<String> {
+    let notes: Vec<String> = files.iter().map(|file| format!("note read {file}")).collect();
+    let script = format!(
+        r#"n1 start: {effects}
+           n1 restart: {}
+           fault {{ name = "die", at = "5ms", nodes = "n1", crash = {{ down = "1ms" }},
+           + revision = {revision} }}"#,
+        notes.join("; ")
+    );
+    let contents = (0..200).map(|seed| {
+        let transcript = crate::script::run_plan(crate::script::plan(&script, seed)).transcript;
+        let line = transcript.lines().find_map(|line| line.strip_prefix("6 n1 restarts "));
+        line.expect("the node restarts").to_string()
+    });
+    contents.collect::<std::collections::BTreeSet<_>>().into_iter().collect()
+}
+
+#[test]
+fn rename_of_missing_file_does_not_reorder_writes_to_its_target() {
+    let effects = "append f a; rename tmp f; append f b";
+    assert_eq!(contents_after_random_crashes(effects, &["f"], 1), ["a", "ab", "none"]);
+    assert_eq!(contents_after_random_crashes(effects, &["f"], 0).len(), 4);
+}
+
+#[test]
+fn rename_to_freed_name_survives_only_if_name_was_freed() {
+    let effects = "append f old; append tmp new; sync; rename f backup; rename tmp f";
+    let contents = contents_after_random_crashes(effects, &["f", "backup"], 1);
+    assert_eq!(contents, ["new · old", "none · old", "old · none"]);
+    let contents = contents_after_random_crashes(effects, &["f", "backup"], 0);
+    assert!(contents.contains(&"new · none".to_string()), "{contents:?}");
+}
+
 #[test]
 fn rename_remove_and_truncate_are_durable_only_after_sync() {
     let setup = "append f abc; append g d; sync";

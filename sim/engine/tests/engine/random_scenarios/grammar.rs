@@ -29,7 +29,7 @@ pub fn chaos_kinds() -> Vec<String> {
         .get("properties")
         .and_then(|keys| keys.as_object())
         .expect("the schema has properties");
-    keys.keys().filter(|key| *key != "swarm").cloned().collect()
+    keys.keys().filter(|key| Fault::KINDS.contains(&key.as_str())).cloned().collect()
 }
 
 /// Formats a partition shape as a quoted TOML string.

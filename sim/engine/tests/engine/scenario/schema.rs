@@ -108,7 +108,7 @@ const KINDS: Expect = expect![[r#"
 fn every_fault_kind_is_documented() {
     let kinds = fault_kind_docs();
     let names: Vec<&str> = kinds.iter().map(|kind| kind.name.as_str()).collect();
-    let mut known = Fault::KINDS.to_vec();
+    let mut known = Fault::ALL_KINDS.to_vec();
     known.sort();
     assert_eq!(names, known);
     KINDS.assert_eq(&render_docs(&kinds));
@@ -131,6 +131,7 @@ fn every_common_fault_key_is_documented() {
           nodes: a string or a list of strings
           of: a string
           past: an integer
+          revision: an integer
           step: an integer, at least 1
           through_calm: true or false
           when: a table
@@ -169,7 +170,7 @@ const TABLES: Expect = expect![[r#"
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: after after_step at bind chance clock clog crash degrade delay disk for handler hold join lag membership name nodes of partition past pause restart slow step through_calm when wipe within
+    faults: after after_step at bind chance clock clog crash degrade delay disk for handler hold join lag membership name nodes of partition past pause restart revision slow step through_calm when wipe within
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
     faults.clock.strobe: by period

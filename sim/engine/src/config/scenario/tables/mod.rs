@@ -7,9 +7,9 @@ mod network;
 mod time_limit;
 
 pub use crate::faults::kinds::{
-    Chaos, ChaosChance, ChaosClock, ChaosClog, ChaosCrash, ChaosDegrade, ChaosDisk, ChaosHold,
-    ChaosLag, ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosWipe,
-    Extent,
+    AddedChaosKeys, Chaos, ChaosChance, ChaosClock, ChaosClog, ChaosCrash, ChaosDegrade, ChaosDisk,
+    ChaosHold, ChaosLag, ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow,
+    ChaosWipe, Extent,
 };
 pub use network::{
     Bandwidth, InFlightRule, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,

@@ -4,10 +4,10 @@
 use super::{TableValidator, Validator};
 use crate::config::scenario::budget::CHAOS_PREFIX;
 use crate::config::scenario::error::{ScenarioError, format_alternatives};
-use crate::config::scenario::fault::{Fault, FaultKind};
+use crate::config::scenario::fault::Fault;
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::steps;
-use crate::faults::kinds::TargetSpec;
+use crate::faults::kinds::{TargetSpec, revision};
 
 /// The largest step number, which is the largest TOML integer. Step `n` has the positions `2 * n`
 /// (before it) and `2 * n + 1` (after it), and both must fit in a `u64`.
@@ -24,6 +24,7 @@ impl Validator<'_> {
             self.validate_fault_kind(index, fault)?;
             self.validate_fault_name(index, fault)?;
             self.validate_fault_start(index, fault)?;
+            self.validate_fault_revision(index, fault)?;
             if let Some(target) = &fault.nodes {
                 // A fault with `bind` must not target clients. A later fault may refer to its
                 // targets by that name, and may accept only nodes.
@@ -49,11 +50,11 @@ impl Validator<'_> {
     /// Checks that the fault has exactly one kind and specifies its targets as that kind requires.
     fn validate_fault_kind(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let at = steps!["faults", index];
-        let kinds: Vec<&str> = fault.kinds().iter().map(FaultKind::name).collect();
+        let kinds = fault.kind_names();
         match kinds.as_slice() {
             [_] => {}
             [] => {
-                let known = format_alternatives(Fault::KINDS);
+                let known = format_alternatives(Fault::ALL_KINDS);
                 return self.value_error(&at, format!("this fault has no kind; expected {known}"));
             }
             [first, second, ..] => {
@@ -76,6 +77,19 @@ impl Validator<'_> {
             }
             TargetSpec::OwnKeys(_) => Ok(()),
             TargetSpec::Links(ends) => self.validate_fault_links(index, kinds[0], ends),
+        }
+    }
+
+    fn validate_fault_revision(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+        let at = steps!["faults", index, "revision"];
+        match fault.added_keys().revision {
+            Some(_) if !fault.has_revisions() => {
+                self.key_error(&at, "`revision` needs `crash`, `restart` or `membership`")
+            }
+            Some(number) if number > revision::CURRENT => {
+                self.value_error(&at, format!("`revision` must be at most {}", revision::CURRENT))
+            }
+            _ => Ok(()),
         }
     }
 

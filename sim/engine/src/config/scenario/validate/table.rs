@@ -124,6 +124,16 @@ impl<'a> TableValidator<'a> {
         self.fault_key_error("for", message)
     }
 
+    /// Checks that the nodes are real programs, which the fault kind `kind` requires.
+    pub(crate) fn require_programs(&self, kind: &str) -> Result<(), ScenarioError> {
+        let info = self.protocol_info();
+        // Only real programs report readiness.
+        if info.readiness {
+            return Ok(());
+        }
+        self.key_error(&[], format!("`{kind}` needs real programs; {} has none", info.protocol))
+    }
+
     /// Checks that the cluster has zones, which the value at `path` requires.
     pub(crate) fn require_zones(&self, path: &[PathSegment]) -> Result<(), ScenarioError> {
         if self.roster().zones().is_empty() {

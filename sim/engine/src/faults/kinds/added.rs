@@ -1,0 +1,236 @@
+//! Stores the keys that were added to `[[faults]]` and `[chaos]` after their Rust types were
+//! released.
+//!
+//! Those types cannot gain fields, so the added keys are lowered into a reserved last entry of
+//! `chance.points`, as `\0KIND\0JSON`. A value without added keys has no such entry.
+
+use super::chance::EnablePoints;
+use super::{
+    ActiveFault, AddedChaosKeys, AddedKeys, Chance, Chaos, ChaosChance, Fault, FaultBehaviour,
+    FaultContext, TargetSpec,
+};
+use crate::base::units::{Ratio, Span, SpanRange};
+use crate::config::scenario::ScenarioError;
+use crate::config::scenario::budget::BudgetCategory;
+use crate::config::scenario::validate::TableValidator;
+use crate::faults::storm::{Operator, ResolvedTargets, System, TargetResolver};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+const SEPARATOR: char = '\0';
+/// The kind in a reserved entry whose table is also a real `chance` table.
+const CHANCE: &str = "chance";
+
+/// A `chance` table, which can carry added keys.
+pub(super) trait Carrier: Sized {
+    /// Returns a table that enables no fault point.
+    fn disabled() -> Self;
+    fn points(&self) -> &[String];
+    fn points_mut(&mut self) -> &mut Vec<String>;
+
+    /// Returns the kind and the JSON of the reserved entry.
+    fn reserved_entry(&self) -> Option<(&str, &str)> {
+        self.points().last()?.strip_prefix(SEPARATOR)?.split_once(SEPARATOR)
+    }
+
+    fn added_keys<K: Default + DeserializeOwned>(&self) -> K {
+        self.reserved_entry().map_or_else(K::default, |(_, json)| {
+            serde_json::from_str(json).expect("only `lower` writes the reserved entry")
+        })
+    }
+}
+
+impl Carrier for Chance {
+    fn disabled() -> Chance {
+        Chance { points: Vec::new(), enabled: Ratio::ZERO, taken: Ratio::ZERO }
+    }
+
+    fn points(&self) -> &[String] {
+        &self.points
+    }
+
+    fn points_mut(&mut self) -> &mut Vec<String> {
+        &mut self.points
+    }
+}
+
+impl Carrier for ChaosChance {
+    fn disabled() -> ChaosChance {
+        let Chance { points, enabled, taken } = Chance::disabled();
+        let lasts = SpanRange::exactly(Span::ZERO);
+        ChaosChance { every: Span::secs(1), lasts, points, enabled, taken }
+    }
+
+    fn points(&self) -> &[String] {
+        &self.points
+    }
+
+    fn points_mut(&mut self) -> &mut Vec<String> {
+        &mut self.points
+    }
+}
+
+/// Stores `keys` in `chance`. `kind` is the added kind among them, or empty.
+pub(super) fn lower<C: Carrier, K: Default + PartialEq + Serialize>(
+    chance: Option<C>,
+    kind: &str,
+    keys: &K,
+) -> Option<C> {
+    if *keys == K::default() {
+        return chance;
+    }
+    let kind = if chance.is_some() { CHANCE } else { kind };
+    let json = serde_json::to_string(keys).expect("the keys of a table are serializable");
+    let mut carrier = chance.unwrap_or_else(C::disabled);
+    carrier.points_mut().push(format!("{SEPARATOR}{kind}{SEPARATOR}{json}"));
+    Some(carrier)
+}
+
+/// Reverses [`lower`]: returns the real `chance` table and the added keys.
+pub(super) fn raise<C: Carrier, K: Default + DeserializeOwned>(
+    chance: Option<C>,
+) -> (Option<C>, K) {
+    let Some(mut carrier) = chance else { return (None, K::default()) };
+    let keys = carrier.added_keys();
+    let Some((kind, _)) = carrier.reserved_entry() else { return (Some(carrier), keys) };
+    let is_real = kind == CHANCE;
+    carrier.points_mut().pop();
+    (is_real.then_some(carrier), keys)
+}
+
+/// Rejects a `chance` table from a file that contains the reserved entry.
+pub(super) fn reject_reserved_entry<C: Carrier>(chance: Option<&C>) -> Result<(), &'static str> {
+    if chance.is_some_and(|table| table.points().iter().any(|name| name.starts_with(SEPARATOR))) {
+        return Err("the name of a fault point must not begin with a NUL character");
+    }
+    Ok(())
+}
+
+impl Chance {
+    /// Returns true if the table only carries keys of a fault of a released kind.
+    pub(super) fn has_no_kind(&self) -> bool {
+        self.reserved_entry().is_some_and(|(kind, _)| kind.is_empty())
+    }
+
+    /// Returns the scenario key of the kind that the table stands for.
+    pub(super) fn kind_name(&self) -> &'static str {
+        let Some((kind, _)) = self.reserved_entry() else { return CHANCE };
+        Fault::ALL_KINDS.iter().find(|name| **name == kind).unwrap_or(&CHANCE)
+    }
+
+    fn carried_kind(&self) -> Box<dyn FaultBehaviour> {
+        match raise::<Chance, AddedKeys>(Some(self.clone())) {
+            (Some(real), _) => Box::new(EnablePoints(real)),
+            (None, keys) => keys.into_kind().expect("`Fault::kinds` omits a table without a kind"),
+        }
+    }
+}
+
+/// Delegates to the kind that the table stands for. The result of a method cannot borrow from that
+/// kind, which is why an added kind selects its targets only with `nodes`.
+impl FaultBehaviour for Chance {
+    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        self.carried_kind().validate(table)
+    }
+
+    fn budget_claims(&self) -> &'static [BudgetCategory] {
+        self.carried_kind().budget_claims()
+    }
+
+    fn target_spec(&self) -> TargetSpec<'_> {
+        TargetSpec::Nodes
+    }
+
+    fn accepts_clients(&self) -> bool {
+        self.carried_kind().accepts_clients()
+    }
+
+    fn accepts_spares(&self) -> bool {
+        self.carried_kind().accepts_spares()
+    }
+
+    fn duration(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
+        self.carried_kind().duration(lasts)
+    }
+
+    fn ends_on_completion(&self) -> bool {
+        self.carried_kind().ends_on_completion()
+    }
+
+    fn is_instantaneous(&self) -> bool {
+        self.carried_kind().is_instantaneous()
+    }
+
+    fn magnitude(&self) -> Option<String> {
+        self.carried_kind().magnitude()
+    }
+
+    fn resolve_targets(
+        &self,
+        fault: &Fault,
+        search: &mut TargetResolver<'_>,
+    ) -> Option<ResolvedTargets> {
+        self.carried_kind().resolve_targets(fault, search)
+    }
+
+    fn skip_reason(&self, fault: &Fault, system: &dyn System, operator: &Operator) -> &'static str {
+        self.carried_kind().skip_reason(fault, system, operator)
+    }
+
+    fn inject(
+        &self,
+        targets: ResolvedTargets,
+        cx: &mut FaultContext<'_>,
+    ) -> Option<Box<dyn ActiveFault>> {
+        self.carried_kind().inject(targets, cx)
+    }
+}
+
+impl AddedKeys {
+    /// Stores the keys in `chance`.
+    pub(super) fn lower(&self, chance: Option<Chance>) -> Option<Chance> {
+        lower(chance, self.kind_names().first().unwrap_or(&""), self)
+    }
+}
+
+impl Chaos {
+    /// Returns the keys that have no field in this type.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn added_keys(&self) -> AddedChaosKeys {
+        self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
+    }
+}
+
+impl Fault {
+    /// Returns the keys that have no field in this type.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn added_keys(&self) -> AddedKeys {
+        self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
+    }
+
+    /// Changes the keys that have no field in this type.
+    #[doc(hidden)]
+    pub fn edit_added_keys(&mut self, edit: &mut dyn FnMut(&mut AddedKeys)) {
+        let (chance, mut keys) = raise(self.chance.take());
+        edit(&mut keys);
+        self.chance = keys.lower(chance);
+    }
+
+    /// Returns a fault that has only `keys`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn from_added_keys(keys: &AddedKeys) -> Fault {
+        Fault { chance: keys.lower(None), ..Fault::default() }
+    }
+
+    /// Returns the scenario key of every kind that is set. A valid fault has exactly one.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn kind_names(&self) -> Vec<&'static str> {
+        let released = self.kinds().into_iter().map(|kind| kind.name());
+        let released = released.filter(|name| Fault::KINDS.contains(name));
+        released.chain(self.added_keys().kind_names()).collect()
+    }
+}
