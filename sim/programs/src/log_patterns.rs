@@ -6,6 +6,7 @@ use crate::race_reports::{RaceReports, Report};
 use crate::{preview, sanitizers};
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
+use squall::logs::{self, Level};
 use squall::prelude::*;
 use squall_tracer::ipc::Output;
 use std::cell::RefCell;
@@ -61,7 +62,16 @@ impl LogPatterns {
     /// node's output, so that the trace includes the report.
     pub(crate) fn check_races(&self, node: NodeId, name: &str) {
         let races = self.races.borrow();
-        if let Some(report) = races.iter().find(|it| it.node == node && it.is_complete()) {
+        if let Some(report) = races.iter().find(|it| it.node == node && it.is_complete())
+            && !self.failure.is_recorded()
+        {
+            for line in report.unlogged_lines() {
+                logs::record(
+                    Level::Info,
+                    preview::OUTPUT_TARGET,
+                    &format_args!("[redirected] {line}"),
+                );
+            }
             self.record_race(report, name);
         }
     }

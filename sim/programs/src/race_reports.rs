@@ -28,6 +28,8 @@ pub(crate) struct RaceReports {
 pub(crate) struct Report {
     pub(crate) node: NodeId,
     is_from_go: bool,
+    /// Whether the report went to a file or a pipe, so that it is not in the node's log.
+    is_redirected: bool,
     /// The text of the report after its header.
     text: String,
 }
@@ -55,7 +57,8 @@ impl RaceReports {
             let recent = String::from_utf8_lossy(tail);
             for (header, is_from_go) in [(GO_HEADER, true), (SANITIZER_HEADER, false)] {
                 if let Some((_, text)) = recent.split_once(header) {
-                    self.reports.insert(key, Report { node, is_from_go, text: text.to_string() });
+                    let (is_redirected, text) = (chunk.stream == Stream::Redirected, text.into());
+                    self.reports.insert(key, Report { node, is_from_go, is_redirected, text });
                 }
             }
             tail.drain(..tail.len().saturating_sub(SANITIZER_HEADER.len()));
@@ -71,6 +74,12 @@ impl RaceReports {
 impl Report {
     pub(crate) fn is_complete(&self) -> bool {
         self.text.len() > MAX_REPORT || self.text.contains(FOOTER)
+    }
+
+    /// Returns the lines of the report that the node's log lacks.
+    pub(crate) fn unlogged_lines(&self) -> impl Iterator<Item = &str> {
+        let text = if self.is_redirected { &self.text } else { "" };
+        text.split(FOOTER).next().unwrap_or_default().lines()
     }
 
     /// Returns the names of the racing functions in sorted order, so that a sweep groups runs with

@@ -1,12 +1,10 @@
-//! Recognises the reports of UndefinedBehaviorSanitizer, and the options that hide a detector's
-//! reports from squall.
+//! Recognises the reports of sanitizers, other than data races.
 
-use crate::config::Config;
-use squall::engine::sim::ProtocolWarning;
-use squall::prelude::{EventId, Time};
-
-/// The variables whose option `log_path` redirects reports.
-const OPTION_VARIABLES: [&str; 3] = ["GORACE", "TSAN_OPTIONS", "UBSAN_OPTIONS"];
+const MEMORY_ERRORS: [&str; 3] = [
+    "==ERROR: AddressSanitizer: ",
+    "==WARNING: MemorySanitizer: ",
+    "WARNING: ThreadSanitizer: heap-use-after-free",
+];
 
 /// Returns the source file if `line` is a report of undefined behaviour, which begins with
 /// `FILE:LINE:COLUMN: runtime error: `.
@@ -20,30 +18,7 @@ pub(crate) fn undefined_behaviour_file(line: &str) -> Option<&str> {
     (has_position && is_path).then_some(file)
 }
 
-/// Warns about each kind of node whose environment sends a detector's reports to a file.
-pub(crate) fn hidden_report_warnings(config: &Config) -> Vec<ProtocolWarning> {
-    let is_redirection = |option: &str| {
-        option.strip_prefix("log_path=").is_some_and(|path| !["stdout", "stderr"].contains(&path))
-    };
-    let mut warnings = Vec::new();
-    for (kind, program) in &config.programs {
-        for variable in OPTION_VARIABLES {
-            let options = program.environment.get(variable);
-            if options.is_some_and(|it| it.split([' ', ':', ',']).any(is_redirection)) {
-                let sentence = format!(
-                    "`log_path` in {variable} of `{kind}` sends reports to a file, where they fail \
-                     no run"
-                );
-                let (reason, event) = ("hidden-reports".to_string(), EventId::BEGINNING);
-                warnings.push(ProtocolWarning {
-                    reason,
-                    sentence,
-                    event,
-                    at: Time::ZERO,
-                    times: 1,
-                });
-            }
-        }
-    }
-    warnings
+/// Returns true if `line` begins the report of an invalid memory access.
+pub(crate) fn is_memory_error(line: &str) -> bool {
+    MEMORY_ERRORS.iter().any(|header| line.contains(header))
 }

@@ -263,6 +263,12 @@ pub enum Stream {
     /// The records of an Antithesis SDK in a file or a pipe that the program has chosen itself.
     /// The tracer recognises these lines by their beginning, so they may be something else.
     DetectedSdk,
+    /// Lines that look like records, in a file that nothing identifies as an SDK's output. They may
+    /// be a template or a test fixture.
+    StraySdk,
+    /// Text that did not reach the command's output, because it went to a redirected standard
+    /// error or to the log file of a sanitizer.
+    Redirected,
 }
 
 /// Bytes that a command wrote to an output stream. They may end in the middle of a line or of a
@@ -295,9 +301,36 @@ pub enum ExitStatus {
 pub enum ProcessEvent {
     /// The process bound a socket to a port other than 0.
     Bound(BoundPort),
-    /// The process exited. This event is omitted if a process that is not a main process and owns
-    /// no port exits with 0, and if the failure of a first process ends its command.
+    /// The process exited. This event is omitted if the failure of a first process ends its
+    /// command, and if a process exits with 0 that has no `Started` event, is not a main process
+    /// and owns no port.
     Exited(ProcessExit),
+    /// The process was created or executed a program during this request, and is still alive.
+    Started(ProcessStart),
+    /// An exception ended the main thread of a Python program.
+    Uncaught(UncaughtException),
+}
+
+/// The program that a new process runs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProcessStart {
+    /// See [`ProcessExit::name`].
+    pub name: String,
+    /// See [`ProcessExit::command`].
+    pub command: u64,
+}
+
+/// An exception that reached the top of a main thread.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct UncaughtException {
+    /// The process's id on its node.
+    pub pid: i32,
+    /// The exception's type and message.
+    pub line: String,
+    /// False if the program may have handled the exception, and printed it itself.
+    pub is_certain: bool,
 }
 
 /// The address to which a socket has been bound. A socket on `::` with `IPV6_V6ONLY` has none.
@@ -318,6 +351,16 @@ pub struct BoundPort {
 pub struct ProcessExit {
     /// The name of the process's executable, cut to 15 bytes.
     pub name: String,
+    /// The process's id on its node.
+    pub pid: i32,
+    /// A hash of the process's arguments, which is the same if its command is run again.
+    pub command: u64,
+    /// How long the process lived, in nanoseconds.
+    pub lifetime: u64,
+    /// The name of the parent process, unless that is init.
+    pub parent: Option<String>,
+    /// The distinct names of the command's other processes.
+    pub remaining: Vec<String>,
     /// How the process ended.
     pub status: ExitStatus,
     /// Whether the process was a main process: the command's first process, or an orphan that a

@@ -33,6 +33,7 @@ pub(crate) const ADVISORY: &[&str] = &[
     "idle-nodes",
     "loopback-only",
     "no-packets",
+    "outdated-sdk",
     "repeated-lines",
     "thread-panic",
     "unexpected-exit",

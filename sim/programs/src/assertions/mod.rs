@@ -8,17 +8,18 @@ mod record;
 
 pub(crate) use failure::{FirstFailure, is_property};
 
+use crate::health::allow_hint;
 use crate::log_patterns::LogPatterns;
 use reader::Reader;
 use record::{Assertion, Record};
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
-use squall::engine::scenario::Roster;
 use squall::engine::scenario::protocol_info::{ASSERTIONS, PropertyKind};
-use squall::engine::sim::{Progress, PropertyStatus};
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::sim::{Progress, PropertyStatus, ProtocolWarning};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
-use squall_tracer::ipc::{ExitStatus, Input, Output, Request, Response, Stream};
+use squall_tracer::ipc::{ExitStatus, Input, JobId, Output, Request, Response, Stream};
 use std::cell::RefCell;
 use std::rc::Rc;
 
@@ -56,6 +57,12 @@ struct NodeReports {
     detected_reader: Reader,
     /// Whether a line of `detected_reader` was malformed. It may not have been meant as a record.
     has_skipped_line: bool,
+    stray_reader: Reader,
+    /// The id of the first violated assertion in a file that is not known to be an SDK's.
+    stray_violation: Option<String>,
+    /// Whether a kill has cut off a record, which shows that its writer buffers.
+    has_cut_record: bool,
+    outdated_go_sdk: Option<String>,
     has_unread_sdk: bool,
     is_setup_complete: bool,
     /// The ids of the assertions that the node reached in its latest event. Assertions reached
@@ -75,6 +82,10 @@ impl NodeReports {
         }
         let mut records = Vec::new();
         for piece in output.bytes.split_inclusive(|byte| *byte == b'\n') {
+            if output.stream == Stream::StraySdk {
+                self.read_stray(output.job, piece);
+                continue;
+            }
             match self.detected_reader.read(output.job, piece) {
                 Ok(complete) => records.extend(complete),
                 Err(_) => self.has_skipped_line = true,
@@ -83,20 +94,70 @@ impl NodeReports {
         Ok(records)
     }
 
-    /// Describes why some assertions of the node `name` may not have been checked.
-    fn describe_loss(&self, name: &str) -> Option<String> {
-        if self.has_unread_sdk {
-            return Some(format!(
-                "{name} uses an Antithesis SDK that has no output file, so its assertions are not \
-                 checked; do not change `ANTITHESIS_SDK_LOCAL_OUTPUT` in the program"
-            ));
+    fn read_stray(&mut self, job: JobId, bytes: &[u8]) {
+        for record in self.stray_reader.read(job, bytes).unwrap_or_default() {
+            if let Record::Assertion(assertion) = record
+                && assertion.violation().is_some()
+            {
+                self.stray_violation.get_or_insert(assertion.id);
+            }
         }
-        self.has_skipped_line.then(|| {
+    }
+
+    fn has_partial_record(&self) -> bool {
+        self.reader.has_partial_record() || self.detected_reader.has_partial_record()
+    }
+
+    fn record_boot(&mut self) {
+        self.has_cut_record |= self.has_partial_record();
+        (self.reader, self.detected_reader, self.stray_reader) = Default::default();
+        self.is_setup_complete = false;
+    }
+
+    /// Describes why some assertions of the node may not have been checked, as a verb phrase.
+    fn describe_loss(&self) -> Option<String> {
+        const FILE: &str = "`$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`";
+        Some(if self.has_unread_sdk {
+            "has an Antithesis SDK whose output never arrived, so its assertions are not checked; \
+             do not change `ANTITHESIS_SDK_LOCAL_OUTPUT` in the program"
+                .to_string()
+        } else if let Some(id) = &self.stray_violation {
             format!(
-                "{name} writes a malformed Antithesis record outside \
-                 `$ANTITHESIS_OUTPUT_DIR/sdk.jsonl`, which is not checked"
+                "writes a failed assertion {id:?} to an ordinary file, where it is not checked; \
+                 append it to {FILE}"
             )
+        } else if self.has_skipped_line {
+            format!(
+                "writes a malformed Antithesis record, which is not checked; append it to {FILE}"
+            )
+        } else if self.has_cut_record || self.has_partial_record() {
+            "stopped in the middle of an Antithesis record, so buffered assertions may be lost; \
+             flush after each record"
+                .to_string()
+        } else {
+            return None;
         })
+    }
+
+    fn warnings(&self, name: &str, allowed: &[Waiver]) -> Vec<ProtocolWarning> {
+        let outdated = self.outdated_go_sdk.as_ref().map(|version| {
+            format!(
+                "uses version {version} of the Go SDK, which silently drops an assertion if its \
+                 details are not JSON, such as NaN or a channel; upgrade to 0.9.0"
+            )
+        });
+        let mut warnings = Vec::new();
+        for (rule, problem) in
+            [(Waiver::UnreadAssertions, self.describe_loss()), (Waiver::OutdatedSdk, outdated)]
+        {
+            if let Some(problem) = problem
+                && !allowed.contains(&rule)
+            {
+                let sentence = format!("{name} {problem}, or {}", allow_hint(rule));
+                warnings.push(failure::warning(rule.name(), sentence));
+            }
+        }
+        warnings
     }
 }
 
@@ -129,20 +190,22 @@ impl Assertions {
         response: &mut Response,
     ) -> Result<(), String> {
         let id = NodeId::node(request.node);
-        let is_record =
-            |output: &mut Output| matches!(output.stream, Stream::Sdk | Stream::DetectedSdk);
+        let is_record = |output: &mut Output| {
+            matches!(output.stream, Stream::Sdk | Stream::DetectedSdk | Stream::StraySdk)
+        };
         let outputs: Vec<Output> = response.output.extract_if(.., is_record).collect();
         let locate = |problem: String| format!("{}: {problem}", roster.name(id));
         let mut nodes = self.nodes.borrow_mut();
         let node = nodes.entry(id).or_default();
         if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
-            (node.reader, node.detected_reader, node.is_setup_complete) = Default::default();
+            node.record_boot();
         }
         node.has_unread_sdk = response.has_unread_sdk;
         for output in outputs {
             for record in node.read(&output).map_err(locate)? {
                 match record {
                     Record::SetupComplete => node.is_setup_complete = true,
+                    Record::OutdatedGoSdk(version) => node.outdated_go_sdk = Some(version),
                     Record::Assertion(it) => self.evaluate(it, node, &roster.name(id)),
                 }
             }
@@ -207,8 +270,9 @@ impl Assertions {
             omit_property(plan, outcome);
         }
         let roster = Roster::new(&plan.cluster, &[]);
-        let losses = nodes.iter().filter_map(|(id, node)| node.describe_loss(&roster.name(*id)));
-        outcome.oversights.extend(losses.map(|it| failure::warning("unread-assertions", it)));
+        for (id, node) in nodes.iter() {
+            outcome.oversights.extend(node.warnings(&roster.name(*id), &plan.checks.allow));
+        }
         let is_milestone = |id: &String| outcome.standings.iter().any(|status| status.name == *id);
         let lists_assertions = !plan.checks.sometimes.iter().all(is_milestone);
         self.add_coverage(plan, outcome);

@@ -49,6 +49,11 @@ impl Reader {
         self.partial.remove(&job).map_or(Ok(()), |line| self.parse(&line).map(drop))
     }
 
+    /// Returns true if a command has stopped in the middle of a record.
+    pub(super) fn has_partial_record(&self) -> bool {
+        self.partial.values().any(|line| !line.trim_ascii().is_empty())
+    }
+
     fn parse(&self, line: &[u8]) -> Result<Vec<Record>, String> {
         parse_line(&String::from_utf8_lossy(line)).map_err(|problem| self.error(&problem, line))
     }

@@ -12,6 +12,8 @@ const MAX_DETAILS_CHARS: usize = 1000;
 const CGO_NOTICE: &str = "Go application under test compiled with CGO enabled";
 /// The file name that the Java SDK reports if the program has no assertion catalogue.
 const PLACEHOLDER_FILE: &str = "file";
+/// The first version of the Go SDK that reports an assertion whatever its details are.
+const RELIABLE_GO_SDK: [u32; 2] = [0, 9];
 /// The beginning of every assertion of the Python SDK.
 const PYTHON_ASSERTION: &str = r#"{"antithesis_assert": {"condition": "#;
 
@@ -20,6 +22,8 @@ const PYTHON_ASSERTION: &str = r#"{"antithesis_assert": {"condition": "#;
 pub(super) enum Record {
     Assertion(Assertion),
     SetupComplete,
+    /// The version of a Go SDK that silently drops an assertion whose details cannot be encoded.
+    OutdatedGoSdk(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
@@ -120,6 +124,13 @@ impl Assertion {
     }
 }
 
+fn check_version(sdk: &Value) -> Option<Record> {
+    let version = sdk["sdk_version"].as_str()?;
+    let mut numbers = version.split('.').map(|number| number.parse::<u32>().ok());
+    let is_outdated = [numbers.next()??, numbers.next()??] < RELIABLE_GO_SDK;
+    (sdk["language"]["name"] == "Go" && is_outdated).then(|| Record::OutdatedGoSdk(version.into()))
+}
+
 /// Parses the records in one line. A line can hold any number of records, because the Rust SDK
 /// writes a record and its newline separately, and another process can write in between.
 pub(super) fn parse_line(line: &str) -> Result<Vec<Record>, String> {
@@ -137,7 +148,8 @@ pub(super) fn parse_line(line: &str) -> Result<Vec<Record>, String> {
                     records.push(Record::SetupComplete);
                 }
                 "antithesis_setup" => return Err("`status` must be \"complete\"".to_string()),
-                // Ignore SDK versions, search hints and application-defined events.
+                "antithesis_sdk" => records.extend(check_version(&value)),
+                // Ignore search hints and application-defined events.
                 _ => {}
             }
         }

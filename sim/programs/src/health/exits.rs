@@ -1,8 +1,9 @@
 //! Counts the exits that do not violate the property `runs`, and warns about those that no fault
 //! explains.
 
-use super::{MAX_WARNINGS, Moment, Timeline};
-use squall::engine::scenario::Roster;
+use super::suspects::Suspects;
+use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
+use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 
@@ -36,24 +37,41 @@ impl Exits {
     }
 
     /// Returns a warning for each of the first nodes that have unexplained exits.
-    pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
+    pub(super) fn warnings(
+        &self,
+        roster: &Roster,
+        timeline: &Timeline,
+        suspects: &Suspects,
+    ) -> Vec<ProtocolWarning> {
         let describe = |node: NodeId| {
-            let mut exits = self.0.iter().filter(|(Moment { at, .. }, exit)| {
-                exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))
-            });
-            let (moment, first) = exits.next()?;
-            let count = 1 + exits.count();
-            let (name, text) = (roster.name(node), &first.text);
-            let mut sentence = if count == 1 {
-                format!("{name} had 1 unexpected exit: it {text}")
-            } else {
-                format!("{name} had {count} unexpected exits: the first time, it {text}")
-            };
-            if let Some(quote) = &first.quote {
-                sentence += &format!("; it printed: {quote}");
-            }
-            Some(moment.warning("unexpected-exit", sentence, count))
+            let once = |(moment, text)| (moment, text, 1);
+            let (moment, text, count) = suspects
+                .describe_server(node)
+                .map(once)
+                .or_else(|| self.describe(node, timeline))
+                .or_else(|| suspects.describe(node, timeline).map(once))?;
+            let (name, hint) = (roster.name(node), allow_hint(Waiver::UnexpectedExit));
+            let sentence = format!("{name} {text}; if the exit is intended, {hint}");
+            Some(moment.warning(Waiver::UnexpectedExit.name(), sentence, count))
         };
         roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+    }
+
+    /// Returns the first unexplained exit of `node`, a verb phrase for all of them, and their count.
+    fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String, usize)> {
+        let mut exits = self.0.iter().filter(|(Moment { at, .. }, exit)| {
+            exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))
+        });
+        let (moment, UnexpectedExit { text, quote, .. }) = exits.next()?;
+        let count = 1 + exits.count();
+        let mut phrase = if count == 1 {
+            format!("had 1 unexpected exit: it {text}")
+        } else {
+            format!("had {count} unexpected exits: the first time, it {text}")
+        };
+        if let Some(quote) = quote {
+            phrase += &format!("; it printed: {quote}");
+        }
+        Some((*moment, phrase, count))
     }
 }

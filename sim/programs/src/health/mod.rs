@@ -7,11 +7,16 @@
 mod exits;
 mod network;
 mod panics;
+mod redirected;
 mod repeats;
 mod service;
+mod suspects;
 mod timeline;
+mod traffic;
 
 pub(crate) use exits::UnexpectedExit;
+pub(crate) use panics::Origin;
+pub(crate) use service::{Endpoint, Reply};
 
 use crate::config::{Config, kind_of};
 use crate::host::Run;
@@ -23,6 +28,7 @@ use squall::engine::scenario::Waiver;
 use squall::engine::scenario::protocol_info::ASSERTIONS;
 use squall::engine::sim::Progress;
 use squall::prelude::*;
+use squall_tracer::ipc::{Request, Response};
 use timeline::{Moment, Timeline};
 
 /// How many warnings with the same reason a run reports.
@@ -35,21 +41,36 @@ const AVAILABILITY: [&str; 6] =
 #[derive(Default)]
 pub(crate) struct Health {
     pub(crate) exits: exits::Exits,
+    pub(crate) suspects: suspects::Suspects,
+    pub(crate) redirected: redirected::Redirected,
     pub(crate) panics: panics::Panics,
     pub(crate) network: network::Network,
     pub(crate) repeats: repeats::Repeats,
     /// How each node answered the scenario's clients.
     pub(crate) clients: service::Service,
-    /// How each node answered the HTTP requests of other nodes, such as a proxy.
-    pub(crate) proxied: service::Service,
+    /// How each node answered the requests of other nodes, such as a proxy.
+    pub(crate) traffic: traffic::Traffic,
 }
 
 impl Health {
     /// Records that the program of `node` restarts.
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);
-        self.proxied.record_start(node);
+        self.traffic.service.record_start(node);
+        self.suspects.record_stop(node);
     }
+
+    /// Observes a tracer request for `node`, and takes the redirected output from its response.
+    pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &mut Response) {
+        self.network.observe(node, request, response);
+        self.traffic.observe(node, response);
+        self.redirected.extract(node, &mut response.output);
+    }
+}
+
+/// Returns the instruction that silences the warnings of `rule`.
+pub(crate) fn allow_hint(rule: Waiver) -> String {
+    format!("add \"{}\" to `checks.allow`", rule.name())
 }
 
 /// Records a violation of `logs` if the program of `node` has survived a panic that its `fail_on`
@@ -90,16 +111,20 @@ pub(crate) fn update_outcome(
         warnings.push(Moment::START.warning(Waiver::NoPackets.name(), sentence.to_string(), 1));
     }
     let violation = outcome.violation();
-    if !violation.is_some_and(|it| it.property == log_patterns::PROPERTY && it.reason == "panic") {
+    let is_panic =
+        violation.is_some_and(|it| it.property == log_patterns::PROPERTY && it.reason == "panic");
+    if is_enabled(Waiver::ThreadPanic) && !is_panic {
         warnings.extend(health.panics.warnings(roster));
     }
-    if violation.is_none_or(|violation| violation.reason != "crash-loop") {
-        warnings.extend(health.exits.warnings(roster, &timeline));
+    if is_enabled(Waiver::UnexpectedExit) && violation.is_none_or(|it| it.reason != "crash-loop") {
+        warnings.extend(health.exits.warnings(roster, &timeline, &health.suspects));
     }
     if is_enabled(Waiver::IdleNodes) {
-        let idle = health.clients.warnings(roster, &timeline);
-        let is_named = !idle.is_empty();
-        warnings.extend(if is_named { idle } else { health.proxied.warnings(roster, &timeline) });
+        let mut idle = health.clients.warnings(roster, &timeline);
+        if idle.is_empty() {
+            idle = health.traffic.service.warnings(roster, &timeline);
+        }
+        warnings.extend(idle);
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {

@@ -1,12 +1,13 @@
 //! Finds the panics and uncaught exceptions that end a thread or a task, but not its process.
 
-use super::{MAX_WARNINGS, Moment};
+use super::{MAX_WARNINGS, Moment, allow_hint};
 use crate::log_patterns::{ANY_PANIC, LogPatterns};
-use crate::preview;
 use crate::process::normalize;
-use squall::engine::scenario::Roster;
+use crate::{preview, sanitizers};
+use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
+use squall_tracer::ipc::UncaughtException;
 
 /// A program that fails this soon after a panic has not survived it. The margin allows shutdown
 /// hooks to run.
@@ -15,7 +16,21 @@ const MAX_QUOTE_CHARS: usize = 300;
 /// How many panics of a run are kept.
 const MAX_PANICS: usize = 1000;
 
+/// How a panic was noticed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Origin {
+    Output,
+    /// A redirected standard error, which a pipe may copy to the output later.
+    Redirected,
+    /// The tracer saw the main thread of the process with this id end.
+    MainThread {
+        pid: i32,
+        is_certain: bool,
+    },
+}
+
 struct Panic {
+    origin: Origin,
     node: NodeId,
     /// The name of the command that printed the panic, which is empty for the node's program.
     source: String,
@@ -31,15 +46,29 @@ struct Panic {
 pub(crate) struct Panics(Vec<Panic>);
 
 impl Panics {
-    pub(crate) fn scan(&mut self, node: NodeId, source: &str, line: &str, is_fatal: bool) {
-        if let Some(is_incomplete) = parse_header(line) {
-            if self.0.len() < MAX_PANICS {
-                let quote =
-                    preview::truncate(preview::without_timestamp(line).trim(), MAX_QUOTE_CHARS);
-                let (source, moment) = (source.to_string(), Moment::now());
-                self.0.push(Panic { node, source, moment, quote, is_incomplete, is_fatal });
+    pub(crate) fn scan(
+        &mut self,
+        node: NodeId,
+        source: &str,
+        origin: Origin,
+        line: &str,
+        is_fatal: bool,
+    ) {
+        let is_memory_error = sanitizers::is_memory_error(line);
+        if let Some(is_incomplete) = parse_header(line).or(is_memory_error.then_some(false)) {
+            let quote = preview::truncate(preview::without_timestamp(line).trim(), MAX_QUOTE_CHARS);
+            let (source, moment) = (source.to_string(), Moment::now());
+            let is_copy = self.0.iter().any(|it| {
+                (it.node, it.origin, origin) == (node, Origin::Redirected, Origin::Output)
+                    && moment.at <= it.moment.at + EXIT_MARGIN
+                    && it.quote.starts_with(&quote)
+            });
+            let is_fatal = is_fatal || is_memory_error;
+            if !is_copy {
+                self.push(Panic { origin, node, source, moment, quote, is_incomplete, is_fatal });
             }
-        } else if let Some(panic) = self.0.iter_mut().rfind(|it| it.node == node)
+        } else if let Some(panic) =
+            self.0.iter_mut().rfind(|it| (it.node, it.origin) == (node, origin))
             && panic.is_incomplete
             && panic.source == source
             && is_message(line)
@@ -47,6 +76,40 @@ impl Panics {
             panic.quote = preview::truncate(&format!("{} {line}", panic.quote), MAX_QUOTE_CHARS);
             panic.is_incomplete = false;
         }
+    }
+
+    fn push(&mut self, panic: Panic) {
+        if self.0.len() < MAX_PANICS {
+            self.0.push(panic);
+        }
+    }
+
+    pub(crate) fn record_uncaught(
+        &mut self,
+        node: NodeId,
+        seen: &UncaughtException,
+        is_fatal: bool,
+    ) {
+        let UncaughtException { pid, is_certain, ref line, .. } = *seen;
+        let line = preview::truncate(&preview::without_escapes(line), MAX_QUOTE_CHARS);
+        self.push(Panic {
+            origin: Origin::MainThread { pid, is_certain },
+            node,
+            source: String::new(),
+            moment: Moment::now(),
+            quote: format!("Exception in the main thread: {line}"),
+            is_incomplete: false,
+            is_fatal: is_fatal && is_certain,
+        });
+    }
+
+    /// Forgets the exception that has just ended the process `exited` of `node`.
+    pub(crate) fn discard_uncaught(&mut self, node: NodeId, exited: i32) {
+        let now = Moment::now().at;
+        self.0.retain(|it| {
+            let is_own = matches!(it.origin, Origin::MainThread { pid, .. } if pid == exited);
+            it.node != node || !is_own || it.moment.at + EXIT_MARGIN < now
+        });
     }
 
     /// Forgets the panics that have just made the program of `node` fail, or with `of_commands`,
@@ -82,10 +145,13 @@ impl Panics {
             let others =
                 if count > 1 { format!(" ({count} alike in this run)") } else { String::new() };
             let mut sentence = panic.describe(roster, &others);
-            if !panic.is_fatal {
+            if matches!(panic.origin, Origin::MainThread { is_certain: false, .. }) {
+                let hint = allow_hint(Waiver::ThreadPanic);
+                sentence += &format!("; if the program handles this exception, {hint}");
+            } else if !panic.is_fatal {
                 sentence += &format!("; `fail_on = [\"{ANY_PANIC}\"]` makes this a violation");
             }
-            warnings.push(panic.moment.warning("thread-panic", sentence, count));
+            warnings.push(panic.moment.warning(Waiver::ThreadPanic.name(), sentence, count));
         }
         warnings
     }
@@ -136,7 +202,9 @@ mod tests {
 
     fn quotes(output: &str) -> Vec<String> {
         let mut panics = Panics::default();
-        output.lines().for_each(|line| panics.scan(NodeId::node(0), "", line, false));
+        output
+            .lines()
+            .for_each(|line| panics.scan(NodeId::node(0), "", Origin::Output, line, false));
         panics.0.into_iter().map(|panic| panic.quote).collect()
     }
 

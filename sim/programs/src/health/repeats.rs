@@ -1,9 +1,11 @@
 //! Finds the log lines of a program that is stuck in a loop after the faults have ended.
 //!
 //! Healthy servers also print lines periodically. A repeating line is therefore reported only if it
-//! describes an attempt to recover, or if no node was repeating it before the first fault.
+//! describes an attempt to recover, or if it describes trouble and no node was repeating it before
+//! the first fault. A line that is merely new is no evidence, since a failover changes what each
+//! node does.
 
-use super::{MAX_WARNINGS, Moment, Timeline};
+use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
 use crate::preview;
 use crate::process::normalize;
 use squall::engine::scenario::{Roster, Waiver};
@@ -37,11 +39,20 @@ const RECOVERY_TEXTS: [&str; 9] = [
 /// The stems of the verbs with which a node takes over a snapshot. Taking one is routine.
 const SNAPSHOT_VERBS: [&str; 4] = ["install", "restor", "applying", "receiv"];
 const ERROR_WORDS: [&str; 6] = ["error", "failed", "failure", "cannot", "unable", "exception"];
+/// The beginnings of the words that describe unfinished work, or a failure without calling it one.
+const TROUBLE_STEMS: &str = "abort again attempt backoff behind blocked broken campaign candidate \
+    catch conflict corrupt could couldn deadline denied disconnect diverg drop election expired fail \
+    fatal fetch inconsisten invalid lagging lost mismatch missing panic prevote rebuild \
+    reconnect recover refus reject rejoin repair replay resend reset restart resync retr rollback \
+    stale stall still stuck suspect timed timeout truncat trying unavailable unexpected unhealthy \
+    unknown vote wait warn";
+const NEGATIONS: [&str; 5] = [" not ", "no leader", "no primary", "no quorum", "no route"];
 
 /// How strongly the text of a line suggests a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Tone {
     Neutral,
+    Trouble,
     Error,
     Recovery,
 }
@@ -96,14 +107,15 @@ impl Repeats {
                 let tone = tone_of(&line.text);
                 let is_suspect = tone == Tone::Recovery
                     || tone == Tone::Error && !has_load
-                    || self.is_new(key, period, timeline);
+                    || tone != Tone::Neutral && self.is_new(key, period, timeline);
                 is_suspect.then_some(((tone, count), line))
             });
             let ((_, count), line) = suspects.max_by_key(|(rank, _)| *rank)?;
             let (name, text) = (roster.name(node), &line.text);
             let sentence = format!(
                 "{name} repeated a line until the end, at least {count} times without a fault: \
-                 {text}"
+                 {text}; if that is routine, {}",
+                allow_hint(Waiver::RepeatedLines)
             );
             Some(line.moment.warning(Waiver::RepeatedLines.name(), sentence, count))
         };
@@ -138,6 +150,10 @@ impl Line {
     }
 }
 
+fn begins_word(words: &str, stem: &str) -> bool {
+    words.split(' ').any(|word| word.starts_with(stem))
+}
+
 fn tone_of(line: &str) -> Tone {
     let line = line.to_lowercase();
     let words = line.split(|character: char| !character.is_alphanumeric());
@@ -157,6 +173,10 @@ fn tone_of(line: &str) -> Tone {
         Tone::Recovery
     } else if has_word(&ERROR_WORDS) {
         Tone::Error
+    } else if TROUBLE_STEMS.split(' ').any(|stem| begins_word(&affirmed, stem))
+        || NEGATIONS.iter().any(|text| line.contains(text))
+    {
+        Tone::Trouble
     } else {
         Tone::Neutral
     }
@@ -173,7 +193,10 @@ mod tests {
             ("[INFO] raft: Installed remote snapshot", Tone::Recovery),
             ("dial tcp 10.0.0.2:2380: connect: connection refused", Tone::Recovery),
             ("ERROR: could not serialize access", Tone::Error),
-            ("HINT: The transaction might succeed if retried.", Tone::Neutral),
+            ("HINT: The transaction might succeed if retried.", Tone::Trouble),
+            ("still waiting for segment 4", Tone::Trouble),
+            ("n1: no leader", Tone::Trouble),
+            ("NOTICE: heartbeat sent as leader of term 2", Tone::Neutral),
             ("triggering snapshot, applied index 100", Tone::Neutral),
             ("stats: 12 ok, 0 failed, unreachable=0", Tone::Neutral),
             (r#"{"msg":"health check","error":null}"#, Tone::Neutral),

@@ -1,116 +1,274 @@
 //! Names the nodes that served none of their requests while other nodes of their kind did.
 
-use super::{MAX_WARNINGS, Moment, Timeline};
-use crate::client::Outcome;
-use crate::preview;
-use crate::process::Process;
+use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
-use squall::sorted::VecMap;
-use squall_tracer::ipc::Packet;
+use squall::sorted::{VecMap, VecSet};
 
 /// The roles in which a correct node may leave all requests to others.
 const PASSIVE_ROLES: [&str; 6] =
     ["backup", "candidate", "follower", "observer", "replica", "standby"];
+/// The roles in which a node may be the only one that serves.
+const ACTIVE_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
 /// Texts, in lower case, with which a node in a passive role refuses a request.
-const REDIRECTS: [&str; 7] =
-    ["-readonly", "-moved", "not leader", "not the leader", "not master", "not primary", "standby"];
+const REDIRECTS: [&str; 8] = [
+    "-readonly",
+    "-moved",
+    "-ask ",
+    "not leader",
+    "not the leader",
+    "not master",
+    "not primary",
+    "standby",
+];
 /// How long a request may go unanswered before that counts as a failure.
 const RESPONSE_TIME: Span = Span::secs(1);
+/// Requests of one sender that arrive within this time are stored as one.
+const RESOLUTION: Span = Span::millis(100);
 
+/// Where a node receives requests. Those of the scenario's clients have no port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Endpoint {
+    pub(crate) node: NodeId,
+    pub(crate) port: Option<u16>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Reply<'r> {
+    Success,
+    /// An error, with the function that describes it.
+    Error(&'r dyn Fn() -> String),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Request,
+    /// The start of a connection, which any response answers.
+    Handshake,
+    /// A connection attempt to a port that is not open.
+    Refused,
+}
+
+struct Request {
+    moment: Moment,
+    kind: Kind,
+    /// The node that sent the request, or `None` for a client of the scenario.
+    sender: Option<NodeId>,
+}
+
+/// The time from an endpoint's first to its last success, within one start of its program.
+struct Period {
+    first: Time,
+    last: Time,
+    /// Whether the endpoint answered with errors before, as a standby does until it takes over.
+    follows_errors: bool,
+    /// Whether the node had an active role at every success.
+    is_active: bool,
+}
+
+/// What an endpoint has done since its last success, while it was not serving.
 #[derive(Default)]
-struct Record {
-    /// The times of the node's first and last success.
-    successes: Option<(Time, Time)>,
-    /// Whether the node has served a request since its program last started.
-    is_serving: bool,
-    /// The requests that the node has received while it was not serving, since its last success.
-    requests: Vec<Moment>,
+struct Failures {
+    requests: Vec<Request>,
+    count: usize,
     /// Whether the node has announced a passive role, or has redirected a client.
     is_passive: bool,
     last_error: Option<String>,
 }
 
 #[derive(Default)]
-pub(crate) struct Service(VecMap<NodeId, Record>);
+struct Record {
+    periods: Vec<Period>,
+    /// Whether the endpoint has served a request since its program last started.
+    is_serving: bool,
+    failures: Failures,
+    /// The nodes to which this node has connected on the same port. Some protocols, such as
+    /// ZooKeeper's election, answer on a connection in the other direction.
+    called: VecSet<NodeId>,
+}
+
+#[derive(Default)]
+pub(crate) struct Service(VecMap<Endpoint, Record>);
 
 impl Service {
     pub(super) fn record_start(&mut self, node: NodeId) {
-        self.0.entry(node).or_default().is_serving = false;
-    }
-
-    pub(crate) fn record_request(&mut self, node: NodeId, role: &str) {
-        let record = self.0.entry(node).or_default();
-        if !record.is_serving {
-            record.is_passive |= PASSIVE_ROLES.contains(&role);
-            record.requests.push(Moment::now());
+        for (_, record) in self.0.iter_mut().filter(|(endpoint, _)| endpoint.node == node) {
+            record.is_serving = false;
         }
     }
 
-    pub(crate) fn record_response<A>(&mut self, node: NodeId, outcome: &Outcome<A>, bytes: &[u8]) {
-        let record = self.0.entry(node).or_default();
-        if matches!(outcome, Outcome::Done(_)) {
-            let now = Moment::now().at;
-            let successes = Some((record.successes.map_or(now, |(first, _)| first), now));
-            *record = Record { successes, is_serving: true, ..Record::default() };
-        } else if !record.is_serving {
-            let error = preview::describe(bytes);
-            let lower = error.to_lowercase();
-            record.is_passive |= REDIRECTS.iter().any(|text| lower.contains(text));
-            record.last_error = Some(error.replace(['\r', '\n'], " "));
+    pub(super) fn is_serving(&self, endpoint: Endpoint) -> bool {
+        self.0.get(&endpoint).is_some_and(|record| record.is_serving)
+    }
+
+    pub(crate) fn record_request(
+        &mut self,
+        endpoint: Endpoint,
+        sender: Option<NodeId>,
+        role: &str,
+    ) {
+        self.add(endpoint, Kind::Request, sender, role);
+    }
+
+    pub(super) fn record_handshake(&mut self, endpoint: Endpoint, sender: NodeId, role: &str) {
+        self.add(endpoint, Kind::Handshake, Some(sender), role);
+    }
+
+    pub(super) fn record_refused(&mut self, endpoint: Endpoint, role: &str) {
+        self.add(endpoint, Kind::Refused, None, role);
+    }
+
+    fn add(&mut self, endpoint: Endpoint, kind: Kind, sender: Option<NodeId>, role: &str) {
+        let Record { is_serving: false, failures, .. } = self.0.entry(endpoint).or_default() else {
+            return;
+        };
+        let moment = Moment::now();
+        failures.is_passive |= PASSIVE_ROLES.contains(&role);
+        failures.count += usize::from(kind == Kind::Request);
+        let mut recent =
+            failures.requests.iter().rev().take_while(|it| moment.at < it.moment.at + RESOLUTION);
+        if !recent.any(|it| it.kind == kind && it.sender == sender) {
+            failures.requests.push(Request { moment, kind, sender });
         }
     }
 
-    /// Records the HTTP responses among the packets that a node sends to another node.
-    pub(crate) fn record_packets(&mut self, process: &Process, packets: &[Packet]) {
-        for payload in packets.iter().map(Packet::payload) {
-            let outcome = match payload.strip_prefix(b"HTTP/1.") {
-                Some([_, b' ', b'5', ..]) if process.is_ready() => Outcome::Refused,
-                Some([_, b' ', b'1'..=b'4', ..]) => Outcome::Done(()),
-                _ => continue,
-            };
-            self.record_request(process.id, process.role());
-            self.record_response(process.id, &outcome, payload);
+    /// Records that a port has been opened, so that earlier connections were merely too early.
+    pub(super) fn record_listening(&mut self, endpoint: Endpoint) {
+        self.discard(endpoint, Kind::Refused);
+    }
+
+    /// Records a response that answers a handshake, but no request.
+    pub(super) fn record_greeting(&mut self, endpoint: Endpoint) {
+        self.discard(endpoint, Kind::Handshake);
+    }
+
+    fn discard(&mut self, endpoint: Endpoint, kind: Kind) {
+        if let Some(record) = self.0.get_mut(&endpoint) {
+            record.failures.requests.retain(|request| request.kind != kind);
         }
     }
 
+    pub(super) fn record_callback(&mut self, endpoint: Endpoint, peer: NodeId) {
+        self.0.entry(endpoint).or_default().called.insert(peer);
+    }
+
+    pub(crate) fn record_reply(&mut self, endpoint: Endpoint, role: &str, reply: Reply<'_>) {
+        let (record, now) = (self.0.entry(endpoint).or_default(), Moment::now().at);
+        match reply {
+            Reply::Success => {
+                let follows_errors = std::mem::take(&mut record.failures).last_error.is_some();
+                let is_active = ACTIVE_ROLES.contains(&role);
+                let was_serving = std::mem::replace(&mut record.is_serving, true);
+                if was_serving && let Some(period) = record.periods.last_mut() {
+                    (period.last, period.is_active) = (now, period.is_active && is_active);
+                } else {
+                    record.periods.push(Period {
+                        first: now,
+                        last: now,
+                        follows_errors,
+                        is_active,
+                    });
+                }
+            }
+            Reply::Error(describe) if !record.is_serving => {
+                let (error, failures) = (describe(), &mut record.failures);
+                let lower = error.to_lowercase();
+                failures.is_passive |= REDIRECTS.iter().any(|text| lower.contains(text));
+                failures.last_error = Some(error.replace(['\r', '\n'], " "));
+            }
+            Reply::Error(_) => {}
+        }
+    }
+
+    /// Returns a warning for each of the first idle nodes.
     pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
-        let idle = self.0.iter().filter(|(_, record)| !record.is_passive);
-        let warnings = idle.filter_map(|(node, it)| self.warning(*node, it, roster, timeline));
-        warnings.take(MAX_WARNINGS).collect()
+        let describe = |node: NodeId| {
+            let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
+            own.find_map(|(endpoint, record)| self.warning(*endpoint, record, roster, timeline))
+        };
+        roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
-    /// Returns a warning if a request to `node` failed without a fault while a peer was serving.
+    /// Returns the periods in which the nodes of an endpoint's kind served. Nodes may use different
+    /// ports, so all ports count if the node has answered with errors, and has served on none.
+    fn periods(
+        &self,
+        endpoint: Endpoint,
+        record: &Record,
+        roster: &Roster,
+    ) -> Vec<(NodeId, &Period)> {
+        let is_any_port = record.failures.last_error.is_some()
+            && !self.0.iter().any(|(other, it)| other.node == endpoint.node && it.is_serving);
+        let mut periods = Vec::new();
+        for (other, Record { periods: own, .. }) in &self.0 {
+            let is_alike = roster.kind_of(other.node) == roster.kind_of(endpoint.node);
+            if is_alike && (is_any_port || other.port == endpoint.port) {
+                periods.extend(own.iter().map(|period| (other.node, period)));
+            }
+        }
+        periods
+    }
+
+    /// Returns a warning if a request failed without a fault while a peer was serving.
     fn warning(
         &self,
-        node: NodeId,
+        endpoint: Endpoint,
         record: &Record,
         roster: &Roster,
         timeline: &Timeline,
     ) -> Option<ProtocolWarning> {
-        let (request, peer) = record.requests.iter().find_map(|request| {
-            let (at, due) = (request.at, request.at + RESPONSE_TIME);
-            let failed_at = if record.last_error.is_some() { at } else { due };
-            if failed_at > timeline.end || timeline.is_disturbed(at, failed_at) {
+        let Failures { requests, count, is_passive, last_error } = &record.failures;
+        let periods = self.periods(endpoint, record, roster);
+        let is_refusing =
+            last_error.is_some() || requests.iter().all(|it| it.kind == Kind::Refused);
+        if *is_passive || is_refusing && has_one_active_node(&periods) {
+            return None;
+        }
+        let (request, peer) = requests.iter().find_map(|request| {
+            let (at, due) = (request.moment.at, request.moment.at + RESPONSE_TIME);
+            let failed_at = if last_error.is_some() { at } else { due };
+            let is_called = request.sender.is_some_and(|it| record.called.contains(&it));
+            if failed_at > timeline.end
+                || timeline.is_disturbed(at, failed_at)
+                || is_called && last_error.is_none()
+            {
                 return None;
             }
-            let (peer, _) = self.0.iter().find(|(peer, other)| {
-                roster.kind_of(**peer) == roster.kind_of(node)
-                    && **peer != node
-                    && other.successes.is_some_and(|(first, last)| first <= due && at <= last)
+            let (peer, _) = periods.iter().find(|(peer, it)| {
+                *peer != endpoint.node && it.first <= due && at <= it.last + RESPONSE_TIME
             })?;
             Some((request, roster.name(*peer)))
         })?;
-        let when = if record.successes.is_some() { " after its restart" } else { "" };
-        let answer = match &record.last_error {
+        let place = endpoint.port.map(|port| format!(" on port {port}")).unwrap_or_default();
+        let when = if record.periods.is_empty() { "" } else { " after its restart" };
+        let answer = match last_error {
             Some(error) => format!("it answered `{error}`"),
+            None if request.kind == Kind::Refused => "it refused connections".to_string(),
             None => "it never answered".to_string(),
         };
-        let (name, count) = (roster.name(node), record.requests.len());
+        let (name, count) = (roster.name(endpoint.node), requests.len().max(*count));
         let sentence = format!(
-            "{name} served nothing{when} (0 of {count} requests) while {peer} did; {answer}"
+            "{name} served nothing{place}{when} (0 of {count} requests) while {peer} did; \
+             {answer}; declare a standby with `roles`, or {}",
+            allow_hint(Waiver::IdleNodes)
         );
-        Some(request.warning(Waiver::IdleNodes.name(), sentence, count))
+        Some(request.moment.warning(Waiver::IdleNodes.name(), sentence, count))
     }
+}
+
+/// Returns true if the nodes are meant to serve one at a time: all served in an active role, or a
+/// node that had refused requests took over from another.
+fn has_one_active_node(periods: &[(NodeId, &Period)]) -> bool {
+    let mut has_failover = false;
+    let mut has_overlap = false;
+    for (node, period) in periods {
+        for (_, earlier) in
+            periods.iter().filter(|(it, other)| it != node && other.first <= period.first)
+        {
+            has_failover |= period.follows_errors;
+            has_overlap |= period.first <= earlier.last;
+        }
+    }
+    periods.iter().all(|(_, period)| period.is_active) || has_failover && !has_overlap
 }

@@ -13,7 +13,7 @@ use crate::process::{StdoutUse, Supervisor};
 use crate::transcript::Transcript;
 use squall::cleanup;
 use squall::engine::plan::Plan;
-use squall::engine::scenario::Roster;
+use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
@@ -42,6 +42,8 @@ pub(crate) struct Run {
     /// Whether the engine measures the time under faults. It does so only for
     /// `checks.wait_for_ready`.
     pub(crate) measures_fault_time: bool,
+    /// Whether `checks.allow` has `unexpected-exit`, so that only a port identifies a server.
+    pub(crate) allows_exits: bool,
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
     health: RefCell<Health>,
@@ -116,6 +118,7 @@ impl Run {
             log_patterns: Rc::default(),
             has_prelude: config.start == Start::Ready,
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
+            allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
             health: RefCell::default(),
             supervisors: RefCell::default(),
@@ -175,7 +178,7 @@ impl Run {
             self.abort(&error);
         }
         self.log_patterns.read_output(node, &response.output);
-        self.health().network.observe(node, request, &response);
+        self.health().observe(node, request, &mut response);
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
         }

@@ -26,6 +26,8 @@ const PRIORITY: u8 = 0x20;
 const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \
     ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE \
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
+/// The gRPC status codes that blame the server, from `UNKNOWN` to `DATA_LOSS`.
+const SERVER_STATUSES: [&str; 8] = ["2", "4", "8", "9", "12", "13", "14", "15"];
 /// The names of HTTP/2's error codes, in order from 0.
 const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR SETTINGS_TIMEOUT \
     STREAM_CLOSED FRAME_SIZE_ERROR REFUSED_STREAM CANCEL COMPRESSION_ERROR CONNECT_ERROR \
@@ -40,6 +42,8 @@ pub(super) struct Http2 {
     /// The start of a header block whose last fragment has not arrived yet.
     block: Vec<u8>,
     is_grpc: bool,
+    /// The latest stream whose status is a failure. Its body is not a successful response.
+    failed_stream: Option<u32>,
 }
 
 impl Http2 {
@@ -51,7 +55,13 @@ impl Http2 {
         (expects_preface || is_server).then(|| {
             let mut hpack = loona_hpack::Decoder::new();
             hpack.set_max_allowed_table_size(MAX_HEADER_BYTES);
-            Http2 { expects_preface, hpack: Some(hpack), block: Vec::new(), is_grpc: false }
+            Http2 {
+                expects_preface,
+                hpack: Some(hpack),
+                block: Vec::new(),
+                is_grpc: false,
+                failed_stream: None,
+            }
         })
     }
 
@@ -77,6 +87,11 @@ impl Http2 {
         if let Some(content_type) = get("content-type") {
             self.is_grpc = content_type.starts_with("application/grpc");
         }
+        if get("grpc-status").is_some_and(|code| SERVER_STATUSES.contains(&code.as_str()))
+            || get(":status").is_some_and(|status| status.starts_with('5'))
+        {
+            self.failed_stream = Some(stream);
+        }
         let text = match (get("grpc-status"), get(":path"), get(":status")) {
             (Some(code), ..) => {
                 let name = code.parse().map(|code| code_name(STATUSES, code)).unwrap_or(code);
@@ -88,10 +103,14 @@ impl Http2 {
             (.., Some(status)) if !self.is_grpc || status != "200" => format!("HTTP/2 {status}"),
             _ => return Frame::Control("HTTP/2 HEADERS"),
         };
-        Frame::Content(format!("{text} (stream {stream})"))
+        self.content(stream, format!("{text} (stream {stream})"))
     }
 
-    fn decode_data(&self, data: &[u8]) -> Frame {
+    fn content(&self, stream: u32, text: String) -> Frame {
+        if self.failed_stream == Some(stream) { Frame::Failure(text) } else { Frame::Content(text) }
+    }
+
+    fn decode_data(&self, stream: u32, data: &[u8]) -> Frame {
         if data.is_empty() {
             return Frame::Control("HTTP/2 DATA");
         }
@@ -102,7 +121,8 @@ impl Http2 {
             }
             _ => None,
         };
-        Frame::Content(message.map_or_else(|| super::describe(data), |text| super::shorten(&text)))
+        let text = message.map_or_else(|| super::describe(data), |text| super::shorten(&text));
+        self.content(stream, text)
     }
 }
 
@@ -124,7 +144,7 @@ impl Decoder for Http2 {
         let stream = read_u32(frame, 5) & !(1 << 31);
         let error = |offset| code_name(ERRORS, read_u32(payload, offset));
         match kind {
-            DATA => self.decode_data(without_padding(payload, flags).unwrap_or_default()),
+            DATA => self.decode_data(stream, without_padding(payload, flags).unwrap_or_default()),
             HEADERS | PUSH_PROMISE | CONTINUATION => {
                 let start = match kind {
                     HEADERS if flags & PRIORITY != 0 => 5,
@@ -134,8 +154,8 @@ impl Decoder for Http2 {
                 let fragment = without_padding(payload, flags).and_then(|rest| rest.get(start..));
                 self.decode_headers(stream, flags, fragment.filter(|_| is_whole))
             }
-            RST_STREAM => Frame::Content(format!("RST_STREAM {} (stream {stream})", error(0))),
-            GOAWAY => Frame::Content(format!("GOAWAY {}", error(4))),
+            RST_STREAM => Frame::Notice(format!("RST_STREAM {} (stream {stream})", error(0))),
+            GOAWAY => Frame::Notice(format!("GOAWAY {}", error(4))),
             SETTINGS => Frame::Control("HTTP/2 SETTINGS"),
             PING => Frame::Control("HTTP/2 PING"),
             WINDOW_UPDATE => Frame::Control("HTTP/2 WINDOW_UPDATE"),

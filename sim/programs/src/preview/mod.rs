@@ -6,7 +6,7 @@ mod postgres;
 mod protobuf;
 mod streams;
 
-pub(crate) use streams::{Labels, Streams};
+pub(crate) use streams::{Labels, Meaning, Streams};
 
 use serde_json::Value;
 use squall::logs::{self, Level};

@@ -79,7 +79,9 @@ impl Postgres {
             (b'D', false) => Frame::Content(format!("row {}", describe_values(body))),
             (b'D', true) => Frame::Control("PostgreSQL rows"),
             (b'C', _) => Frame::Content(read_string(&mut body)),
-            (b'E' | b'N', _) => Frame::Content(describe_error(body)),
+            (b'E', _) if blames_server(body) => Frame::Failure(describe_error(body)),
+            (b'E', _) => Frame::Content(describe_error(body)),
+            (b'N', _) => Frame::Notice(describe_error(body)),
             (b'R', _) => Frame::Control("PostgreSQL authentication"),
             (b'Z', _) => Frame::Control("ready for query"),
             (b'd', _) => Frame::Control("PostgreSQL CopyData"),
@@ -173,6 +175,13 @@ fn describe_values(mut bytes: &[u8]) -> String {
         values.push("…".to_string());
     }
     format!("[{}]", values.join(", "))
+}
+
+/// Returns true if an error ends the session, or its SQLSTATE is a lack of resources or an internal
+/// error.
+fn blames_server(body: &[u8]) -> bool {
+    let starts: [&[u8]; 5] = [b"SFATAL", b"SPANIC", b"C53", b"C58", b"CXX"];
+    body.split(|byte| *byte == 0).any(|field| starts.iter().any(|start| field.starts_with(start)))
 }
 
 /// Returns the severity, SQLSTATE and message of an error or a notice.

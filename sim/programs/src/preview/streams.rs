@@ -44,22 +44,41 @@ pub(super) trait Decoder {
 pub(super) enum Frame {
     /// Application data, such as a query or an RPC.
     Content(String),
+    /// A response by which a server says that it cannot serve a request.
+    Failure(String),
+    /// A frame that is worth showing, but is neither a request nor a response.
+    Notice(String),
     /// The name of a control frame. It is shown only if the segment carries no application data.
     Control(&'static str),
 }
 
+/// What a segment carries. Of several frames, the greatest decides.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Meaning {
+    Control,
+    Failure,
+    Data,
+}
+
+type Label = (Rc<str>, Meaning);
+
 /// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore the
 /// descriptions, so that they do not affect the hash (digest) by which runs are compared.
 #[derive(Clone, Default)]
-pub(crate) struct Labels(Vec<(usize, Rc<str>)>);
+pub(crate) struct Labels(Vec<(usize, Label)>);
 
 impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            Some((_, label)) => label.to_string(),
+            Some((_, (label, _))) => label.to_string(),
             None => super::describe(packet.payload()),
         }
+    }
+
+    /// Returns what the packet at `index` carries, or `None` if its protocol is not decoded.
+    pub(crate) fn meaning(&self, index: usize) -> Option<Meaning> {
+        self.0.iter().find(|(labelled, _)| *labelled == index).map(|(_, (_, meaning))| *meaning)
     }
 }
 
@@ -106,7 +125,7 @@ impl Streams {
         ends: (SocketAddrV4, SocketAddrV4),
         sequence: u64,
         payload: &[u8],
-    ) -> Option<Rc<str>> {
+    ) -> Option<Label> {
         if sequence == 0 && !self.streams.contains_key(&ends) {
             let stream = Stream::detect(payload)?;
             if self.streams.len() == MAX_STREAMS {
@@ -152,18 +171,19 @@ impl Stream {
         Some(Stream { decoder, next: 0, buffer, skip: 0, recent, last_used: 0 })
     }
 
-    fn label(&mut self, sequence: u64, payload: &[u8]) -> Option<Rc<str>> {
+    fn label(&mut self, sequence: u64, payload: &[u8]) -> Option<Label> {
         let repeated = usize::try_from(self.next.checked_sub(sequence)?).ok()?;
         let end = sequence + payload.len() as u64;
+        let mut meaning = Meaning::Control;
         if repeated < payload.len() {
-            let label: Rc<str> = self.decode(&payload[repeated..]).into();
+            let label: Rc<str> = self.decode(&payload[repeated..], &mut meaning).into();
             if self.recent.len() == MAX_RECENT_LABELS {
                 self.recent.pop_front();
             }
             self.recent.push_back((self.next..end, label.clone()));
             self.next = end;
             if repeated == 0 {
-                return Some(label);
+                return Some((label, meaning));
             }
         }
         let earlier = self.recent.iter().filter(|(old, _)| old.start < end && sequence < old.end);
@@ -172,11 +192,12 @@ impl Stream {
             labels.push(format!("{} bytes", payload.len()));
         }
         let label = format!("retransmits {}", labels.join(", "));
-        Some(super::truncate(&label, MAX_LABEL_CHARS).into())
+        Some((super::truncate(&label, MAX_LABEL_CHARS).into(), meaning))
     }
 
-    /// Appends `bytes` to the stream, and describes the frames that are now complete.
-    fn decode(&mut self, bytes: &[u8]) -> String {
+    /// Appends `bytes` to the stream, and describes the frames that are now complete. Raises
+    /// `meaning` to that of these frames.
+    fn decode(&mut self, bytes: &[u8], meaning: &mut Meaning) -> String {
         let skipped = self.skip.min(bytes.len());
         self.skip -= skipped;
         self.buffer.extend_from_slice(&bytes[skipped..]);
@@ -185,10 +206,20 @@ impl Stream {
         while let Some(size) = self.decoder.frame_size(rest)
             && let Some(frame) = rest.get(..size.min(MAX_FRAME_PREFIX))
         {
-            match self.decoder.decode(frame) {
-                Frame::Content(text) if content.len() < MAX_FRAMES => content.push(text),
+            let frame = self.decoder.decode(frame);
+            *meaning = (*meaning).max(match frame {
+                Frame::Content(_) => Meaning::Data,
+                Frame::Failure(_) => Meaning::Failure,
+                Frame::Notice(_) | Frame::Control(_) => Meaning::Control,
+            });
+            match frame {
+                Frame::Content(text) | Frame::Failure(text) | Frame::Notice(text)
+                    if content.len() < MAX_FRAMES =>
+                {
+                    content.push(text);
+                }
                 Frame::Control(name) if !control.contains(&name) => control.push(name),
-                Frame::Content(_) | Frame::Control(_) => {}
+                _ => {}
             }
             self.skip = size.saturating_sub(rest.len());
             rest = &rest[size.min(rest.len())..];
@@ -206,7 +237,7 @@ impl Stream {
 #[cfg(test)]
 pub(super) fn label_segments(segments: &[&[u8]]) -> Vec<String> {
     let mut stream = Stream::detect(segments[0]).expect("a known protocol");
-    let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().to_string();
+    let label = |payload: &&[u8]| stream.label(stream.next, payload).unwrap().0.to_string();
     segments.iter().map(label).collect()
 }
 
@@ -219,7 +250,7 @@ mod tests {
     #[test]
     fn retransmission_repeats_label_and_keeps_state() {
         let mut stream = Stream::detect(STARTUP).unwrap();
-        let mut label = |sequence, payload: &[u8]| stream.label(sequence, payload).unwrap();
+        let mut label = |sequence, payload: &[u8]| stream.label(sequence, payload).unwrap().0;
         label(0, STARTUP);
         assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "a");
         assert_eq!(&*label(9, b"Q\0\0\0\x06a\0"), "retransmits a");

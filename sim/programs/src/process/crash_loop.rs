@@ -59,6 +59,11 @@ impl CrashLoop {
         Some(Exit { text, reason: "crash-loop", ..exit.clone() })
     }
 
+    /// Records that a job has finished its work, however quickly.
+    pub(super) fn record_success(&mut self) {
+        *self = CrashLoop { is_recycled: true, ..CrashLoop::default() };
+    }
+
     /// Ends the streak if the program has stayed up. Call this after any exit at `now` is recorded.
     pub(super) fn update(&mut self, now: Now) {
         if self.up_since.is_some_and(|since| since.after(STABLE_AFTER) <= now.monotonic) {

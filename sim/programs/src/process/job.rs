@@ -105,7 +105,7 @@ impl Job {
 }
 
 /// Describes an exit status as a verb phrase, such as `ended with status 1`.
-pub(super) fn describe_exit(status: &ExitStatus) -> String {
+pub(crate) fn describe_exit(status: &ExitStatus) -> String {
     match status {
         ExitStatus::Code(code) => format!("ended with status {code}"),
         ExitStatus::Signal(signal) => format!("was ended by {signal}"),

@@ -10,6 +10,7 @@ mod deadline;
 mod job;
 mod launch;
 mod log;
+mod portless;
 mod readiness;
 mod report;
 mod server;
@@ -18,11 +19,12 @@ mod task;
 
 pub(crate) use crash::normalize;
 pub(crate) use deadline::Now;
-pub(crate) use job::{OutputLine, StdoutUse};
+pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
+pub(crate) use portless::is_wrapper;
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
-use crate::health;
+use crate::health::{self, Endpoint, Reply};
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
@@ -223,6 +225,7 @@ impl Process {
         if self.stdout == StdoutUse::Messages {
             self.supervisor.job.reset_output_size();
         }
+        self.scan_redirected_output();
         // Report pending events first, so that output from before time 0 precedes the new lines.
         self.report_events(cx);
         let lines = self.supervisor.assemble_lines(&response);
@@ -314,8 +317,17 @@ impl Process {
     /// Records that a client has sent the node a request.
     pub(crate) fn record_request(&self) {
         if self.is_ready() {
-            self.run.health().clients.record_request(self.id, self.role());
+            let endpoint = Endpoint { node: self.id, port: None };
+            self.run.health().clients.record_request(endpoint, None, self.role());
         }
+    }
+
+    /// Records the node's response to a client.
+    pub(crate) fn record_response(&self, is_success: bool, response: &[u8]) {
+        let describe = || crate::preview::describe(response);
+        let reply = if is_success { Reply::Success } else { Reply::Error(&describe) };
+        let endpoint = Endpoint { node: self.id, port: None };
+        self.run.health().clients.record_reply(endpoint, self.role(), reply);
     }
 
     /// Ends the run with an error, because a client cannot parse the program's response.

@@ -4,9 +4,8 @@ use super::job::{OutputLine, describe_exit};
 use super::server::Exit;
 use super::supervisor::{Event, RESTART_DELAY};
 use super::{Process, State, Timer};
-use crate::health::UnexpectedExit;
-use crate::log_patterns::ANY_PANIC;
-use crate::preview;
+use crate::health::{Origin, UnexpectedExit};
+use crate::{preview, sanitizers};
 use squall::logs::{self, Level};
 use squall::prelude::{Context, Node, PropertyFailure, Span};
 use std::fmt::Display;
@@ -65,7 +64,7 @@ impl Process {
             Event::CommandPrinted { name, text } => {
                 self.log.push_current(&text);
                 self.record_output_line(format_args!("[{name}] "), &text);
-                self.scan_for_panic(&name, &text);
+                self.scan_for_panic(&name, Origin::Output, &text);
             }
             Event::Note(text) => cx.note(text),
             Event::ProcessExited { exit, is_server } => self.on_process_exit(cx, &exit, is_server),
@@ -88,14 +87,28 @@ impl Process {
         let text = preview::without_escapes(&line.text);
         self.log.push(&text, now, &self.supervisor.config.roles);
         self.record_output_line("", &text);
-        self.scan_for_panic("", &text);
+        self.scan_for_panic("", Origin::Output, &text);
         self.run.health().repeats.record(self.id, &text);
     }
 
     /// Scans a line of the command with the name `source`, which is empty for the program.
-    fn scan_for_panic(&self, source: &str, line: &str) {
-        let is_fatal = self.supervisor.config.fail_on.iter().any(|pattern| pattern == ANY_PANIC);
-        self.run.health().panics.scan(self.id, source, line, is_fatal);
+    fn scan_for_panic(&self, source: &str, origin: Origin, line: &str) {
+        let is_fatal = self.supervisor.forbids_panics();
+        self.run.health().panics.scan(self.id, source, origin, line, is_fatal);
+    }
+
+    /// Scans the text that the node's commands have sent past their output for reports. Probes and
+    /// scripts discard the panics of tools that they expect to fail, so only the program's count.
+    pub(super) fn scan_redirected_output(&self) {
+        let lines = self.run.health().redirected.take_lines(self.id);
+        for (job, line) in lines {
+            self.run.log_patterns.check(&self.name, &[], &line);
+            if job == self.supervisor.job.id {
+                self.scan_for_panic("", Origin::Redirected, &line);
+            } else if sanitizers::is_memory_error(&line) {
+                self.scan_for_panic("a command", Origin::Redirected, &line);
+            }
+        }
     }
 
     /// Writes an output line to the run's logs, and checks it against `fail_on`. `line` must be
@@ -147,9 +160,7 @@ impl Process {
             cx.note(&exit.text);
         }
         // A job that has finished is expected to exit, but a server is not.
-        let is_server = self.supervisor.config.ready.as_ref().is_some_and(|it| it.port.is_some())
-            || self.run.client_port(self.id).is_some();
-        if restarts || is_server {
+        if restarts || self.supervisor.has_known_port(&self.run) {
             // A program may call `abort` on purpose, to be restarted.
             let is_excusable = restarts && (!exit.is_crash() || exit.is_abort());
             self.record_unexpected_exit(exit, cx.now().as_nanos(), is_excusable);

@@ -2,10 +2,12 @@
 //! pre-forking server.
 //!
 //! The server is the process that owns the program's port, or else the main process of a daemon. If
-//! the server exits while its parent lives, the parent gets time to start another.
+//! the server exits while its parent lives, the parent gets time to start another. For a program
+//! without a port, see [`super::portless`].
 
 use super::deadline::{Deadline, Now};
 use super::job::describe_exit;
+use super::portless::{Evidence, Identity, is_passive, is_wrapper};
 use squall::prelude::Span;
 use squall_tracer::ipc::{ExitStatus, ProcessEvent, ProcessExit};
 
@@ -55,7 +57,7 @@ impl Exit {
     }
 
     pub(super) fn is_crash(&self) -> bool {
-        is_one_of(&self.status, &CRASH_SIGNALS)
+        is_crash(&self.status)
     }
 
     pub(super) fn is_abort(&self) -> bool {
@@ -77,8 +79,10 @@ pub(super) enum Change {
 
 struct LostServer {
     process: ProcessExit,
-    port: u16,
+    port: Option<u16>,
     deadline: Deadline,
+    /// Whether the program has only processes that nothing but a timer wakes.
+    is_passive: bool,
 }
 
 /// The state of the server during one start of a program.
@@ -89,6 +93,10 @@ pub(super) struct Server {
     /// How long the program may be without a server.
     timeout: Span,
     lost: Option<LostServer>,
+    /// The evidence about a server without a port, or `None` if the scenario allows its exit.
+    evidence: Option<Evidence>,
+    /// Whether any process of the program has bound a port.
+    pub(super) has_bound: bool,
     /// The status of the main process that exited last.
     main_status: Option<ExitStatus>,
     /// The last child that a signal killed, with the monotonic time.
@@ -96,9 +104,20 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn new(client_port: Option<u16>, ready_port: Option<u16>, timeout: Span) -> Server {
-        let ports = client_port.into_iter().chain(ready_port).collect();
-        Server { ports, timeout, ..Server::default() }
+    pub(super) fn new(ports: Vec<u16>, timeout: Span, evidence: Option<Evidence>) -> Server {
+        Server { ports, timeout, evidence, ..Server::default() }
+    }
+
+    pub(super) fn record_ready(&mut self, now: Now) {
+        if let Some(evidence) = &mut self.evidence {
+            evidence.ready_at = Some(now.monotonic);
+        }
+    }
+
+    /// Judges the exit of a process by the evidence other than its ports.
+    pub(super) fn identify(&self, process: &ProcessExit, now: Now) -> Identity {
+        let has_port = !self.ports.is_empty() || !process.remaining_ports.is_empty();
+        self.evidence.as_ref().map_or(Identity::Helper, |it| it.identify(process, has_port, now))
     }
 
     /// Returns the monotonic time by which a lost server must be replaced.
@@ -109,11 +128,23 @@ impl Server {
     pub(super) fn observe(&mut self, event: &ProcessEvent, now: Now) -> Option<Change> {
         match event {
             ProcessEvent::Bound(bound) => {
-                let is_any_port = self.ports.is_empty();
-                self.lost.take_if(|lost| is_any_port || lost.port == bound.address.port())?;
+                let (is_any_port, port) = (self.ports.is_empty(), bound.address.port());
+                self.has_bound = true;
+                self.lost.take_if(|lost| is_any_port || lost.port == Some(port))?;
                 Some(Change::Replaced)
             }
-            ProcessEvent::Exited(process) => self.observe_exit(process, now),
+            ProcessEvent::Started(process) => {
+                self.lost.as_mut()?.is_passive &= is_passive(&process.name);
+                self.lost.take_if(|lost| lost.port.is_none() && !is_wrapper(&process.name))?;
+                Some(Change::Replaced)
+            }
+            ProcessEvent::Exited(process) => {
+                let change = self.observe_exit(process, now);
+                if let Some(lost) = &mut self.lost {
+                    lost.is_passive = process.remaining.iter().all(|name| is_passive(name));
+                }
+                change
+            }
             _ => None,
         }
     }
@@ -128,11 +159,12 @@ impl Server {
         } else if exit.is_failure && matches!(process.status, ExitStatus::Signal(_)) {
             self.killed_child = Some((process.clone(), now));
         }
+        let port = self.abandoned_port(process, &exit);
         if self.lost.is_none()
-            && let Some(port) = self.abandoned_port(process, &exit)
+            && (port.is_some() || self.identify(process, now) == Identity::Server)
         {
-            let deadline = Deadline::new(now, self.timeout);
-            self.lost = Some(LostServer { process: process.clone(), port, deadline });
+            let (process, deadline) = (process.clone(), Deadline::new(now, self.timeout));
+            self.lost = Some(LostServer { process, port, deadline, is_passive: false });
             return Some(Change::Lost(exit));
         }
         let closes_port = process.ports.iter().any(|port| !process.remaining_ports.contains(port));
@@ -163,16 +195,30 @@ impl Server {
 
     /// Returns the program's exit if a lost server has not been replaced in time.
     pub(super) fn poll_expired(&mut self, now: Now) -> Option<Exit> {
-        let LostServer { process, port, .. } =
-            self.lost.take_if(|it| it.deadline.poll_expired(now))?;
+        let lost = self.lost.take_if(|it| it.deadline.poll_expired(now))?;
+        Some(self.give_up(&lost, "took"))
+    }
+
+    /// Returns the program's exit if nothing can replace a lost server in time, because the
+    /// remaining processes sleep until `wake`. Faults can postpone the deadline by `max_extension`.
+    pub(super) fn poll_asleep(&mut self, wake: Option<u64>, max_extension: Span) -> Option<Exit> {
+        let is_late = |lost: &LostServer| {
+            wake.is_none_or(|at| at.saturating_sub(max_extension.as_nanos()) > lost.deadline.at)
+        };
+        let lost = self.lost.take_if(|lost| lost.is_passive && is_late(lost))?;
+        Some(self.give_up(&lost, "can take"))
+    }
+
+    fn give_up(&self, LostServer { process, port, .. }: &LostServer, verb: &str) -> Exit {
+        let port = port.map(|port| format!(" port {port}")).unwrap_or_default();
         let text = format!(
-            "lost its server: the process `{}` {}, and none took over port {port} within {}",
+            "lost its server: the process `{}` {}, and none {verb} over{port} within {}",
             process.name,
             describe_exit(&process.status),
             self.timeout
         );
         let names_process = is_failure(&process.status);
-        Some(Exit { text, names_process, is_delayed: true, ..Exit::new(&process.status) })
+        Exit { text, names_process, is_delayed: true, ..Exit::new(&process.status) }
     }
 
     /// Describes the end of the program's job. `status` is that of the job's first process, which
@@ -191,7 +237,7 @@ impl Server {
         } else if let Some((child, at)) = &self.killed_child
             && now.monotonic <= at.after(MAX_WRAPPER_DELAY)
         {
-            exit.names_process = is_one_of(&child.status, &CRASH_SIGNALS);
+            exit.names_process = is_crash(&child.status);
             child
         } else {
             return exit;
@@ -206,7 +252,11 @@ fn is_one_of(status: &ExitStatus, signals: &[&str]) -> bool {
     matches!(status, ExitStatus::Signal(signal) if signals.contains(&signal.as_str()))
 }
 
+pub(super) fn is_crash(status: &ExitStatus) -> bool {
+    is_one_of(status, &CRASH_SIGNALS)
+}
+
 /// Returns true unless a process has succeeded or has been asked to stop.
-fn is_failure(status: &ExitStatus) -> bool {
+pub(super) fn is_failure(status: &ExitStatus) -> bool {
     !matches!(status, ExitStatus::Code(0 | TERMINATED)) && !is_one_of(status, &STOP_SIGNALS)
 }

@@ -9,13 +9,15 @@ use super::crash_loop::CrashLoop;
 use super::deadline::Now;
 use super::job::{Job, MAX_OUTPUT, OutputLine};
 use super::launch;
+use super::portless::{Evidence, Identity};
 use super::readiness::Readiness;
 use super::server::{Change, Exit, Server};
 use super::task::{Failure, Task};
 use crate::config::{Program, Restart};
 use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Status};
+use crate::log_patterns::ANY_PANIC;
 use squall::prelude::*;
-use squall_tracer::ipc::{Input, JobId, Response};
+use squall_tracer::ipc::{Input, JobId, ProcessEvent, Response};
 
 const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
 pub(super) const RESTART_DELAY: Span = Span::secs(1);
@@ -131,6 +133,20 @@ impl Supervisor {
         matches!(self.stage, Stage::Running)
     }
 
+    pub(super) fn forbids_panics(&self) -> bool {
+        self.config.fail_on.iter().any(|pattern| pattern == ANY_PANIC)
+    }
+
+    /// Returns the ports that the scenario names for the program.
+    fn ports(&self, run: &Run) -> Vec<u16> {
+        let ready_port = self.config.ready.as_ref().and_then(|ready| ready.port);
+        run.client_port(self.node).into_iter().chain(ready_port).collect()
+    }
+
+    pub(super) fn has_known_port(&self, run: &Run) -> bool {
+        !self.ports(run).is_empty()
+    }
+
     /// Returns true if the node is not ready yet but can still become ready, or if it is still open
     /// whether the program has died or is in a crash loop.
     pub(super) fn is_starting(&self, run: &Run) -> bool {
@@ -194,7 +210,7 @@ impl Supervisor {
             let exit = self.server.explain_job_exit(status, now);
             self.on_exit(run, now, exit);
         } else if !self.is_halting
-            && let Some(exit) = self.server.poll_expired(now)
+            && let Some(exit) = self.poll_lost_server(run, now, seen)
         {
             self.on_exit(run, now, exit);
         } else if !self.is_halting
@@ -205,6 +221,20 @@ impl Supervisor {
             self.fail(run, "not-ready", problem);
         }
         self.crash_loop.update(now);
+    }
+
+    /// Returns the program's exit if its server is lost for good. Deciding that early keeps a later
+    /// crash fault from hiding it.
+    fn poll_lost_server(&mut self, run: &Run, now: Now, response: &Response) -> Option<Exit> {
+        self.server.deadline()?;
+        // A client's request or another command could wake a shell.
+        let can_be_woken = self.has_stdin && run.roster.client_count() > 0
+            || run.cluster().has_unfinished_commands();
+        let exit = self.server.poll_expired(now);
+        if exit.is_some() || can_be_woken || self.config.restart != Restart::Never {
+            return exit;
+        }
+        self.server.poll_asleep(response.wake, run.duration)
     }
 
     /// Returns the monotonic time at which the supervisor next needs to run.
@@ -283,11 +313,11 @@ impl Supervisor {
         } else {
             self.job = Job::new(self.spawn(run, &words, self.has_stdin));
             self.stage = Stage::Running;
-            let port = self.config.ready.as_ref().and_then(|ready| ready.port);
-            self.server = Server::new(run.client_port(self.node), port, self.recovery_timeout());
+            let evidence = (!run.allows_exits).then(|| Evidence::new(&self.config));
+            self.server = Server::new(self.ports(run), self.recovery_timeout(), evidence);
         }
         let Some(condition) = self.config.ready.clone() else {
-            self.crash_loop.record_up(now);
+            self.record_up(now);
             return self.set_ready(run, true);
         };
         // The default timeout of the first start is at most three quarters of the run, because a
@@ -297,6 +327,11 @@ impl Supervisor {
         let timeout = self.ready_within().unwrap_or(DEFAULT_READY_TIMEOUT.min(limit));
         // Keep an existing readiness deadline, so that a crash loop cannot extend it.
         self.readiness.get_or_insert_with(|| Readiness::new(self.node, condition, now, timeout));
+    }
+
+    fn record_up(&mut self, now: Now) {
+        self.crash_loop.record_up(now);
+        self.server.record_ready(now);
     }
 
     fn set_ready(&mut self, run: &Run, is_ready: bool) {
@@ -374,7 +409,7 @@ impl Supervisor {
         let is_met = readiness.observe_port_and_output(now, seen, &self.job, lines)
             | readiness.observe(now, seen, &mut self.inputs);
         if (is_met || is_announced) && is_running {
-            self.crash_loop.record_up(now);
+            self.record_up(now);
             self.set_ready(run, true);
         } else if is_met {
             // The probe succeeded while the program was waiting to be restarted, so it does not
@@ -388,10 +423,12 @@ impl Supervisor {
             if *job != self.job.id || !self.is_running() || self.is_halting {
                 continue;
             }
-            match self.server.observe(event, now) {
+            let change = self.server.observe(event, now);
+            self.record_evidence(run, now, event, change.as_ref());
+            match change {
                 None => {}
                 Some(Change::Ended(exit)) => self.on_exit(run, now, exit),
-                Some(Change::Replaced) => self.crash_loop.record_up(now),
+                Some(Change::Replaced) => self.record_up(now),
                 Some(Change::Lost(exit)) => {
                     // The exit of a wrapper is counted by `on_exit`, and must not count twice.
                     let is_counted = exit.is_failure && self.job.exit_status(response).is_none();
@@ -407,6 +444,26 @@ impl Supervisor {
         }
     }
 
+    /// Passes an event of one of the program's processes to the checks of the run's health.
+    fn record_evidence(&self, run: &Run, now: Now, event: &ProcessEvent, change: Option<&Change>) {
+        let (mut health, job) = (run.health(), self.job.id);
+        health.suspects.observe(job, event);
+        match (event, change) {
+            (_, Some(Change::Replaced)) => health.suspects.discard_server(job),
+            (ProcessEvent::Uncaught(exception), _) => {
+                health.panics.record_uncaught(self.node, exception, self.forbids_panics());
+            }
+            (ProcessEvent::Exited(process), _) => {
+                health.panics.discard_uncaught(self.node, process.pid);
+                let is_server = matches!(change, Some(Change::Lost(_)));
+                if is_server || self.server.identify(process, now) != Identity::Helper {
+                    health.suspects.add(self.node, job, process, is_server);
+                }
+            }
+            _ => {}
+        }
+    }
+
     /// Counts an exit. If it shows that the program never stays up, returns the exit to report.
     fn detect_crash_loop(&mut self, run: &Run, now: Now, exit: &Exit) -> Option<Exit> {
         if !run.measures_fault_time {
@@ -417,23 +474,38 @@ impl Supervisor {
 
     fn on_exit(&mut self, run: &Run, now: Now, exit: Exit) {
         self.events.extend(self.job.flush(|_| true).into_iter().map(Event::Printed));
-        self.server = Server::default();
+        let has_port = std::mem::take(&mut self.server).has_bound || self.has_known_port(run);
+        let is_job = !has_port && self.is_ready && self.readiness.is_none();
+        // A script that exits with 0 may have ignored the failure of its server.
+        let is_finished = self.config.restart == Restart::OnFailure && !exit.is_failure;
+        if !self.is_halting && !is_finished {
+            run.health().suspects.discard(self.job.id);
+        }
         if self.is_halting || self.config.restart == Restart::Never {
             self.end(run, exit);
-        } else if self.config.restart == Restart::OnFailure && !exit.is_failure {
+        } else if is_finished {
+            run.health().suspects.discard_server(self.job.id);
             self.events.push(Event::AllowedExit { exit, is_restarted: false });
             self.stage = Stage::Idle;
             self.crash_loop = CrashLoop::default();
             self.set_ready(run, true);
+        } else if is_job && !exit.is_failure {
+            // A periodic job stays ready between its runs, which may take no time.
+            self.crash_loop.record_success();
+            self.schedule_restart(now, exit);
         } else if let Some(exit) = self.detect_crash_loop(run, now, &exit) {
             self.end(run, exit);
         } else {
-            self.events.push(Event::AllowedExit { exit, is_restarted: true });
-            // Terminate the program's remaining child processes, which could keep its ports open.
-            self.inputs.push(Input::Terminate(self.job.id));
-            self.stage = Stage::Scheduled(now.after(RESTART_DELAY));
+            self.schedule_restart(now, exit);
             self.set_ready(run, false);
         }
+    }
+
+    fn schedule_restart(&mut self, now: Now, exit: Exit) {
+        self.events.push(Event::AllowedExit { exit, is_restarted: true });
+        // Terminate the program's remaining child processes, which could keep its ports open.
+        self.inputs.push(Input::Terminate(self.job.id));
+        self.stage = Stage::Scheduled(now.after(RESTART_DELAY));
     }
 
     fn end(&mut self, run: &Run, exit: Exit) {

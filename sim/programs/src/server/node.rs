@@ -80,7 +80,7 @@ impl Program {
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
-            self.process.run.health().proxied.record_packets(&self.process, &packets);
+            self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             }
@@ -170,7 +170,10 @@ impl Node for Program {
         if let Message::Ask(request) = message {
             return self.on_request(cx, request);
         }
-        self.run_if_inputs(cx, message.packets().iter().cloned().map(Input::Packet).collect());
+        let (packets, unlabelled) = (message.packets(), preview::Labels::default());
+        let labels = message.labels().unwrap_or(&unlabelled);
+        self.process.run.health().traffic.record_received(&self.process, packets, labels);
+        self.run_if_inputs(cx, packets.iter().cloned().map(Input::Packet).collect());
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {

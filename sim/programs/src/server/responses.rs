@@ -19,7 +19,7 @@ pub(super) struct ClientErrors {
 impl ClientErrors {
     pub(super) fn record<A>(&self, process: &Process, outcome: &Outcome<A>, response: &[u8]) {
         let server = &process.name;
-        process.run.health().clients.record_response(process.id, outcome, response);
+        process.record_response(matches!(outcome, Outcome::Done(_)), response);
         if matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }

@@ -138,7 +138,6 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(error) = run.error() {
             return Err(error);
         }
-        outcome.oversights.extend(crate::sanitizers::hidden_report_warnings(&programs));
         run.assertions.update_outcome(&plan, outcome);
         health::check_remaining_panics(&run);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());

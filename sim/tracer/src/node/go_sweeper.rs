@@ -4,6 +4,7 @@
 //! syscall nor reads a clock. Each iteration calls `runtime.freeSomeWbufs`, so a trap replaces that
 //! function's first instruction, and the tracer treats the trap like `sched_yield`.
 
+use super::sdk_detection::find;
 use crate::ptrace::{Address, Failure, Ptr, Tracee};
 use elf::ElfBytes;
 use elf::endian::LittleEndian;
@@ -62,10 +63,6 @@ fn trap_offset_from_entry(executable: &[u8]) -> Option<u64> {
     let (code, _) = elf.section_data(&text).ok()?;
     let go_start = find(code.get(osyield..)?, &OSYIELD)?;
     Some(text.sh_addr.wrapping_add((go_start + target) as u64).wrapping_sub(elf.ehdr.e_entry))
-}
-
-fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
-    haystack.windows(needle.len()).position(|window| window == needle)
 }
 
 /// Looks up a function in Go's function table, and returns its offset from the start of the Go

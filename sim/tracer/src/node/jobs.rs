@@ -153,6 +153,7 @@ impl Node {
     pub(crate) fn kill(&mut self) {
         let Some(sandbox) = self.sandbox.take() else { return };
         sandbox.kill();
+        self.excuse_starting_sdks();
         while let Some(pid) = self.processes.keys().next().copied() {
             self.remove_process(pid);
         }

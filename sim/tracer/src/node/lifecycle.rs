@@ -6,6 +6,7 @@ use super::go_sweeper;
 use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status};
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
+use super::tracebacks::Tracebacks;
 use crate::arch::{Call, ClockPage, Registers, TRAP_CPUID};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
@@ -142,9 +143,9 @@ impl Node {
         })?;
         let process = self.process_mut(pid);
         process.sweeper_trap = sweeper_trap;
-        let name = std::fs::read(format!("/proc/{}/comm", process.host_pid));
-        let name = name.during("read the name of a process")?;
-        process.lineage.name = String::from_utf8_lossy(&name).trim_end().to_string();
+        process.tracebacks = Tracebacks::default();
+        process.lineage.record_exec(process.host_pid)?;
+        self.expect_go_sdk(pid);
         self.restore_sdk_variables(pid)
     }
 
@@ -200,6 +201,7 @@ impl Node {
     /// caller has already reaped that thread.
     pub(super) fn reap_process(&mut self, pid: Tid, status: Option<i32>) -> Result<(), Error> {
         let lineage = std::mem::take(&mut self.process_mut(pid).lineage);
+        let lifetime = self.clock.monotonic.saturating_sub(self.processes[&pid].started);
         let (job, reported) = self.remove_process(pid);
         self.handle_closed_descriptors();
         self.poll_kernel();
@@ -208,7 +210,7 @@ impl Node {
         }
         crate::syscall::wake_after_exit(self);
         let status = reported.or(status).unwrap_or(libc::SIGKILL);
-        self.record_exit(job, pid, lineage, status);
+        self.record_exit(job, pid, lineage, status, lifetime);
         self.update_job(job, pid, status)?;
         self.release_job(job);
         self.check_all_signals()

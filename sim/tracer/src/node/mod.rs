@@ -13,10 +13,12 @@ mod process;
 mod run;
 mod scheduler;
 pub(crate) mod sdk;
+pub(crate) mod sdk_detection;
 mod sdk_environment;
 mod servers;
 mod signals;
 mod timers;
+mod tracebacks;
 mod watch;
 
 pub(crate) use descriptors::{
@@ -39,6 +41,7 @@ use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
 use crate::storage::{Numbering, Storage};
+use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -80,6 +83,7 @@ pub(crate) struct Node {
 
     jobs: BTreeMap<JobId, jobs::Job>,
     pub(crate) sdk_files: sdk::SdkFiles,
+    pub(crate) report_files: ReportFiles,
     pub(crate) processes: BTreeMap<Tid, process::Process>,
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
@@ -135,6 +139,7 @@ impl Node {
             is_wiped: false,
             jobs: BTreeMap::new(),
             sdk_files: sdk::SdkFiles::default(),
+            report_files: ReportFiles::default(),
             processes: BTreeMap::new(),
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
@@ -217,6 +222,7 @@ impl Node {
     }
 
     fn take_response(&mut self, paused: bool) -> Response {
+        self.announce_processes();
         let mut response = std::mem::take(&mut self.response);
         response.clients = self.network.take_client_events();
         response.packets = self.network.take_packets();
@@ -257,6 +263,7 @@ impl Node {
             self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
         self.sdk_files.reset(&self.volumes);
+        self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
         let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);

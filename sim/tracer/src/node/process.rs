@@ -3,6 +3,7 @@
 use super::descriptors::File;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use super::servers::Lineage;
+use super::tracebacks::Tracebacks;
 use crate::arch::Call;
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
@@ -91,6 +92,7 @@ pub(crate) struct Process {
     pidfd: OwnedFd,
     pub(super) job: JobId,
     pub(super) lineage: Lineage,
+    pub(super) tracebacks: Tracebacks,
     pub(crate) threads: BTreeSet<Tid>,
     pub(crate) address_space: AddressSpace,
     /// A cache of the files that the process's descriptors refer to.
@@ -124,6 +126,7 @@ impl Process {
             pidfd: pidfd_open(pid, PidfdFlags::empty()).during("open a process")?,
             job,
             lineage: Lineage::default(),
+            tracebacks: Tracebacks::default(),
             threads: BTreeSet::new(),
             address_space,
             files: BTreeMap::new(),

@@ -3,10 +3,13 @@
 //! The SDKs truncate and overwrite their file. So each write is reported immediately, and the
 //! contents of the file do not matter. A command's own environment names its *dedicated* file,
 //! which holds nothing else. A program can also choose any other file, even within its own process.
-//! Such a file is *detected* by its first record, and only its records are reported.
+//! Such a file is *detected* by its first record, and only its records are reported. They are
+//! *stray* if neither the SDKs' variables name the file, nor an SDK has written its version to it.
 
+use super::sdk_detection::has_go_sdk;
 use super::{AddressSpace, Node, Tid};
 use crate::ipc::{Command, JobId, Stream};
+use crate::net::SECOND;
 use crate::sandbox::{SDK_FILE, SDK_VARIABLES, Volumes};
 use crate::storage::FileKey;
 use crate::syscall::Fd;
@@ -16,9 +19,9 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 const FILE_NAME: &str = "sdk.jsonl";
-/// The library of the Antithesis platform. The SDKs for Python, Rust and C++ try to load it just
-/// before they read their environment.
-const PLATFORM_LIBRARY: &[u8] = b"/usr/lib/libvoidstar.so";
+/// The library of the Antithesis platform. The SDKs look for it just before they read their
+/// environment.
+pub(crate) const PLATFORM_LIBRARY: &[u8] = b"/usr/lib/libvoidstar.so";
 /// The number of bytes at the start of a line that decide whether it is a record.
 pub(crate) const HEAD_SIZE: usize = 32;
 /// The range of lengths of an unfinished record that is held back until its thread completes it.
@@ -31,6 +34,15 @@ pub(crate) enum Destination {
     File(FileKey),
     /// A process's descriptor of a pipe or a device, such as `/dev/stdout`.
     Descriptor(Tid, Fd),
+}
+
+/// An SDK that has started, and has no output so far.
+#[derive(Debug)]
+struct SilentSdk {
+    /// The monotonic time at which the SDK was noticed.
+    since: u64,
+    /// Whether the SDK may open its file long before it writes to it, as old Go SDKs do.
+    is_lazy: bool,
 }
 
 #[derive(Debug, Default)]
@@ -47,15 +59,20 @@ pub(crate) struct SdkFiles {
     declared: BTreeSet<PathBuf>,
     /// The paths that programs failed to open for appending before any environment declared them.
     failed: BTreeSet<PathBuf>,
+    /// The files, pipes and devices that programs have opened at one of the `declared` paths.
+    named: BTreeSet<FileKey>,
+    /// The descriptors with which files in `named` were opened for writing only.
+    writers: BTreeSet<(FileKey, Fd)>,
     /// The first bytes of the current line of each detected destination.
     detected: BTreeMap<Destination, Vec<u8>>,
+    /// The detected destinations whose records are stray.
+    pub(crate) stray: BTreeSet<Destination>,
     /// The commands in which an SDK has written its version to a pipe or a device.
     pub(crate) streaming_jobs: BTreeSet<JobId>,
     /// The unfinished record of each thread; see [`Node::add_sdk_output`].
     held: BTreeMap<Tid, Vec<u8>>,
-    /// The programs that have tried to load `PLATFORM_LIBRARY`, and have no output so far.
-    silent: BTreeSet<AddressSpace>,
-    /// The programs that have tried to load `PLATFORM_LIBRARY`, and have output.
+    silent: BTreeMap<AddressSpace, SilentSdk>,
+    /// The programs whose SDK has an output.
     reporting: BTreeSet<AddressSpace>,
     /// Whether a program had no way to report its records.
     pub(crate) has_lost_records: bool,
@@ -72,7 +89,7 @@ fn to_path(bytes: &[u8]) -> &Path {
 }
 
 /// Returns the output path that an environment variable selects, if it is one of the SDKs'.
-fn selected_path(name: &str, value: &[u8]) -> Option<PathBuf> {
+pub(super) fn selected_path(name: &str, value: &[u8]) -> Option<PathBuf> {
     let [(directory, _), (file, _)] = SDK_VARIABLES;
     if name == directory {
         return Some(to_path(value).join(FILE_NAME));
@@ -122,16 +139,44 @@ impl SdkFiles {
         }
     }
 
-    pub(crate) fn before_open(&mut self, program: AddressSpace, path: &[u8]) {
-        if path == PLATFORM_LIBRARY && !self.reporting.contains(&program) {
-            self.silent.insert(program);
+    /// Returns true if an SDK has started in `program`.
+    pub(crate) fn has_sdk(&self, program: AddressSpace) -> bool {
+        self.silent.contains_key(&program) || self.reporting.contains(&program)
+    }
+
+    pub(crate) fn on_sdk_start(&mut self, program: AddressSpace, now: u64) {
+        self.silent.insert(program, SilentSdk { since: now, is_lazy: false });
+    }
+
+    /// Records that `program` has opened a file. `writer` is the descriptor, if it is write-only.
+    pub(crate) fn on_open(
+        &mut self,
+        program: AddressSpace,
+        path: &[u8],
+        file: FileKey,
+        writer: Option<Fd>,
+    ) {
+        if self.paths.contains(to_path(path)) {
+            self.opened.insert(file);
+        } else if !self.is_declared(path) {
+            return;
+        }
+        self.named.insert(file);
+        self.writers.extend(writer.map(|fd| (file, fd)));
+        if self.silent.get(&program).is_some_and(|sdk| sdk.is_lazy) {
+            self.silent.remove(&program);
+            self.reporting.insert(program);
         }
     }
 
-    pub(crate) fn on_open(&mut self, path: &[u8], file: FileKey) {
-        if self.paths.contains(to_path(path)) {
-            self.opened.insert(file);
-        }
+    pub(crate) fn is_named(&self, file: FileKey) -> bool {
+        self.named.contains(&file)
+    }
+
+    /// Returns true if a descriptor pretends to be a terminal. C's stdio then writes each line at
+    /// once, so that a kill does not lose the records of the C++ SDK.
+    pub(crate) fn is_terminal(&self, file: FileKey, fd: Fd) -> bool {
+        self.is_provided(file) || self.writers.contains(&(file, fd))
     }
 
     pub(crate) fn is_provided(&self, file: FileKey) -> bool {
@@ -175,11 +220,27 @@ impl Node {
         self.processes[&pid].job
     }
 
+    /// Notes the Go SDK in a program that has not run yet.
+    pub(super) fn expect_go_sdk(&mut self, pid: Tid) {
+        if has_go_sdk(&self.threads[&pid].tracee) {
+            let sdk = SilentSdk { since: self.clock.monotonic, is_lazy: true };
+            self.sdk_files.silent.insert(self.processes[&pid].address_space, sdk);
+        }
+    }
+
+    /// Forgets the SDKs that a kill interrupts before they have had time to open their file.
+    pub(super) fn excuse_starting_sdks(&mut self) {
+        let (now, processes) = (self.clock.monotonic, &self.processes);
+        self.sdk_files.silent.retain(|program, sdk| {
+            sdk.since + SECOND <= now || processes.values().all(|it| it.address_space != *program)
+        });
+    }
+
     /// Reports bytes that a thread has written to an SDK's file. The Java SDK writes a long record
     /// in pieces, between which other threads can write, so such pieces are joined first.
     pub(crate) fn add_sdk_output(&mut self, tid: Tid, stream: Stream, bytes: &[u8]) {
         let (files, process) = (&mut self.sdk_files, &self.processes[&self.threads[&tid].pid]);
-        if files.silent.remove(&process.address_space) {
+        if stream != Stream::StraySdk && files.silent.remove(&process.address_space).is_some() {
             files.reporting.insert(process.address_space);
         }
         let mut output = files.held.remove(&tid).unwrap_or_default();

@@ -60,10 +60,12 @@ impl Node {
     pub(super) fn restore_sdk_variables(&mut self, pid: Tid) -> Result<(), Failure> {
         let tracee = &self.threads[&pid].tracee;
         let mut stack = InitialStack::read(tracee)?;
+        let job = self.job_of(pid);
         let mut missing = SDK_VARIABLES.to_vec();
         stack.environment.retain(|pointer| {
             // `read_string` fails for a variable that is too long to be a path.
             let variable = tracee.read_string(Ptr::new(*pointer)).unwrap_or_default();
+            self.report_files.declare(job, &variable);
             for (name, _) in SDK_VARIABLES {
                 match variable.strip_prefix(name.as_bytes()) {
                     Some(b"=") => return false,

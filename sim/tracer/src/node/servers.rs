@@ -4,15 +4,22 @@
 use super::Node;
 use super::jobs::exit_status;
 use super::process::{Process, Tid};
-use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit};
+use crate::error::{During, Error};
+use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit, ProcessStart};
 use crate::net::{IPV6_LOOPBACK, Protocol, SocketId};
+use std::hash::{DefaultHasher, Hasher};
 use std::net::Ipv4Addr;
 
 /// A process's place in its job.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lineage {
     /// The name of the process's executable, as in `/proc/PID/comm`.
-    pub(super) name: String,
+    name: String,
+    /// See [`ProcessExit::command`].
+    command: u64,
+    /// Whether [`ProcessEvent::Started`] has been reported for the process's current program.
+    is_announced: bool,
+    was_announced: bool,
     /// The parent process, or `None` if the process is a child of init.
     pub(super) parent: Option<Tid>,
     /// See [`ProcessExit::is_main`].
@@ -23,11 +30,35 @@ pub(super) struct Lineage {
 
 impl Lineage {
     pub(super) fn for_child(&self, parent: Tid) -> Lineage {
-        Lineage { name: self.name.clone(), parent: Some(parent), ..Lineage::default() }
+        let (name, command) = (self.name.clone(), self.command);
+        Lineage { name, command, parent: Some(parent), ..Lineage::default() }
+    }
+
+    pub(super) fn record_exec(&mut self, host_pid: i32) -> Result<(), Error> {
+        let read = |file: &str| {
+            std::fs::read(format!("/proc/{host_pid}/{file}")).during("read the name of a process")
+        };
+        self.name = String::from_utf8_lossy(&read("comm")?).trim_end().to_string();
+        let mut hasher = DefaultHasher::new();
+        hasher.write(&read("cmdline")?);
+        (self.command, self.is_announced) = (hasher.finish(), false);
+        Ok(())
     }
 }
 
 impl Node {
+    /// Reports the new processes at the end of a request. By then, a child that was forked only to
+    /// execute another program has done so.
+    pub(super) fn announce_processes(&mut self) {
+        for Process { job, lineage, .. } in self.processes.values_mut() {
+            if !lineage.is_announced {
+                (lineage.is_announced, lineage.was_announced) = (true, true);
+                let start = ProcessStart { name: lineage.name.clone(), command: lineage.command };
+                self.response.processes.push((*job, ProcessEvent::Started(start)));
+            }
+        }
+    }
+
     /// Records that a process has bound a socket to a port that it chose itself.
     pub(crate) fn record_bind(&mut self, pid: Tid, socket: SocketId, protocol: Protocol) {
         let mut address = self.network.status(socket).local;
@@ -51,7 +82,14 @@ impl Node {
 
     /// Reports the exit of a process that has been removed from the node. A process that exits with
     /// 0 may have daemonized, so it leaves its role and its open sockets to its children.
-    pub(super) fn record_exit(&mut self, job: JobId, pid: Tid, mut exited: Lineage, status: i32) {
+    pub(super) fn record_exit(
+        &mut self,
+        job: JobId,
+        pid: Tid,
+        mut exited: Lineage,
+        status: i32,
+        lifetime: u64,
+    ) {
         let (is_first, descriptions) = (self.is_first_process(job, pid), &self.descriptions);
         let is_open = |(socket, _): &(SocketId, u16)| descriptions.of_socket(*socket).is_some();
         let mut bequest = Vec::new();
@@ -72,11 +110,23 @@ impl Node {
         }
         let is_routine = status == 0 && !exited.is_main && exited.sockets.is_empty();
         // If the first process fails, the job ends, which `update_job` reports.
-        if is_routine || is_first && status != 0 {
+        if is_routine && !exited.was_announced || is_first && status != 0 {
             return;
         }
+        let mut remaining = Vec::new();
+        for Process { lineage, .. } in self.processes.values().filter(|it| it.job == job) {
+            if !remaining.contains(&lineage.name) {
+                remaining.push(lineage.name.clone());
+            }
+        }
+        let parent = exited.parent.and_then(|parent| self.processes.get(&parent));
         let exit = ProcessExit {
             name: exited.name,
+            pid: pid.0,
+            command: exited.command,
+            lifetime,
+            parent: parent.map(|parent| parent.lineage.name.clone()),
+            remaining,
             status: exit_status(status),
             is_main: exited.is_main,
             has_other_main,

@@ -1,8 +1,9 @@
 //! Syscalls that close or replace descriptors, or change their flags.
 
-use super::{Action, Context, Fd, Handled, fail, fs, lock, socket};
-use crate::node::{File, Object};
+use super::{Action, Context, Fd, Handled, diagnostics, fail, fs, lock, ok, socket};
+use crate::node::{File, Object, RegularFile};
 use crate::ptrace::{Address, Failure};
+use crate::storage::FileKey;
 use rustix::io::Errno;
 
 pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
@@ -95,6 +96,20 @@ pub(super) fn ioctl(cx: &mut Context<'_>, fd: Fd, request: u32, argument: Addres
             enable_signals(cx, fd)?
         }
         (libc::FIOCLEX | libc::FIONCLEX | libc::FIOASYNC, _) => {}
+        (libc::TCGETS | libc::TCGETS2, file)
+            if !matches!(file, File::Emulated(_))
+                && fd == diagnostics::STDERR
+                && cx.tid == cx.pid =>
+        {
+            cx.node.observe_terminal_query(cx.pid);
+        }
+        // musl recognises a terminal by its window size.
+        (libc::TIOCGWINSZ, File::Regular(RegularFile { device, inode, .. }))
+            if cx.node.sdk_files.is_terminal(FileKey { device, inode }, fd) =>
+        {
+            cx.tracee.write(argument.cast(), &[0_u16; 4])?;
+            return ok(0);
+        }
         (_, File::Emulated(id)) => {
             return match cx.description(id)?.object {
                 Object::Socket(_) => socket::ioctl(cx, fd, request, argument),

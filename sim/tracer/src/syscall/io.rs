@@ -1,7 +1,8 @@
 //! `read`, `write` and their variants, for every kind of file.
 
 use super::{
-    Action, Context, Fd, Handled, fail, fs, inotify, ok, sdk, signal, socket, stream, timer,
+    Action, Context, Fd, Handled, diagnostics, fail, fs, inotify, ok, sdk, signal, socket, stream,
+    timer,
 };
 use crate::node::{File, Object};
 use crate::ptrace::{Address, Buffers};
@@ -157,6 +158,7 @@ fn write_from(
         return stream::send(cx, fd, buffers, message_flags(flags));
     }
     let file = cx.target_file(fd)?;
+    diagnostics::capture_write(cx, fd, file, buffers);
     if sdk::capture_write(cx, fd, file, buffers)? {
         cx.made_progress();
         return ok(buffers.len());

@@ -7,6 +7,7 @@
 
 mod arguments;
 mod descriptor;
+mod diagnostics;
 mod epoll;
 mod fifo;
 mod fs;
@@ -30,6 +31,7 @@ mod time;
 mod timer;
 
 pub(crate) use arguments::{Fd, PathPtr, Timespec, Timeval};
+pub(crate) use diagnostics::ReportFiles;
 pub(crate) use fs::close_after_exit;
 pub(crate) use futex::wake_after_exit;
 pub(crate) use time::occupies_go_processor;

@@ -1,17 +1,51 @@
-//! Captures the records of the Antithesis SDKs in `open` and `write`.
+//! Captures the records of the Antithesis SDKs in `open` and `write`, and notices when an SDK
+//! starts.
 
-use super::{Context, Fd, Handled, fail, ok};
+use super::{Context, Fd, Handled, PathPtr, fail, fs, ok};
 use crate::ipc::Stream;
 use crate::node::File;
-use crate::node::sdk::{Destination, HEAD_SIZE, record_kind};
+use crate::node::sdk::{Destination, HEAD_SIZE, PLATFORM_LIBRARY, record_kind};
+use crate::node::sdk_detection::ProcessImage;
 use crate::ptrace::{Buffers, Failure};
 use crate::sandbox::SDK_FILE;
 use crate::storage::FileKey;
-use rustix::fs::{OFlags, fcntl_getfl};
+use rustix::fs::{OFlags, Stat, fcntl_getfl, fstat};
 use rustix::io::Errno;
+use std::os::unix::ffi::OsStrExt;
 
 /// The length of the shortest text that [`record_kind`] accepts.
 const RECORD_MIN: usize = r#"{"antithesis_"#.len();
+
+fn key_of(stat: &Stat) -> FileKey {
+    FileKey { device: stat.st_dev, inode: stat.st_ino }
+}
+
+/// Notices the SDKs for Python and Rust, which try to load the platform's library. Coverage
+/// instrumentation does so too.
+pub(super) fn before_open(cx: &mut Context<'_>, path: &[u8]) {
+    notice_sdk(cx, path, |image| !image.has_only_coverage());
+}
+
+/// Notices the C++ SDK, which tests whether the platform's library exists. Start scripts do so too.
+pub(super) fn after_failed_stat(cx: &mut Context<'_>, path: PathPtr) {
+    let path = cx.tracee.read_string(path.0).unwrap_or_default();
+    notice_sdk(cx, &path, |image| image.has_native_sdk());
+}
+
+fn notice_sdk(cx: &mut Context<'_>, path: &[u8], is_sdk: fn(&ProcessImage<'_>) -> bool) {
+    let program = cx.node.processes[&cx.pid].address_space;
+    if path == PLATFORM_LIBRARY
+        && !cx.node.sdk_files.has_sdk(program)
+        && is_sdk(&ProcessImage::new(&cx.tracee))
+    {
+        cx.node.sdk_files.on_sdk_start(program, cx.node.clock.monotonic);
+    }
+}
+
+pub(super) fn after_open(cx: &mut Context<'_>, path: &[u8], flags: i32, file: FileKey, fd: Fd) {
+    let writer = (flags & libc::O_ACCMODE == libc::O_WRONLY).then_some(fd);
+    cx.node.sdk_files.on_open(cx.node.processes[&cx.pid].address_space, path, file, writer);
+}
 
 /// Handles an `open` that has failed with `errno`. An SDK would continue without output, so if
 /// `path` is an SDK's file, the default file is opened instead.
@@ -33,7 +67,12 @@ pub(super) fn recover_open(cx: &mut Context<'_>, path: &[u8], flags: i32, errno:
             cx.node.sdk_files.has_lost_records = true;
             fail(errno)
         }
-        result => result.and_then(ok),
+        result => {
+            let fd = Fd(result? as i32);
+            let file = key_of(&fstat(cx.copy(fd)?)?);
+            after_open(cx, path, flags, file, fd);
+            ok(fd.0)
+        }
     }
 }
 
@@ -64,34 +103,66 @@ pub(super) fn capture_write(
         }
         _ => return Ok(false),
     };
-    if !cx.node.sdk_files.is_detected(destination) && !detect(cx, destination, buffers)? {
-        return Ok(false);
+    let files = &cx.node.sdk_files;
+    if !files.is_detected(destination) || files.stray.contains(&destination) {
+        match detect(cx, fd, destination, buffers)? {
+            Some(Stream::StraySdk) => _ = cx.node.sdk_files.stray.insert(destination),
+            Some(_) => _ = cx.node.sdk_files.stray.remove(&destination),
+            None if cx.node.sdk_files.is_detected(destination) => {}
+            None => return Ok(false),
+        }
     }
+    let is_stray = cx.node.sdk_files.stray.contains(&destination);
     let bytes = cx.tracee.gather(buffers, 0, usize::MAX)?;
     let records = cx.node.sdk_files.extract_records(destination, &bytes);
-    cx.node.add_sdk_output(cx.tid, Stream::DetectedSdk, &records);
-    Ok(is_disk_full)
+    let stream = if is_stray { Stream::StraySdk } else { Stream::DetectedSdk };
+    cx.node.add_sdk_output(cx.tid, stream, &records);
+    Ok(is_disk_full && !is_stray)
 }
 
-/// Returns true if a write begins with a record for its final destination. Scripts pass unfinished
-/// records through pipes, so a pipe or device counts only if an SDK uses it: if it was opened for
-/// appending, or if the command has written an SDK's version to one.
+/// If a write begins with a record for its final destination, returns the record's stream. Scripts
+/// pass unfinished records through pipes, so a pipe or device counts only if it was opened for
+/// appending, or if an SDK of the command has written its version to one.
 fn detect(
     cx: &mut Context<'_>,
+    fd: Fd,
     destination: Destination,
     buffers: &Buffers,
-) -> Result<bool, Failure> {
+) -> Result<Option<Stream>, Failure> {
     if buffers.len() < RECORD_MIN {
-        return Ok(false);
+        return Ok(None);
     }
     // A bad address is left to the write, which reports it or not, depending on the file.
     let head = cx.tracee.gather(buffers, 0, HEAD_SIZE).unwrap_or_default();
-    let Some(kind) = record_kind(&head) else { return Ok(false) };
-    let Destination::Descriptor(pid, fd) = destination else { return Ok(true) };
-    let job = cx.node.job_of(pid);
-    if kind.starts_with(b"sdk\"") {
+    let Some(kind) = record_kind(&head) else { return Ok(None) };
+    let (job, copy) = (cx.node.job_of(cx.pid), cx.copy(fd)?);
+    let (file, is_file) = (key_of(&fstat(&copy)?), matches!(destination, Destination::File(_)));
+    let is_version = kind.starts_with(b"sdk\"");
+    let is_sdk = is_version && (may_have_sdk(cx) || cx.node.sdk_files.is_named(file));
+    if is_sdk && !is_file {
         cx.node.sdk_files.streaming_jobs.insert(job);
     }
-    Ok(cx.node.sdk_files.streaming_jobs.contains(&job)
-        || fcntl_getfl(cx.copy(fd)?)?.contains(OFlags::APPEND))
+    if is_sdk || !is_file && cx.node.sdk_files.streaming_jobs.contains(&job) {
+        Ok(Some(Stream::DetectedSdk))
+    } else if !is_file && !fcntl_getfl(copy)?.contains(OFlags::APPEND) {
+        Ok(None)
+    } else if cx.node.sdk_files.is_named(file) || is_assigned(cx, file) {
+        Ok(Some(Stream::DetectedSdk))
+    } else {
+        Ok(Some(Stream::StraySdk))
+    }
+}
+
+/// The Java SDK makes no syscall by which the tracer could notice its start.
+fn may_have_sdk(cx: &Context<'_>) -> bool {
+    cx.node.sdk_files.has_sdk(cx.node.processes[&cx.pid].address_space)
+        || ProcessImage::new(&cx.tracee).has_library("libjvm")
+}
+
+/// Returns true if the calling process has set one of the SDKs' variables to `file`.
+fn is_assigned(cx: &Context<'_>, file: FileKey) -> bool {
+    ProcessImage::new(&cx.tracee).assigned_paths().iter().any(|path| {
+        let stat = fs::stat_path(cx, Fd(libc::AT_FDCWD), path.as_os_str().as_bytes());
+        stat.is_ok_and(|stat| key_of(&stat) == file)
+    })
 }

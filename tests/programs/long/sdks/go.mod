@@ -1,4 +1,4 @@
-module sdks
+module example.com/sdks
 
 go 1.24.0
 

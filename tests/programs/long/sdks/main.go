@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	_ "example.com/sdks/early"
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 	"github.com/antithesishq/antithesis-sdk-go/lifecycle"
 )

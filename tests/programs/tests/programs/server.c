@@ -17,18 +17,36 @@ static void listen_on(const char *address, int port) {
     if (bind(listener, (struct sockaddr *)&local, sizeof local) || listen(listener, 16)) exit(99);
 }
 
-static void serve(const char *status) {
+// Answers every request with `response`, which is `size` bytes long.
+static void serve_bytes(const char *response, int size) {
     signal(SIGCHLD, SIG_IGN);
     for (;;) {
         char request[1000];
         int connection = accept(listener, NULL, NULL);
         if (!fork()) {
             while (read(connection, request, sizeof request) > 0)
-                dprintf(connection, "HTTP/1.1 %s X\r\nContent-Length: 0\r\n\r\n", status);
+                write(connection, response, size);
             exit(0);
         }
         close(connection);
     }
+}
+
+static void serve(const char *status) {
+    char text[100];
+    serve_bytes(text, sprintf(text, "HTTP/1.1 %s X\r\nContent-Length: 0\r\n\r\n", status));
+}
+
+static void reply(const char *line) {
+    char text[100];
+    serve_bytes(text, sprintf(text, "%s\r\n", line));
+}
+
+// Sends SETTINGS, and trailers with a two-digit gRPC status.
+static void grpc(const char *status) {
+    char frames[] = "\0\0\0\4\0\0\0\0\0\0\0\20\1\5\0\0\0\1\0\13grpc-status\2??";
+    memcpy(frames + sizeof frames - 3, status, 2);
+    serve_bytes(frames, sizeof frames - 1);
 }
 
 static void get(const char *address) {
@@ -50,6 +68,11 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "admin")) listen_on("127.0.0.1", 81);
         else if (!strcmp(step, "close")) close(listener);
         else if (!strcmp(step, "serve")) serve(*++steps);
+        else if (!strcmp(step, "reply")) reply(*++steps);
+        else if (!strcmp(step, "grpc")) grpc(*++steps);
+        else if (!strcmp(step, "print")) dprintf(1, "%s\n", *++steps);
+        else if (!strcmp(step, "warn")) dprintf(2, "%s\n", *++steps);
+        else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
         else if (!strcmp(step, "get")) get(*++steps);
         else if (!strcmp(step, "sleep")) sleep(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));

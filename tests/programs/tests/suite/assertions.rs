@@ -1,6 +1,6 @@
 //! Tests of assertions inside programs, log patterns and role names, with shell scripts.
 
-use crate::harness::{printed, run_ok};
+use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;
 
 tests![
@@ -10,6 +10,10 @@ tests![
     records_are_read_wherever_a_program_sends_them,
     other_output_is_not_read_as_records,
     unread_records_cause_a_warning,
+    fixture_is_no_assertion,
+    buffered_records_arrive_at_once,
+    coverage_instrumentation_is_no_sdk,
+    old_go_sdk_causes_a_warning,
     records_in_own_file_survive_full_disk,
     reached_assertion_triggers_fault,
     unreached_assertions_are_missed_milestones,
@@ -98,7 +102,7 @@ fn records_are_read_wherever_a_program_sends_them() {
         format!("{VARIABLE}= {program}"),
         format!("unset {VARIABLE}; {program}"),
         format!("env -i {program}"),
-        "echo started >log; record once always true false >>log; echo done >>log".to_string(),
+        format!("export {VARIABLE}=log; echo started >log; record once always true false >>log"),
     ];
     for script in scripts {
         let outcome = outcome("anywhere", &script, "");
@@ -107,7 +111,8 @@ fn records_are_read_wherever_a_program_sends_them() {
 }
 
 fn other_output_is_not_read_as_records() {
-    let script = r#"record fine always true true >>log; echo not JSON >>log
+    let script = r#"export ANTITHESIS_SDK_LOCAL_OUTPUT=log
+        record fine always true true >>log; echo not JSON >>log
         echo "would send $(record quoted always true false)" >>log
         record template always true false | sed s/false/true/ >>$sdk"#;
     let outcome = outcome("other-output", script, "");
@@ -121,7 +126,8 @@ fn unread_records_cause_a_warning() {
     let start = "true 2>/dev/null </usr/lib/libvoidstar.so";
     let scripts = [
         start,
-        "record once always true maybe >>own",
+        "export ANTITHESIS_SDK_LOCAL_OUTPUT=own; record once always true maybe >>own",
+        "record once always true false | head -c 40 >>$sdk",
         "export ANTITHESIS_SDK_LOCAL_OUTPUT=/absent/file; true >>/absent/file",
     ];
     for script in scripts {
@@ -132,9 +138,52 @@ fn unread_records_cause_a_warning() {
     assert!(!has_warning(&outcome, "unread-assertions"), "{outcome}");
 }
 
+fn fixture_is_no_assertion() {
+    let version = r#"echo '{"antithesis_sdk":{"sdk_version":"0.4.0"} }'"#;
+    let script = format!("({version}; record template always true false) >fixture");
+    for (rest, is_warned) in [("", true), ("[checks]\nallow = ['unread-assertions']", false)] {
+        let outcome = outcome("fixture", &script, rest);
+        assert_eq!(outcome["ending"], "passed", "{outcome}");
+        assert_eq!(has_warning(&outcome, "unread-assertions"), is_warned, "{outcome}");
+    }
+}
+
+fn buffered_records_arrive_at_once() {
+    let program = compiled("programs/sdk.c");
+    let run = |prefix: &str, steps: &str| {
+        let script = format!(r#"{prefix} {program} {steps} "$(record once always true false)""#);
+        outcome("buffered", &script, "")
+    };
+    for prefix in ["", "ANTITHESIS_SDK_LOCAL_OUTPUT=/tmp/own"] {
+        assert_eq!(run(prefix, "start")["cause"], "once", "{prefix}");
+    }
+    for steps in ["unset start", "set own start"] {
+        assert!(has_warning(&run("", steps), "unread-assertions"), "{steps}");
+    }
+}
+
+fn coverage_instrumentation_is_no_sdk() {
+    let script = format!("test -e /usr/lib/libvoidstar.so; {}", compiled("programs/coverage.c"));
+    let outcome = outcome("coverage", &script, "");
+    assert!(
+        outcome["ending"] == "passed" && !has_warning(&outcome, "unread-assertions"),
+        "{outcome}"
+    );
+}
+
+fn old_go_sdk_causes_a_warning() {
+    for (version, is_outdated) in [("0.8.0", true), ("0.9.0", false), ("0.10.1", false)] {
+        let sdk = format!(r#"{{"language":{{"name":"Go"}},"sdk_version":"{version}"}}"#);
+        let outcome = outcome("old", &format!(r#"echo '{{"antithesis_sdk":{sdk} }}' >>$sdk"#), "");
+        assert_eq!(has_warning(&outcome, "outdated-sdk"), is_outdated, "{outcome}");
+    }
+}
+
 fn records_in_own_file_survive_full_disk() {
     let fault = "[[faults]]\nat = '1s'\nfor = '3s'\nnodes = 'n1'\ndisk = { full = true }";
-    let outcome = outcome("own-full", "sleep 2; record once always true true >>own || exit", fault);
+    let script = "export ANTITHESIS_SDK_LOCAL_OUTPUT=own
+        sleep 2; record once always true true >>own || exit";
+    let outcome = outcome("own-full", script, fault);
     assert_eq!(outcome["ending"], "passed", "{outcome}");
     assert!(progress(&outcome, "once").is_some_and(|it| it["reached"].is_number()), "{outcome}");
 }

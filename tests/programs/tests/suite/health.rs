@@ -9,6 +9,13 @@ tests![
     death_of_a_daemon_ends_the_program,
     wrapper_names_the_signal_of_its_server,
     server_that_is_not_replaced_violates_runs,
+    server_without_a_port_is_followed,
+    later_fault_does_not_hide_a_lost_server,
+    periodic_job_is_no_crash_loop,
+    exception_in_main_thread_is_a_panic,
+    redirected_panics_and_memory_errors_are_seen,
+    idle_node_is_named_in_any_protocol,
+    standby_that_takes_over_is_not_idle,
     helpers_and_recycled_workers_may_exit,
     crashed_workers_are_counted,
     program_that_never_stays_up_violates_runs,
@@ -21,7 +28,7 @@ tests![
     line_that_repeats_after_the_faults_is_reported,
 ];
 
-static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs/server.c"));
+pub(crate) static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs/server.c"));
 
 /// A scenario whose nodes run a shell script, in which `$S` is the test server. Texts are TOML.
 #[derive(Clone, Copy)]
@@ -121,14 +128,131 @@ fn wrapper_names_the_signal_of_its_server() {
 fn server_that_is_not_replaced_violates_runs() {
     for (case, script, text) in [
         (LISTENS, "$S listen sleep 2 abort & sleep 999", "was ended by SIGABRT"),
-        (LISTENS, "$S listen worker sleep 2 abort & sleep 999", "was ended by SIGABRT"),
         (LISTENS, "$S listen daemon sleep 2 exit 1; sleep 999", "ended with status 1"),
         (LISTENS, "exec $S listen helper sleep 2 exit 0", "ended with status 0"),
         (PLAIN, "$S listen sleep 2 segv & sleep 999", "was ended by SIGSEGV"),
     ] {
-        let text = format!("{text}, and none took over port 80 within 30s");
+        let text = format!("{text}, and none can take over port 80 within 30s");
         case.run("lost", script).assert_violates("runs/ended", &text);
     }
+    for script in [
+        "$S listen sleep 2 abort; while sleep 1; do :; done",
+        "$S listen worker sleep 2 abort & sleep 999",
+    ] {
+        let text = "was ended by SIGABRT, and none took over port 80 within 30s";
+        LISTENS.run("lost", script).assert_violates("runs/ended", text);
+    }
+}
+
+fn server_without_a_port_is_followed() {
+    let prints = Case { rest: "ready.prints = 'up'", ..PLAIN };
+    for (case, script) in [
+        (PLAIN, "$S sleep 2 abort; sleep 999"),
+        (PLAIN, "$S listen sleep 2 exit 1 & while sleep 1; do :; done"),
+        (prints, "$S print up sleep 2 exit 1; tail -f /dev/null"),
+        (PLAIN, "exec $S daemon helper sleep 2 exit 0"),
+        (PLAIN, "exec $S helper sleep 2 exit 0"),
+    ] {
+        case.run("portless", script).assert_violates("runs/ended", "lost its server");
+    }
+    let allowed = Case { rest: "[checks]\nallow = ['unexpected-exit']", ..PLAIN };
+    for script in [
+        "$S exit 1; sleep 999",
+        "$S sleep 2 exit 0; sleep 999",
+        "$S & $S sleep 2 exit 1; wait",
+        "(sleep 2; exit 1); sleep 999",
+        "exec $S daemon worker sleep 2 exit 0",
+        "exec $S respawn sleep 2 exit 1",
+    ] {
+        PLAIN.run("portless", script).assert_passes(&["unexpected-exit: n1 may have lost its"]);
+        allowed.run("portless", script).assert_passes(&[]);
+    }
+    for script in [
+        "exec $S daemon daemon helper",
+        "$S exit 1; $S sleep 2 exit 0; $S",
+        "$S & sleep 2",
+        "$S & $S sleep 2 exit 0; wait",
+        "while true; do $S sleep 2 exit 0; sleep 5; done",
+        "grep -q absent /etc/hosts; sleep 999",
+    ] {
+        PLAIN.run("portless", script).assert_passes(&[]);
+    }
+}
+
+fn later_fault_does_not_hide_a_lost_server() {
+    let rest = "ready.port = 80
+        [[faults]]\nat = '6s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let run = |rest_of_wrapper: &str| {
+        let first = format!("touch up; $S listen sleep 2 exit 0; {rest_of_wrapper}");
+        Case { rest, ..PLAIN }.run("hidden", &format!("test -e up && exec $S listen; {first}"))
+    };
+    run("sleep 999").assert_violates("runs/ended", "lost its server");
+    run("while sleep 1; do :; done").assert_passes(&["unexpected-exit: n1 lost its server"]);
+    run("sleep 1; $S listen").assert_passes(&[]);
+}
+
+fn periodic_job_is_no_crash_loop() {
+    let case = Case { rest: "restart = 'always'\n[checks]\nallow = ['unexpected-exit']", ..PLAIN };
+    case.run("job", "exit 0").assert_passes(&[]);
+    case.run("job", "sleep 0.2").assert_passes(&[]);
+    case.run("job", "exec $S listen exit 0").assert_violates("runs/crash-loop", "in a row");
+}
+
+/// Python's own printer writes the exception's line in pieces.
+fn exception_in_main_thread_is_a_panic() {
+    let script = |frame: &str, ending: &str| {
+        format!("$S warn 'Traceback (most recent call last):' warn '  File a, in {frame}' {ending}")
+    };
+    let case = Case { rest: "fail_on = ['{panic}']", ..PLAIN };
+    let pieces = "piece KeyError warn ': 1'";
+    let run = case.run("main", &script("<module>", pieces));
+    run.assert_violates("logs/panic", "Exception in the main thread: KeyError: 1");
+    case.run("main", &script("<module>", "warn KeyError")).assert_passes(&[]);
+    case.run("main", &script("__del__", pieces)).assert_passes(&[]);
+    case.run("main", &script("<module>", &format!("{pieces} exit 1; exec $S"))).assert_passes(&[]);
+}
+
+fn redirected_panics_and_memory_errors_are_seen() {
+    for target in ["2>log", "2>&1 | cat"] {
+        let script = format!("$S warn 'thread w panicked at a.rs:4:9: full' {target}");
+        let warning = "thread-panic: n1 kept running after a panic: thread w";
+        PLAIN.run("redirected", &script).assert_passes(&[warning]);
+    }
+    let script = "echo '==7==ERROR: AddressSanitizer: heap-use-after-free' >asan.$$; sleep 999";
+    PLAIN.run("redirected", script).assert_violates("logs/panic", "AddressSanitizer");
+}
+
+fn idle_node_is_named_in_any_protocol() {
+    let run = |first: &str, second: &str| {
+        let script = format!(
+            "case {{index}} in 1) exec $S listen {first};; 2) exec $S {second};; esac
+            sleep 1; $S get {{ip.n2}} & $S get {{ip.n1}}"
+        );
+        Case { cluster: "nodes = 3, clients = 0", ..PLAIN }.run("protocols", &script)
+    };
+    for (first, second) in [
+        ("reply +OK", "listen reply -LOADING"),
+        ("reply anything", "listen"),
+        ("reply anything", "sleep 1"),
+        ("grpc 00", "listen grpc 14"),
+    ] {
+        run(first, second).assert_passes(&["idle-nodes: n2 served nothing on port 80"]);
+    }
+    run("reply +OK", "listen reply -READONLY").assert_passes(&[]);
+    run("reply anything", "listen reply else").assert_passes(&[]);
+    run("grpc 00", "listen grpc 05").assert_passes(&[]);
+    run("sleep 1", "listen").assert_passes(&[]);
+}
+
+fn standby_that_takes_over_is_not_idle() {
+    let script =
+        "test {index} = 1 && exec $S print elected listen serve 200; exec $S listen serve 503";
+    let rest = "roles.primary.since = 'elected'";
+    Case { rest, ..WITH_CLIENTS }.run("standby", script).assert_passes(&[]);
+    let rest = "[[faults]]\nat = '4s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let script = "test -e up && exec $S listen serve 503; touch up
+        test {index} = 1 || timeout 5 $S listen serve 503; exec $S listen serve 200";
+    Case { rest, ..WITH_CLIENTS }.run("standby", script).assert_passes(&[]);
 }
 
 fn helpers_and_recycled_workers_may_exit() {
@@ -156,7 +280,7 @@ fn crashed_workers_are_counted() {
 fn program_that_never_stays_up_violates_runs() {
     for (rest, script) in [
         ("restart = 'always'", "exit 1"),
-        ("restart = 'always'", "exit 0"),
+        ("restart = 'always'\nready.port = 80", "exec $S listen exit 0"),
         ("restart = 'on-failure'", "sleep 2; exit 1"),
         ("restart = 'on-failure'\nready.prints = 'up'", "sleep 12; echo up; exit 1"),
         ("restart = 'on-failure'\nready.port = 80", "$S listen sleep 2 abort & wait"),
@@ -253,5 +377,6 @@ fn line_that_repeats_after_the_faults_is_reported() {
     crashes.run("repeats", &after_crash(repeat("catching up", 99))).assert_passes(&[repeated]);
     crashes.run("repeats", &after_crash(repeat("installing snapshot", 6))).assert_passes(&[]);
     crashes.run("repeats", &repeat("saved snapshot", 99)).assert_passes(&[]);
+    crashes.run("repeats", &after_crash(repeat("heartbeat as leader", 99))).assert_passes(&[]);
     PLAIN.run("repeats", &repeat("heartbeat", 99)).assert_passes(&[]);
 }

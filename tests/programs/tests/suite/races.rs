@@ -1,6 +1,7 @@
 //! Tests of preemption, stalls, several CPUs and race reports.
 
 use crate::harness::compiled;
+use crate::health::SERVER;
 use crate::probe::{PROBE, Probe, Run};
 use serde_json::Value;
 use std::sync::LazyLock;
@@ -16,7 +17,7 @@ tests![
     thread_sanitizer_report_fails_the_run,
     mention_of_a_data_race_is_no_report,
     undefined_behaviour_fails_the_run,
-    reports_that_go_to_a_file_cause_a_warning,
+    reports_that_go_to_a_file_fail_the_run,
     fail_on_matches_a_line_that_never_ends,
 ];
 
@@ -163,14 +164,20 @@ fn undefined_behaviour_fails_the_run() {
     assert_eq!(ending("2025-01-01T00:00:01: runtime error: index out of range"), "passed");
 }
 
-fn reports_that_go_to_a_file_cause_a_warning() {
-    let warns = |options: &str| {
-        let program = format!("environment.GORACE = '{options}'");
-        let run = Probe { program: &program, ..PROBE }.run("race-log-path", &["sleep", "100"]);
-        run.outcome.to_string().contains("hidden-reports")
-    };
-    assert!(warns("exitcode=0 log_path=/srv/race"));
-    assert!(!warns("log_path=stdout"));
+fn reports_that_go_to_a_file_fail_the_run() {
+    let outcome = |script: &str| PROBE.run("race-file", &["sh", "-c", script]).outcome;
+    let warn = format!("{} warn", *SERVER);
+    for script in [
+        "echo WARNING: DATA RACE >race.$$; sleep 100".to_string(),
+        "GORACE=log_path=stdout sh -c 'echo WARNING: DATA RACE' >log; sleep 100".to_string(),
+        format!("{warn} 'WARNING: DATA RACE' 2>log"),
+        format!("{warn} 'WARNING: DATA RACE' 2>/dev/null"),
+    ] {
+        assert_reports_race(&outcome(&script));
+    }
+    let undefined = outcome(&format!("{warn} 'r.c:5:64: runtime error: overflow' 2>>log"));
+    assert_eq!(undefined["ending"]["violated"]["reason"], "undefined-behaviour");
+    assert_eq!(outcome("echo WARNING: DATA RACE >fixture; sleep 100")["ending"], "passed");
 }
 
 fn fail_on_matches_a_line_that_never_ends() {

@@ -39,6 +39,14 @@ pub enum Waiver {
     IdleNodes,
     /// A real program keeps printing the same line after the faults have ended.
     RepeatedLines,
+    /// A real program is restarted without a fault, or loses a process that may be its server.
+    UnexpectedExit,
+    /// A real program survives a panic or an uncaught exception.
+    ThreadPanic,
+    /// A real program has assertions that squall does not receive.
+    UnreadAssertions,
+    /// A real program uses a version of an Antithesis SDK that can drop assertions.
+    OutdatedSdk,
 }
 
 impl Waiver {
@@ -57,6 +65,10 @@ impl Waiver {
         Waiver::NoPackets,
         Waiver::IdleNodes,
         Waiver::RepeatedLines,
+        Waiver::UnexpectedExit,
+        Waiver::ThreadPanic,
+        Waiver::UnreadAssertions,
+        Waiver::OutdatedSdk,
     ];
 
     /// Returns the rule's name as written in `checks.allow`.
@@ -76,6 +88,10 @@ impl Waiver {
             Waiver::NoPackets => "no-packets",
             Waiver::IdleNodes => "idle-nodes",
             Waiver::RepeatedLines => "repeated-lines",
+            Waiver::UnexpectedExit => "unexpected-exit",
+            Waiver::ThreadPanic => "thread-panic",
+            Waiver::UnreadAssertions => "unread-assertions",
+            Waiver::OutdatedSdk => "outdated-sdk",
         }
     }
 

@@ -4,7 +4,7 @@ use super::resolve::{Location, resolve};
 use super::{CWD, direct, or_end_run};
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::OpenFile;
-use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, fifo, ok, sdk};
+use crate::syscall::{Action, Context, Fd, Handled, PathPtr, diagnostics, fail, fifo, ok, sdk};
 use rustix::fs::{FileType, fstatfs};
 use rustix::io::Errno;
 
@@ -78,7 +78,7 @@ fn open_file(
         return Ok(Action::PassThrough);
     }
     let path = cx.tracee.read_string(path_pointer.0)?;
-    cx.node.sdk_files.before_open(cx.node.processes[&cx.pid].address_space, &path);
+    sdk::before_open(cx, &path);
     if let Some(fd) = crate::procfs::open(cx, dirfd, &path, flags)? {
         return ok(fd.0);
     }
@@ -104,7 +104,8 @@ fn open_file(
         result => result?,
     };
     let file = or_end_run(OpenFile::new(cx.copy(Fd(fd as i32))?))?;
-    cx.node.sdk_files.on_open(&path, file.key());
+    sdk::after_open(cx, &path, flags, file.key(), Fd(fd as i32));
+    diagnostics::on_create(cx, &path, file.key());
     let storage = &mut cx.node.storage;
     if !storage.is_node_volume(file.stat.st_dev) || file.file_type() != FileType::RegularFile {
         return ok(fd);

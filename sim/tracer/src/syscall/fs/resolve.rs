@@ -15,9 +15,9 @@ const OPEN_FLAGS: OFlags = OFlags::PATH.union(OFlags::CLOEXEC);
 /// The file that a syscall operates on.
 #[derive(Clone, Copy)]
 pub(super) struct Target {
-    dirfd: Fd,
+    pub(super) dirfd: Fd,
     /// The path, relative to `dirfd`. If it is null or empty, the target is `dirfd` itself.
-    path: PathPtr,
+    pub(super) path: PathPtr,
     follow: bool,
 }
 

@@ -7,7 +7,7 @@ use crate::disk::{PAGE_SIZE, Times};
 use crate::node::Object;
 use crate::ptrace::{Failure, Ptr, plain_struct};
 use crate::storage::{BLOCK_SIZE, FileKey};
-use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, ok};
+use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, ok, sdk};
 use rustix::fs::{major, makedev, minor};
 
 const EXT4_MAGIC: i64 = 0xef53;
@@ -31,6 +31,8 @@ const VOLATILE_MAGICS: [i64; 13] = [
 ];
 /// The default ratio of disk bytes to inodes in `mkfs.ext4`.
 const BYTES_PER_INODE: u64 = 16_384;
+/// The major number of `/dev/pts/N`, by which glibc recognises a terminal.
+const PTS_MAJOR: u32 = 136;
 const ST_VALID: u64 = 0x20;
 
 plain_struct! {
@@ -142,8 +144,13 @@ pub(in crate::syscall) fn newfstatat(
 }
 
 fn stat_target(cx: &mut Context<'_>, target: Target, buffer: Ptr<Stat>) -> Handled {
-    cx.execute_original()?;
-    let host = cx.tracee.read(buffer)?;
+    cx.execute_original().inspect_err(|_| sdk::after_failed_stat(cx, target.path))?;
+    let mut host = cx.tracee.read(buffer)?;
+    let file = FileKey { device: host.device, inode: host.inode };
+    if target.dirfd != super::CWD && cx.node.sdk_files.is_terminal(file, target.dirfd) {
+        host.mode = libc::S_IFCHR | host.mode & !libc::S_IFMT;
+        host.special_device = makedev(PTS_MAJOR, 0);
+    }
     let Stat { device, inode, mode, links, size, blocks, .. } = host;
     let times = Times::all(to_nanos(host.modified));
     let Status { device, inode, mode, links, size, blocks, times } =

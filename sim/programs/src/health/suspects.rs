@@ -1,0 +1,139 @@
+//! Remembers the exits of processes that were, or may have been, a program's server, until another
+//! process takes their place. Those that remain when the program is killed or the run ends are
+//! reported.
+
+use super::{Moment, Timeline};
+use crate::process::{describe_exit, is_wrapper};
+use squall::prelude::*;
+use squall::sorted::VecSet;
+use squall_tracer::ipc::{ExitStatus, JobId, ProcessEvent, ProcessExit};
+
+/// A process that fails sooner may be a probe in a script's retry loop.
+const MAX_PROBE_TIME: Span = Span::secs(1);
+const MAX_SUSPECTS: usize = 1000;
+
+struct Suspect {
+    node: NodeId,
+    job: JobId,
+    moment: Moment,
+    process: ProcessExit,
+    /// Whether the process was certainly the server.
+    is_server: bool,
+    /// Whether the process's command has been started again, now or after an earlier exit.
+    is_restarted: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Suspects {
+    exits: Vec<Suspect>,
+    /// The programs that have a process other than wrappers.
+    working: VecSet<JobId>,
+}
+
+fn has_worker(process: &ProcessExit) -> bool {
+    !process.remaining.iter().all(|name| is_wrapper(name))
+}
+
+impl Suspect {
+    fn has_failed(&self) -> bool {
+        self.process.status != ExitStatus::Code(0)
+    }
+}
+
+impl Suspects {
+    pub(crate) fn add(&mut self, node: NodeId, job: JobId, process: &ProcessExit, is_server: bool) {
+        let is_restarted =
+            !is_server && self.runs_of(job, process.command).any(|it| it.is_restarted);
+        let (moment, process) = (Moment::now(), process.clone());
+        let suspect = Suspect { node, job, moment, process, is_server, is_restarted };
+        if is_server || self.exits.len() < MAX_SUSPECTS && (suspect.has_failed() || !is_restarted) {
+            self.exits.push(suspect);
+        }
+    }
+
+    fn runs_of(&mut self, job: JobId, command: u64) -> impl Iterator<Item = &mut Suspect> {
+        self.exits.iter_mut().filter(move |it| it.job == job && it.process.command == command)
+    }
+
+    pub(crate) fn observe(&mut self, job: JobId, event: &ProcessEvent) {
+        match event {
+            ProcessEvent::Started(process) => {
+                self.runs_of(job, process.command).for_each(|it| it.is_restarted = true);
+                if !is_wrapper(&process.name) {
+                    self.working.insert(job);
+                }
+            }
+            // A process that exits with 0 before the port is bound has only launched the server.
+            ProcessEvent::Bound(_) => {
+                self.exits.retain(|it| it.job != job || it.is_server || it.has_failed());
+            }
+            ProcessEvent::Exited(process) => {
+                if process.status == ExitStatus::Code(0) {
+                    self.record_success(job, process.command);
+                }
+                if has_worker(process) {
+                    self.working.insert(job);
+                } else {
+                    self.working.remove(&job);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// Forgets the failures of a command that has been retried until it succeeded.
+    fn record_success(&mut self, job: JobId, command: u64) {
+        self.exits.retain(|it| {
+            let is_retried = it.job == job && it.process.command == command && it.is_restarted;
+            !is_retried || it.is_server || !it.has_failed()
+        });
+    }
+
+    /// Records that a lost server has been replaced.
+    pub(crate) fn discard_server(&mut self, job: JobId) {
+        self.exits.retain(|it| it.job != job || !it.is_server);
+    }
+
+    /// Forgets the exits in a program whose own end is reported.
+    pub(crate) fn discard(&mut self, job: JobId) {
+        self.exits.retain(|it| it.job != job);
+    }
+
+    /// Records that a fault has stopped the program of `node`. A process that cannot start will
+    /// fail again after the restart.
+    pub(crate) fn record_stop(&mut self, node: NodeId) {
+        self.exits.retain(|it| {
+            it.node != node || it.is_server || it.process.lifetime >= MAX_PROBE_TIME.as_nanos()
+        });
+    }
+
+    /// Describes a server of `node` that had not been replaced, as a verb phrase.
+    pub(super) fn describe_server(&self, node: NodeId) -> Option<(Moment, String)> {
+        let Suspect { moment, process, .. } =
+            self.exits.iter().find(|it| it.node == node && it.is_server)?;
+        let (name, status) = (&process.name, describe_exit(&process.status));
+        let text = format!(
+            "lost its server: the process `{name}` {status}, and a fault or the end of the run \
+             came before any replacement; a run without later faults decides whether one comes"
+        );
+        Some((*moment, text))
+    }
+
+    /// Describes a process of `node` that may have been its server, as a verb phrase.
+    pub(super) fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String)> {
+        let suspect = self.exits.iter().filter(|it| it.node == node).find(|it| {
+            if it.is_restarted {
+                it.has_failed() && !timeline.is_disturbed(it.moment.at, it.moment.at)
+            } else {
+                has_worker(&it.process) || !self.working.contains(&it.job)
+            }
+        })?;
+        let (name, status) = (&suspect.process.name, describe_exit(&suspect.process.status));
+        let sequel = if suspect.is_restarted { "without a fault" } else { "and was not replaced" };
+        let text = format!(
+            "may have lost its server: the process `{name}` {status} {sequel}; to have that \
+             checked, start the server with `exec`, or set `ready.port`"
+        );
+        Some((suspect.moment, text))
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds the requests and responses in the packets between programs, for [`super::service`].
+//!
+//! HTTP, gRPC, Redis and PostgreSQL say whether a response is an error. In any other protocol, and
+//! under TLS, every response counts as a success unless it begins with a word for an error.
+
+use super::service::{Endpoint, Reply, Service};
+use crate::address::participant_at;
+use crate::preview::{Labels, Meaning};
+use crate::process::Process;
+use squall::prelude::NodeId;
+use squall::sorted::{VecMap, VecSet};
+use squall_tracer::ipc::{Packet, ProcessEvent, Response, SegmentKind};
+use std::net::SocketAddrV4;
+
+/// The errors of the Redis protocol that blame the request.
+const REDIS_CLIENT_ERRORS: [&[u8]; 5] =
+    [b"-ERR unknown", b"-ERR wrong number", b"-NOPROTO", b"-NOSCRIPT", b"-WRONGTYPE"];
+const ERROR_WORDS: [&[u8]; 5] = [b"ERR ", b"ERROR", b"SERVER_ERROR", b"-ERR", b"error"];
+
+#[derive(Default)]
+struct Port {
+    /// Whether the port speaks HTTP/1, in which only the start of a response has the status.
+    is_http: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Traffic {
+    pub(super) service: Service,
+    /// The ports that each node has opened.
+    ports: VecMap<(NodeId, u16), Port>,
+    /// The addresses with a request that the endpoint has not answered, while it is not serving.
+    waiting: VecSet<(Endpoint, SocketAddrV4)>,
+}
+
+fn segment_kind(packet: &Packet) -> Option<SegmentKind> {
+    if let Packet::Tcp(segment) = packet { Some(segment.kind()) } else { None }
+}
+
+fn is_error(payload: &[u8]) -> bool {
+    let is_redis_error = matches!(payload, [b'-', b'A'..=b'Z', .., b'\r', b'\n']);
+    (is_redis_error || ERROR_WORDS.iter().any(|word| payload.starts_with(word)))
+        && !REDIS_CLIENT_ERRORS.iter().any(|error| payload.starts_with(error))
+}
+
+impl Traffic {
+    /// Records the ports that `node` has opened.
+    pub(crate) fn observe(&mut self, node: NodeId, response: &Response) {
+        let datagram_ports = response.processes.iter().filter_map(|(_, event)| match event {
+            ProcessEvent::Bound(bound) if !bound.is_tcp => Some(bound.address.port()),
+            _ => None,
+        });
+        for port in datagram_ports.chain(response.listening.iter().copied()) {
+            self.ports.entry((node, port)).or_default();
+            self.service.record_listening(Endpoint { node, port: Some(port) });
+        }
+    }
+
+    /// Records the packets that a node receives.
+    pub(crate) fn record_received(
+        &mut self,
+        process: &Process,
+        packets: &[Packet],
+        labels: &Labels,
+    ) {
+        let (node, roster) = (process.id, &process.run.roster);
+        for (index, packet) in packets.iter().enumerate() {
+            let (from, port) = (packet.source(), packet.destination().port());
+            let (endpoint, is_open) =
+                (Endpoint { node, port: Some(port) }, self.ports.contains_key(&(node, port)));
+            let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
+            let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
+            if !is_relevant || !process.is_ready() || self.service.is_serving(endpoint) {
+                continue;
+            }
+            let Some(sender) = participant_at(*from.ip(), roster) else { continue };
+            if !is_open {
+                // Peers also try ports that only a leader opens.
+                let is_peer = roster.kind_of(sender) == roster.kind_of(node);
+                if !is_peer || self.ports.keys().all(|(other, _)| *other != node) {
+                    self.service.record_refused(endpoint, process.role());
+                }
+            } else if labels.meaning(index) != Some(Meaning::Control) {
+                self.waiting.insert((endpoint, from));
+                self.service.record_request(endpoint, Some(sender), process.role());
+            } else if matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0) {
+                self.waiting.insert((endpoint, from));
+                self.service.record_handshake(endpoint, sender, process.role());
+            }
+        }
+    }
+
+    /// Records the packets that a node sends.
+    pub(crate) fn record_sent(&mut self, process: &Process, packets: &[Packet], labels: &Labels) {
+        let node = process.id;
+        for (index, packet) in packets.iter().enumerate() {
+            let (port, to, payload) =
+                (packet.source().port(), packet.destination(), packet.payload());
+            if segment_kind(packet) == Some(SegmentKind::Syn)
+                && let Some(peer) = participant_at(*to.ip(), &process.run.roster)
+            {
+                self.service.record_callback(Endpoint { node, port: Some(to.port()) }, peer);
+            }
+            let endpoint = Endpoint { node, port: Some(port) };
+            let Some(state) = self.ports.get_mut(&(node, port)) else { continue };
+            let is_awaited =
+                self.service.is_serving(endpoint) || self.waiting.contains(&(endpoint, to));
+            if payload.is_empty() || !is_awaited && !payload.starts_with(b"HTTP/1.") {
+                continue;
+            }
+            let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
+            state.is_http |= status.is_some();
+            let has_failed = match (labels.meaning(index), status) {
+                (Some(Meaning::Control), _) => {
+                    self.service.record_greeting(endpoint);
+                    continue;
+                }
+                (Some(meaning), _) => meaning == Meaning::Failure,
+                (None, Some(digit)) => *digit == b'5',
+                (None, None) if state.is_http => continue,
+                (None, None) => is_error(payload),
+            };
+            if !has_failed {
+                if !self.service.is_serving(endpoint) {
+                    self.waiting.retain(|(other, _)| *other != endpoint);
+                }
+                self.service.record_reply(endpoint, process.role(), Reply::Success);
+            } else if process.is_ready() {
+                let describe = || labels.describe(index, packet);
+                self.service.record_reply(endpoint, process.role(), Reply::Error(&describe));
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Judges whether a process that has exited was the server, if no port identifies one.
+//!
+//! The evidence is what the process leaves behind: a program that consists only of shells,
+//! supervisors and tools such as `sleep` does no work.
+
+use super::deadline::Now;
+use super::server::{is_crash, is_failure};
+use crate::config::{Program, Restart};
+use squall::prelude::Span;
+use squall_tracer::ipc::{ExitStatus, ProcessExit};
+
+const SHELLS: &str = "ash bash busybox dash ksh sh zsh";
+const SUPERVISORS: &str = "catatonit dumb-init flock runsv runsvdir runuser s6-supervise s6-svscan \
+                           setsid su sudo supervise supervisord time timeout tini xargs";
+/// The tools with which a script idles or copies logs. They start no process.
+const PASSIVE_TOOLS: &str = "cat logger s6-log sleep svlogd tail tee";
+/// The tools that scripts run for their exit status or their output.
+const TOOLS: &str = "[ awk chmod chown cmp cp curl cut date dd diff dig expr false find getent \
+                     grep head id kill ln ls mkdir mv pg_isready pgrep pidof ping pkill redis-cli \
+                     rm rmdir sed seq sort stat sync test touch tr true wc wget which";
+/// A process that ends sooner may be a step of a script.
+const MIN_SERVICE: Span = Span::secs(1);
+
+fn is_listed(name: &str, list: &str) -> bool {
+    list.split(' ').any(|other| other == name)
+}
+
+fn is_shell(name: &str) -> bool {
+    // A script that is executed directly gives its name to the shell.
+    is_listed(name, SHELLS) || name.rsplit_once('.').is_some_and(|(_, suffix)| suffix == "sh")
+}
+
+fn is_tool(name: &str) -> bool {
+    is_listed(name, PASSIVE_TOOLS) || is_listed(name, TOOLS)
+}
+
+/// Returns true if a process with this name is not the program's own code.
+pub(crate) fn is_wrapper(name: &str) -> bool {
+    is_shell(name) || is_tool(name) || is_listed(name, SUPERVISORS)
+}
+
+/// Returns true if a process with this name does not react to the network.
+pub(super) fn is_passive(name: &str) -> bool {
+    is_shell(name) || is_listed(name, PASSIVE_TOOLS)
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Identity {
+    Server,
+    /// The process may have been the server, a helper or a job.
+    Unclear,
+    Helper,
+}
+
+/// What is known about one start of a program.
+#[derive(Default)]
+pub(super) struct Evidence {
+    /// Whether the program has a readiness condition, which only its server can have met.
+    has_condition: bool,
+    /// Whether the restart policy lets the program finish.
+    may_finish: bool,
+    /// The monotonic time at which the current server became ready.
+    pub(super) ready_at: Option<u64>,
+}
+
+impl Evidence {
+    pub(super) fn new(program: &Program) -> Evidence {
+        let may_finish = program.restart == Restart::OnFailure;
+        Evidence { has_condition: program.ready.is_some(), may_finish, ready_at: None }
+    }
+
+    /// `has_port` says whether a port identifies another process as a server.
+    pub(super) fn identify(&self, process: &ProcessExit, has_port: bool, now: Now) -> Identity {
+        let ProcessExit { name, remaining, status, lifetime, .. } = process;
+        if remaining.is_empty() || is_wrapper(name) && !is_shell(name) {
+            return Identity::Helper;
+        }
+        let started = now.monotonic.saturating_sub(*lifetime);
+        let was_last = !has_port && !is_shell(name) && remaining.iter().all(|it| is_wrapper(it));
+        let was_ready = self.has_condition && self.ready_at.is_some_and(|at| started <= at);
+        if is_failure(status) {
+            let has_served = was_ready && *lifetime > 0
+                || matches!(status, ExitStatus::Code(_)) && !process.ports.is_empty();
+            let is_wrapped = !has_port || process.parent.as_deref().is_some_and(is_wrapper);
+            return if was_last && (has_served || is_crash(status)) {
+                Identity::Server
+            } else if was_last || is_wrapped && *lifetime >= MIN_SERVICE.as_nanos() {
+                Identity::Unclear
+            } else {
+                Identity::Helper
+            };
+        }
+        // The launcher of a daemon exits at once, or when the daemon is ready.
+        let has_served = self
+            .ready_at
+            .is_some_and(|at| at.max(started) + MIN_SERVICE.as_nanos() <= now.monotonic);
+        if *status != ExitStatus::Code(0) || has_port || self.may_finish || !has_served {
+            return Identity::Helper;
+        }
+        let is_suspect = if is_shell(name) {
+            process.is_main && remaining.iter().all(|it| is_tool(it))
+        } else {
+            process.is_main || was_last || was_ready
+        };
+        if was_last && process.is_main {
+            Identity::Server
+        } else if is_suspect {
+            Identity::Unclear
+        } else {
+            Identity::Helper
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Finds out from a process's executable and memory whether it contains an Antithesis SDK, and
+//! which output file it has chosen.
+
+use super::sdk::selected_path;
+use crate::ptrace::{Address, Tracee};
+use crate::sandbox::SDK_VARIABLES;
+use elf::endian::LittleEndian;
+use elf::file::{Class, FileHeader};
+use elf::section::{SectionHeader, SectionHeaderTable};
+use elf::string_table::StringTable;
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::PathBuf;
+
+const GO_MODULE: &[u8] = b"github.com/antithesishq/antithesis-sdk-go";
+/// The prefix of the callbacks that coverage instrumentation looks up in the platform's library.
+const COVERAGE_PREFIX: &[u8] = b"__sanitizer_cov_";
+const ELF_HEADER_SIZE: u64 = 64;
+const SECTION_SIZE_MAX: u64 = 1 << 22;
+const CHUNK_SIZE: u64 = 1 << 20;
+const HEAP_SIZE_MAX: u64 = 1 << 24;
+
+/// A line of `/proc/PID/maps`.
+struct Mapping {
+    range: Range<u64>,
+    is_writable: bool,
+    path: String,
+}
+
+/// The memory of a stopped process.
+pub(crate) struct ProcessImage<'t> {
+    tracee: &'t Tracee,
+    mappings: Vec<Mapping>,
+}
+
+fn parse_mapping(line: &str) -> Option<Mapping> {
+    let fields: Vec<&str> = line.splitn(6, ' ').collect();
+    let [range, permissions, _, _, _, path] = fields[..] else { return None };
+    let (start, end) = range.split_once('-')?;
+    let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
+    Some(Mapping { range, is_writable: permissions.contains('w'), path: path.trim().to_string() })
+}
+
+pub(crate) fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
+    haystack.windows(needle.len()).position(|window| window[0] == needle[0] && window == needle)
+}
+
+impl ProcessImage<'_> {
+    pub(crate) fn new(tracee: &Tracee) -> ProcessImage<'_> {
+        let maps = std::fs::read(format!("/proc/{}/maps", tracee.host_tid)).unwrap_or_default();
+        let mappings = String::from_utf8_lossy(&maps).lines().filter_map(parse_mapping).collect();
+        ProcessImage { tracee, mappings }
+    }
+
+    /// Returns true if the executable or a library has the code of an SDK.
+    pub(crate) fn has_native_sdk(&self) -> bool {
+        let [_, (variable, _)] = SDK_VARIABLES;
+        self.has_constant(variable.as_bytes())
+    }
+
+    /// Returns true if the process needs the platform's library only to report code coverage.
+    pub(crate) fn has_only_coverage(&self) -> bool {
+        !self.has_library("_ctypes") && !self.has_native_sdk() && self.has_constant(COVERAGE_PREFIX)
+    }
+
+    pub(crate) fn has_library(&self, name: &str) -> bool {
+        self.mappings.iter().any(|mapping| mapping.path.contains(name))
+    }
+
+    /// Returns the output paths that the process has assigned to the SDKs' variables. A shell's
+    /// `export` and C's `setenv` leave the assignment on the heap.
+    pub(crate) fn assigned_paths(&self) -> Vec<PathBuf> {
+        let mut paths = Vec::new();
+        for Mapping { range, .. } in self.mappings.iter().filter(|it| it.path == "[heap]") {
+            let heap = self.read(range.start..range.end.min(range.start + HEAP_SIZE_MAX));
+            for (name, _) in SDK_VARIABLES {
+                let (assignment, mut rest) = (format!("{name}="), &heap[..]);
+                while let Some(start) = find(rest, assignment.as_bytes()) {
+                    rest = &rest[start + assignment.len()..];
+                    let value = rest.split(|byte| b"\0\n; ".contains(byte)).next();
+                    paths.extend(value.and_then(|value| selected_path(name, value)));
+                }
+            }
+        }
+        paths
+    }
+
+    fn has_constant(&self, text: &[u8]) -> bool {
+        let mut files = self.mappings.iter().filter(|it| !it.is_writable && it.path.contains('/'));
+        files.any(|Mapping { range, .. }| {
+            range.clone().step_by(CHUNK_SIZE as usize).any(|start| {
+                let end = range.end.min(start + CHUNK_SIZE + text.len() as u64);
+                find(&self.read(start..end), text).is_some()
+            })
+        })
+    }
+
+    fn read(&self, range: Range<u64>) -> Vec<u8> {
+        let size = (range.end - range.start) as usize;
+        self.tracee.read_array(Address::new(range.start), size).unwrap_or_default()
+    }
+}
+
+/// Returns true if a newly executed program has the Go SDK. Without cgo, that SDK makes no syscall
+/// unless it has an output file. A build tag can leave the module in a program without its code.
+pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
+    read_go_build_info(tracee).is_some_and(|info| find(&info, GO_MODULE).is_some())
+        && ProcessImage::new(tracee).has_native_sdk()
+}
+
+fn read_go_build_info(tracee: &Tracee) -> Option<Vec<u8>> {
+    let file = File::open(format!("/proc/{}/exe", tracee.host_tid)).ok()?;
+    let read = |offset: u64, size: u64| {
+        let mut bytes = vec![0; size.min(SECTION_SIZE_MAX) as usize];
+        file.read_exact_at(&mut bytes, offset).ok().map(|()| bytes)
+    };
+    let read_section = |section: SectionHeader| read(section.sh_offset, section.sh_size);
+    let header = read(0, ELF_HEADER_SIZE)?;
+    let identity = (LittleEndian, Class::ELF64, 0, 0);
+    let header = FileHeader::parse_tail(identity, &header[elf::abi::EI_NIDENT..]).ok()?;
+    let table = read(header.e_shoff, u64::from(header.e_shnum) * u64::from(header.e_shentsize))?;
+    let sections = SectionHeaderTable::new(LittleEndian, Class::ELF64, &table);
+    let names = read_section(sections.get(header.e_shstrndx.into()).ok()?)?;
+    let names = StringTable::new(&names);
+    let name = |section: &SectionHeader| names.get(section.sh_name as usize).ok();
+    read_section(sections.iter().find(|section| name(section) == Some(".go.buildinfo"))?)
+}
