@@ -57,7 +57,7 @@ impl Exits {
         roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
-    /// Returns the first unexplained exit of `node`, a verb phrase for all of them, and their count.
+    /// Returns the first unexplained exit of `node`, a verb phrase for all, and their count.
     fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String, usize)> {
         let mut exits = self.0.iter().filter(|(Moment { at, .. }, exit)| {
             exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))

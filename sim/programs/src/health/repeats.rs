@@ -41,8 +41,8 @@ const SNAPSHOT_VERBS: [&str; 4] = ["install", "restor", "applying", "receiv"];
 const ERROR_WORDS: [&str; 6] = ["error", "failed", "failure", "cannot", "unable", "exception"];
 /// The beginnings of the words that describe unfinished work, or a failure without calling it one.
 const TROUBLE_STEMS: &str = "abort again attempt backoff behind blocked broken campaign candidate \
-    catch conflict corrupt could couldn deadline denied disconnect diverg drop election expired fail \
-    fatal fetch inconsisten invalid lagging lost mismatch missing panic prevote rebuild \
+    catch conflict corrupt could couldn deadline denied disconnect diverg drop election expired \
+    fail fatal fetch inconsisten invalid lagging lost mismatch missing panic prevote rebuild \
     reconnect recover refus reject rejoin repair replay resend reset restart resync retr rollback \
     stale stall still stuck suspect timed timeout truncat trying unavailable unexpected unhealthy \
     unknown vote wait warn";

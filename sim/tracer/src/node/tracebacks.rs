@@ -2,8 +2,8 @@
 //! while it has other threads or `multiprocessing` children.
 //!
 //! A program that handles an exception can print the same text, but the interpreter's own printer
-//! makes other syscalls. Up to Python 3.12, it writes the exception's line in pieces. Later versions
-//! first ask whether standard error is a terminal, to choose colours.
+//! makes other syscalls. Up to Python 3.12, it writes the exception's line in pieces. Later
+//! versions first ask whether standard error is a terminal, to choose colours.
 
 use super::sdk_detection::find;
 use super::{Node, Tid};

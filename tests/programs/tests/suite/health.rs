@@ -250,9 +250,10 @@ fn standby_that_takes_over_is_not_idle() {
     let rest = "roles.primary.since = 'elected'";
     Case { rest, ..WITH_CLIENTS }.run("standby", script).assert_passes(&[]);
     let rest = "[[faults]]\nat = '4s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
-    let script = "test -e up && exec $S listen serve 503; touch up
+    let script = "test {index} = 3 && while sleep 1; do $S get {ip.n1} get {ip.n2} exit 0; done
+        test -e up && exec $S listen serve 503; touch up
         test {index} = 1 || timeout 5 $S listen serve 503; exec $S listen serve 200";
-    Case { rest, ..WITH_CLIENTS }.run("standby", script).assert_passes(&[]);
+    Case { cluster: "nodes = 3, clients = 0", rest }.run("standby", script).assert_passes(&[]);
 }
 
 fn helpers_and_recycled_workers_may_exit() {

@@ -6,6 +6,8 @@ import "os"
 
 func init() {
 	if path, isSet := os.LookupEnv("EARLY_OUTPUT"); isSet {
+		// Without cgo, the SDK prefers this variable.
+		os.Unsetenv("ANTITHESIS_OUTPUT_DIR")
 		os.Setenv("ANTITHESIS_SDK_LOCAL_OUTPUT", path)
 	}
 }
