@@ -395,6 +395,9 @@ pub enum Warning {
     /// The program uses a feature that can make runs differ. The string names the feature with a
     /// noun phrase.
     NotRepeatable(String),
+    /// Files with shared writable mappings were too large to be compared at every syscall, so a
+    /// power loss could keep only some of the versions that their pages had.
+    SampledStores,
 }
 
 /// What a node did during a request.

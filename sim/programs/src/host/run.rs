@@ -243,6 +243,10 @@ impl Run {
                 Warning::NotRepeatable(cause) => {
                     ("not-repeatable", format!("{name} uses {cause}, so runs can differ"))
                 }
+                Warning::SampledStores => {
+                    let limit = "a power loss keeps only sampled versions of their unsynced pages";
+                    ("sampled-stores", format!("{name} stores to large mapped files, so {limit}"))
+                }
                 _ => return None,
             };
             let (reason, event) = (reason.to_string(), EventId::BEGINNING);

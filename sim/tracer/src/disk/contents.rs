@@ -5,7 +5,7 @@
 
 use super::change::{Metadata, Write};
 use super::page_set::{contained_pages, overlapping_pages};
-use super::{Disk, InodeId, PAGE_SIZE, Page, Sequence};
+use super::{Disk, InodeId, PAGE_SIZE, Sequence};
 use std::ops::Range;
 
 /// The coarsest granularity of Linux's file timestamps, in nanoseconds: one tick at `HZ=100`.
@@ -124,7 +124,8 @@ impl Disk {
 
     /// Returns a page as the page cache would hold it, with all changes applied, whether durable or
     /// not.
-    pub(crate) fn cached_page(&self, id: InodeId, index: u64) -> Page {
+    #[cfg(test)]
+    pub(crate) fn cached_page(&self, id: InodeId, index: u64) -> super::Page {
         let freed = self.last_freeing(id, index);
         let durable = self.image.get(id).and_then(|inode| inode.pages.get(&index));
         let mut page = match (durable, freed) {
@@ -139,6 +140,7 @@ impl Disk {
     }
 
     /// Returns the sequence number of the last uncommitted change that frees a page of a file.
+    #[cfg(test)]
     fn last_freeing(&self, id: InodeId, page: u64) -> Option<Sequence> {
         let mut changes = self.changes_involving(id, self.next);
         let freeing = changes.rfind(|change| change.metadata.freed_pages().contains(&page));

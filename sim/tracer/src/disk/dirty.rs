@@ -37,6 +37,7 @@ impl DirtyFile {
         self.unsynced.get(&page).map_or(&[], Vec::as_slice)
     }
 
+    #[cfg(test)]
     pub(super) fn failed(&self, page: u64) -> &[Write] {
         self.failed.get(&page).map_or(&[], Vec::as_slice)
     }

@@ -57,6 +57,8 @@ pub(crate) struct RegularFile {
     pub(crate) device: u64,
     pub(crate) inode: u64,
     pub(crate) flags: OFlags,
+    /// Whether the file is a memfd that stands in for a file of `/proc`.
+    pub(crate) is_generated: bool,
 }
 
 /// An emulated open file description.
@@ -180,7 +182,9 @@ impl Node {
         }
         Ok(match kind {
             FileType::RegularFile | FileType::Directory if !is_pollable(copy, stat.st_nlink) => {
-                File::Regular(RegularFile { device: stat.st_dev, inode: stat.st_ino, flags })
+                let (device, inode) = (stat.st_dev, stat.st_ino);
+                let is_generated = stat.st_nlink == 0 && crate::procfs::path_of(copy).is_some();
+                File::Regular(RegularFile { device, inode, flags, is_generated })
             }
             FileType::CharacterDevice if major(stat.st_rdev) == MEMORY_DEVICES => {
                 if matches!(minor(stat.st_rdev), 8 | 9) { File::Random } else { File::Other }

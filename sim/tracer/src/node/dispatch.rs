@@ -9,7 +9,9 @@ use super::signals::{Dispositions, blocked_signals};
 use super::watch::WatchToken;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
-use crate::syscall::{Action, Context, Progress, log, occupies_go_processor, table};
+use crate::syscall::{
+    Action, Context, Progress, close_unmapped, log, occupies_go_processor, table,
+};
 use std::fmt;
 
 /// The overwork limit: the number of syscalls that a node may make at one virtual instant. Beyond
@@ -67,6 +69,10 @@ impl Node {
         (thread.call, thread.last_syscall) = (Some(call), call.number);
         let restarted = thread.restart.take().filter(|(interrupted, _)| *interrupted == call);
         thread.progress.deadline = restarted.and_then(|(_, deadline)| deadline);
+        if self.processes[&self.threads[&tid].pid].has_mapped_file {
+            self.storage.observe_stores();
+            close_unmapped(self);
+        }
         if self.preempt(tid) || self.inject_delay(tid) == Flow::EndTurn {
             return Ok(Flow::EndTurn);
         }

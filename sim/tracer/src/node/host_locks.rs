@@ -3,7 +3,6 @@
 
 use super::{Node, Tid};
 use crate::storage::FileKey;
-use crate::syscall::Fd;
 use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl, fstat};
 use std::ops::Range;
 use std::os::fd::OwnedFd;
@@ -31,7 +30,7 @@ impl PartialEq for LockOwner {
 
 /// Compares open file descriptions by toggling a status flag, because kernels can lack `kcmp`. No
 /// thread runs meanwhile, so none can observe the flag.
-fn is_same_description(one: &OwnedFd, other: &OwnedFd) -> bool {
+pub(crate) fn is_same_description(one: &OwnedFd, other: &OwnedFd) -> bool {
     let (Ok(flags), Ok(before)) = (fcntl_getfl(one), fcntl_getfl(other)) else { return false };
     let _ = fcntl_setfl(one, flags ^ OFlags::NONBLOCK);
     let has_changed = fcntl_getfl(other) != Ok(before);
@@ -134,16 +133,7 @@ impl Node {
     /// Returns duplicates of the descriptors that a process has for `file`.
     fn descriptors_of(&self, pid: Tid, file: FileKey) -> Vec<OwnedFd> {
         let Some(process) = self.processes.get(&pid) else { return Vec::new() };
-        let entries = std::fs::read_dir(format!("/proc/{}/fd", process.host_pid));
-        let mut copies = Vec::new();
-        for entry in entries.into_iter().flatten().flatten() {
-            if let Some(fd) = entry.file_name().to_str().and_then(|name| name.parse().ok())
-                && let Ok(copy) = process.copy(Fd(fd))
-                && fstat(&copy).is_ok_and(|it| (it.st_dev, it.st_ino) == (file.device, file.inode))
-            {
-                copies.push(copy);
-            }
-        }
-        copies
+        let files = process.descriptors().into_iter().flat_map(|fd| process.copy(fd));
+        files.filter(|copy| fstat(copy).is_ok_and(|it| FileKey::of(&it) == file)).collect()
     }
 }

@@ -166,6 +166,7 @@ impl Node {
         self.descriptions = Default::default();
         self.jobs.clear();
         self.fifo_writers.clear();
+        self.open_mappings.clear();
         self.clock_page = None;
         (self.shares_descriptor_tables, self.has_signal_driven_io) = (false, false);
     }

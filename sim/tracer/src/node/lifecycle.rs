@@ -13,6 +13,7 @@ use crate::error::{During, Error};
 use crate::ipc::JobId;
 use crate::ptrace::{Failure, Ptr, Tracee, reap};
 use crate::sandbox::CLOCK_PATH;
+use crate::syscall::Closing;
 
 impl Node {
     fn new_address_space(&mut self) -> AddressSpace {
@@ -59,11 +60,12 @@ impl Node {
             return Ok(self.inject_delay(tid));
         }
         self.shares_descriptor_tables |= has(libc::CLONE_FILES);
-        let Process { job, address_space, sweeper_trap, .. } = self.processes[&pid];
+        let Process { job, address_space, sweeper_trap, has_mapped_file, .. } =
+            self.processes[&pid];
         let space = if has(libc::CLONE_VM) { address_space } else { self.new_address_space() };
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
         process.lineage = self.processes[&pid].lineage.for_child(pid);
-        process.sweeper_trap = sweeper_trap;
+        (process.sweeper_trap, process.has_mapped_file) = (sweeper_trap, has_mapped_file);
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);
         self.add_thread(child, child, tracee, affinity);
@@ -92,6 +94,8 @@ impl Node {
         self.log_outcome(tid, 0);
         let (pid, space) = (self.threads[&tid].pid, self.new_address_space());
         let affinity = self.affinity(tid);
+        self.process_mut(pid).has_mapped_file = false;
+        std::mem::take(&mut self.thread_mut(tid).closing).apply(self, pid);
         for old in std::mem::take(&mut self.process_mut(pid).threads) {
             self.remove_thread(old);
         }
@@ -149,6 +153,11 @@ impl Node {
         self.restore_sdk_variables(pid)
     }
 
+    /// Inspects the descriptors of a process that is about to exit or to be killed.
+    pub(crate) fn prepare_exit(&mut self, pid: Tid) {
+        self.process_mut(pid).closing = Closing::of(self, pid, |_| true);
+    }
+
     /// Lets the kernel execute a syscall that ends a thread or its process.
     pub(super) fn exit(&mut self, tid: Tid, call: Call, ends_process: bool) -> Result<(), Failure> {
         let Thread { ref mut tracee, pid, .. } = *self.thread_mut(tid);
@@ -183,7 +192,6 @@ impl Node {
     pub(super) fn remove_process(&mut self, pid: Tid) -> (JobId, Option<i32>) {
         self.release_vfork_parent(pid);
         let process = self.processes.remove(&pid).expect("a process is removed once");
-        crate::syscall::close_after_exit(self, process.files.values());
         for tid in process.threads {
             if tid != pid {
                 reap(self.threads[&tid].tracee.host_tid);
@@ -202,7 +210,12 @@ impl Node {
     pub(super) fn reap_process(&mut self, pid: Tid, status: Option<i32>) -> Result<(), Error> {
         let lineage = std::mem::take(&mut self.process_mut(pid).lineage);
         let lifetime = self.clock.monotonic.saturating_sub(self.processes[&pid].started);
+        let closing = std::mem::take(&mut self.process_mut(pid).closing);
+        if self.processes[&pid].has_mapped_file {
+            self.storage.observe_stores();
+        }
         let (job, reported) = self.remove_process(pid);
+        crate::syscall::close_after_exit(self, pid, closing);
         self.handle_closed_descriptors();
         self.poll_kernel();
         for key in [WaitKey::Child, WaitKey::Ipc, WaitKey::Activity] {

@@ -26,7 +26,7 @@ pub(crate) use descriptors::{
     WRITABLE,
 };
 pub(crate) use epoll::{Epoll, EpollEvent, Interest};
-pub(crate) use host_locks::{HostLock, HostLocks, LockOwner};
+pub(crate) use host_locks::{HostLock, HostLocks, LockOwner, is_same_description};
 pub(crate) use process::{AddressSpace, Suspension, Tid};
 pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
 pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
@@ -35,12 +35,14 @@ pub(crate) use watch::{WatchToken, poll_now};
 use crate::arch::{ClockPage, Vdso};
 use crate::cpus::CpuSet;
 use crate::error::Error;
+use crate::ipc::Survival;
 use crate::ipc::{Boot, Clock, Input, JobId, Preemption, Request, Response, Settings, Warning};
 use crate::net::{SECOND, Stack};
 use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
 use crate::storage::{Numbering, Storage};
+use crate::syscall::OpenMapping;
 use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
 use std::cell::RefCell;
@@ -94,6 +96,7 @@ pub(crate) struct Node {
     /// The number of times that each FIFO has been opened for writing, by host inode number.
     pub(crate) fifo_writers: BTreeMap<u64, u64>,
     pub(crate) host_locks: HostLocks,
+    pub(crate) open_mappings: Vec<OpenMapping>,
     /// The cookies of inotify's rename events that programs see, by the kernel's cookie.
     pub(crate) inotify_cookies: BTreeMap<u32, u32>,
     address_spaces: u64,
@@ -149,6 +152,7 @@ impl Node {
             watch: watch::Watch::new()?,
             fifo_writers: BTreeMap::new(),
             host_locks: HostLocks::default(),
+            open_mappings: Vec::new(),
             inotify_cookies: BTreeMap::new(),
             address_spaces: 0,
             shares_descriptor_tables: false,
@@ -202,6 +206,9 @@ impl Node {
             Input::PowerLoss { survival, seed } => {
                 self.power_off()?;
                 self.response.lost = self.storage.lose_power(survival, seed)?;
+                if self.storage.take_missed_versions() && survival != Survival::None {
+                    self.warn(Warning::SampledStores);
+                }
             }
             Input::Wipe { backup } => {
                 self.power_off()?;

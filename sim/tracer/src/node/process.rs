@@ -9,7 +9,7 @@ use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
 use crate::ptrace::Tracee;
-use crate::syscall::{Fd, Progress};
+use crate::syscall::{Closing, Fd, Progress};
 use procfs_core::FromRead;
 use procfs_core::process::Status;
 use rustix::io::Errno;
@@ -58,6 +58,8 @@ pub(crate) struct Thread {
     pub(super) is_overworked: bool,
     /// The flags of the thread's latest `clone` syscall.
     pub(crate) clone_flags: u64,
+    /// What the thread's latest `execve` closes if it succeeds.
+    pub(crate) closing: Closing,
     /// The formatted syscall that is written to the syscall log once its result is known.
     pub(super) pending_log_entry: Option<String>,
     /// The number of the thread's last trapped syscall, or -1 if there was none.
@@ -79,6 +81,7 @@ impl Thread {
             short_waits: ShortWaits::default(),
             is_overworked: false,
             clone_flags: 0,
+            closing: Closing::default(),
             pending_log_entry: None,
             last_syscall: -1,
         }
@@ -97,6 +100,10 @@ pub(crate) struct Process {
     pub(crate) address_space: AddressSpace,
     /// A cache of the files that the process's descriptors refer to.
     pub(crate) files: BTreeMap<Fd, File>,
+    /// What the process's exit closes. This is empty until the process is about to exit.
+    pub(crate) closing: Closing,
+    /// Whether the process may have a shared writable mapping of a file on the node's disk.
+    pub(crate) has_mapped_file: bool,
     /// The monotonic time at which the process was created.
     pub(crate) started: u64,
     /// Extra CPU time in nanoseconds: the total time that the tracer has made the process's threads
@@ -130,6 +137,8 @@ impl Process {
             threads: BTreeSet::new(),
             address_space,
             files: BTreeMap::new(),
+            closing: Closing::default(),
+            has_mapped_file: false,
             started,
             extra_cpu_time: 0,
             stopped: false,
@@ -147,6 +156,21 @@ impl Process {
             return Err(Errno::BADF);
         }
         pidfd_getfd(&self.pidfd, fd.0, PidfdGetfdFlags::empty())
+    }
+
+    /// Returns the process's open descriptors, in ascending order.
+    pub(crate) fn descriptors(&self) -> Vec<Fd> {
+        let entries = std::fs::read_dir(format!("/proc/{}/fd", self.host_pid));
+        let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
+        names.filter_map(|name| name.to_str()?.parse().ok()).map(Fd).collect()
+    }
+
+    pub(crate) fn closes_on_exec(&self, fd: Fd) -> bool {
+        let info = std::fs::read_to_string(format!("/proc/{}/fdinfo/{}", self.host_pid, fd.0));
+        let info = info.unwrap_or_default();
+        let flags = info.lines().find_map(|line| line.strip_prefix("flags:"));
+        let flags = flags.and_then(|octal| i32::from_str_radix(octal.trim(), 8).ok());
+        flags.is_some_and(|flags| flags & libc::O_CLOEXEC != 0)
     }
 }
 

@@ -204,6 +204,9 @@ impl Node {
         }
         let info = self.correct_signal_info(self.threads[&tid].pid, tracee.signal_info()?);
         tracee.set_signal_info(&info)?;
+        if self.storage.awaits_any_close() && Dispositions::read(tracee)?.is_fatal(signal) {
+            self.prepare_exit(self.threads[&tid].pid);
+        }
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
         (turn.signal, turn.has_seen_signals) = (signal, true);
         Ok(Flow::Continue)

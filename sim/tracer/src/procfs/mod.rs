@@ -1,7 +1,8 @@
 //! Generates the files of `/proc` that depend on the host or on time.
 //!
 //! A node has a real procfs, which provides directories, symlinks and static files. Opening any
-//! other file returns a sealed memfd with a snapshot of the generated contents.
+//! other file returns a memfd with the generated contents. As on Linux, a read at offset 0
+//! generates them again.
 
 mod maps;
 mod mounts;
@@ -10,19 +11,22 @@ mod path;
 mod process;
 mod system;
 
-use crate::error::During;
+use crate::error::{During, Error};
 use crate::node::Node;
 use crate::ptrace::Failure;
 use crate::syscall::{Context, Fd, fail};
 use path::Target;
-use rustix::fs::{AtFlags, FileType, SealFlags};
+use rustix::fs::{AtFlags, FileType, Mode, OFlags, openat};
 use rustix::io::Errno;
 use std::fs::File;
 use std::io::Read;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::unix::fs::FileExt;
 
 /// Nanoseconds per clock tick (`USER_HZ` is 100).
 const TICK: u64 = 10_000_000;
+/// The beginning of the name of a memfd that stands in for a file of `/proc`. The path follows.
+const MEMFD_PREFIX: &str = "squall:/proc/";
 
 /// The source of the contents that a program gets when it opens a file in `/proc`.
 enum Contents {
@@ -51,12 +55,7 @@ pub(crate) fn open(
     let Some(path) = path::relative_to_proc(cx.tracee.host_tid, dirfd.0, path) else {
         return Ok(None);
     };
-    let contents = match Target::of(&path) {
-        Target::Net(name) => net::contents(cx.node, name),
-        Target::Process(name) => process::contents(name),
-        Target::System(name) => system::contents(cx.node, name),
-    };
-    let text = match contents {
+    let text = match contents(cx.node, &path) {
         Contents::Real => return Ok(None),
         Contents::Hidden if is_directory(cx, &path) => return Ok(None),
         Contents::Hidden => return fail(Errno::NOENT),
@@ -74,7 +73,15 @@ pub(crate) fn open(
             rewrite(cx.node, &real).ok_or(Errno::IO)?
         }
     };
-    open_memfd(cx, &text, flags).map(Some)
+    open_memfd(cx, &path, &text, flags).map(Some)
+}
+
+fn contents(node: &mut Node, path: &str) -> Contents {
+    match Target::of(path) {
+        Target::Net(name) => net::contents(node, name),
+        Target::Process(name) => process::contents(name),
+        Target::System(name) => system::contents(node, name),
+    }
 }
 
 fn is_directory(cx: &Context<'_>, path: &str) -> bool {
@@ -96,23 +103,68 @@ fn read_kernel_file(cx: &mut Context<'_>) -> Result<String, Failure> {
     let fd = Fd(cx.execute_original()? as i32);
     let copy = cx.copy(fd);
     cx.tracee.execute(libc::SYS_close, &[fd.0 as u64])?;
+    read_text(copy?)
+}
+
+fn read_text(file: OwnedFd) -> Result<String, Failure> {
     let mut bytes = Vec::new();
-    File::from(copy?)
+    File::from(file)
         .read_to_end(&mut bytes)
         .map_err(|error| Errno::from_io_error(&error).unwrap_or(Errno::IO))?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn open_memfd(cx: &mut Context<'_>, text: &str, flags: i32) -> Result<Fd, Failure> {
+/// Opens a memfd with the contents of the file at `path`, which is relative to `/proc`.
+fn open_memfd(cx: &mut Context<'_>, path: &str, text: &str, flags: i32) -> Result<Fd, Failure> {
+    let (pid, tid) = (cx.pid.0, cx.tid.0);
+    let path = match path.split_once('/') {
+        Some(("self", rest)) => format!("{pid}/{rest}"),
+        Some(("thread-self", rest)) => format!("{pid}/task/{tid}/{rest}"),
+        _ if path == "mounts" || path.starts_with("net/") => format!("1/{path}"),
+        _ => path.to_string(),
+    };
     let name = cx.tracee.scratch();
-    cx.tracee.write_array(name, b"proc\0")?;
+    cx.tracee.write_array(name, format!("{MEMFD_PREFIX}{path:.200}\0").as_bytes())?;
     let close_on_exec = if flags & libc::O_CLOEXEC != 0 { libc::MFD_CLOEXEC } else { 0 };
-    let arguments = [name.raw(), (libc::MFD_ALLOW_SEALING | close_on_exec).into()];
+    let arguments = [name.raw(), close_on_exec.into()];
     let fd = Fd(cx.tracee.execute(libc::SYS_memfd_create, &arguments)? as i32);
-    let file = File::from(cx.copy(fd)?);
-    file.write_all_at(text.as_bytes(), 0).during("generate a file of /proc")?;
-    rustix::fs::fcntl_add_seals(&file, SealFlags::WRITE | SealFlags::GROW | SealFlags::SHRINK)?;
+    fill(&File::from(cx.copy(fd)?), text)?;
     Ok(fd)
+}
+
+fn fill(memfd: &File, text: &str) -> Result<(), Error> {
+    let result = memfd.write_all_at(text.as_bytes(), 0);
+    result.and_then(|()| memfd.set_len(text.len() as u64)).during("generate a file of /proc")
+}
+
+/// If a descriptor stands in for a file of `/proc`, returns that file's path relative to `/proc`.
+pub(crate) fn path_of(copy: &impl AsRawFd) -> Option<String> {
+    let link = std::fs::read_link(format!("/proc/self/fd/{}", copy.as_raw_fd())).ok()?;
+    let name = link.to_str()?.strip_prefix("/memfd:")?.strip_suffix(" (deleted)")?;
+    name.strip_prefix(MEMFD_PREFIX).map(String::from)
+}
+
+/// Generates the contents of an open file again if it is about to be read from its beginning.
+/// `offset` is `None` for the current file offset.
+pub(crate) fn refresh(cx: &mut Context<'_>, fd: Fd, offset: Option<u64>) -> Result<(), Failure> {
+    let memfd = File::from(cx.copy(fd)?);
+    let is_at_start = offset.map_or_else(|| rustix::fs::tell(&memfd), Ok)? == 0;
+    let Some(path) = path_of(&memfd).filter(|_| is_at_start) else { return Ok(()) };
+    let text = match contents(cx.node, &path) {
+        Contents::Generated(text) => text,
+        Contents::Rewritten(rewrite) => {
+            // The tracer opens the file, because the program may have no free descriptor.
+            let root = cx.node.sandbox.as_ref().ok_or(Errno::IO)?.root();
+            let flags = OFlags::RDONLY | OFlags::CLOEXEC;
+            let real = match openat(root, format!("proc/{path}"), flags, Mode::empty()) {
+                Err(Errno::NOENT) => return fail(Errno::SRCH),
+                real => read_text(real?)?,
+            };
+            rewrite(cx.node, &real).ok_or(Errno::IO)?
+        }
+        Contents::Real | Contents::Hidden => return Ok(()),
+    };
+    Ok(fill(&memfd, &text)?)
 }
 
 /// Returns the virtual inode number of the file that has these device and inode numbers on the

@@ -83,6 +83,7 @@ impl Storage {
         accessed: Option<i128>,
         modified: Option<i128>,
     ) -> Result<()> {
+        self.scan_if_stale(file.key());
         let now = self.now();
         let identity = self.identities.get_or_assign(file.key());
         let times = &mut identity.times;
@@ -98,6 +99,7 @@ impl Storage {
 
     pub(crate) fn record_write(&mut self, key: FileKey, offset: u64, bytes: &[u8]) {
         let id = self.touch(key);
+        self.mappings.record_write(id, offset, bytes);
         if let Some(model) = self.model_for(key.device) {
             model.write(id, offset, bytes);
         }
@@ -110,7 +112,7 @@ impl Storage {
         range: Range<u64>,
     ) -> Result<()> {
         self.touch(file.key());
-        if self.is_modelled(file.stat.st_dev) && !range.is_empty() {
+        if self.tracks_contents(file.key()) && !range.is_empty() {
             let mut bytes = vec![0; (range.end - range.start) as usize];
             read_data(&file.reopen(OFlags::RDONLY)?, range.clone(), |offset, data| {
                 bytes[(offset - range.start) as usize..][..data.len()].copy_from_slice(data);
@@ -124,6 +126,7 @@ impl Storage {
     pub(crate) fn record_truncation(&mut self, key: FileKey, size: u64) {
         let id = self.touch(key);
         self.free_reserved(key, &(size..u64::MAX));
+        self.mappings.record_zeroing(id, &(size..u64::MAX));
         if let Some(model) = self.model_for(key.device) {
             model.truncate(id, size);
             if size == 0 {
@@ -143,6 +146,7 @@ impl Storage {
     pub(crate) fn record_hole(&mut self, key: FileKey, bytes: Range<u64>) {
         let id = self.touch(key);
         self.free_reserved(key, &bytes);
+        self.mappings.record_zeroing(id, &bytes);
         if let Some(model) = self.model_for(key.device) {
             model.punch_hole(id, bytes);
         }
@@ -151,7 +155,7 @@ impl Storage {
     /// Records writeback that is not a sync, as by `sync_file_range` or `O_DIRECT`.
     pub(crate) fn record_writeback(&mut self, key: FileKey, bytes: Range<u64>, is_awaited: bool) {
         let id = self.id(key);
-        self.scan_mapping(id, bytes.clone());
+        self.clean_mapping(id, bytes.clone());
         if let Some(model) = self.model_for(key.device) {
             model.start_writeback(id, bytes, is_awaited);
         }
@@ -164,6 +168,20 @@ impl Storage {
     /// Whether the last `close` of one of a file's open file descriptions must be recorded.
     pub(crate) fn awaits_close(&self, key: FileKey) -> bool {
         self.awaiting_close.contains_key(&key)
+    }
+
+    /// Records that a file has just been truncated without being opened.
+    pub(crate) fn mark_unopened(&mut self, key: FileKey) {
+        self.unopened.extend(self.awaiting_close.get(&key));
+    }
+
+    /// Returns the files that await a close and that a program has had open.
+    pub(crate) fn opened_files_awaiting_close(&self) -> Vec<FileKey> {
+        // The host's inode numbers must not decide the order.
+        let files = self.awaiting_close.iter().filter(|(_, id)| !self.unopened.contains(id));
+        let mut files: Vec<_> = files.map(|(key, id)| (*id, *key)).collect();
+        files.sort();
+        files.into_iter().map(|(_, key)| key).collect()
     }
 
     pub(crate) fn record_close(&mut self, key: FileKey) {

@@ -129,6 +129,7 @@ impl Storage {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
             return Times::all(host_modified);
         }
+        self.scan_if_stale(key);
         self.identities.get_or_assign(key).times
     }
 
@@ -138,6 +139,7 @@ impl Storage {
         let identity = self.identities.get_or_assign(key);
         identity.times.modified = now;
         identity.times.changed = now;
+        self.unopened.remove(&identity.id);
         identity.id
     }
 }

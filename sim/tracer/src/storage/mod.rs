@@ -30,7 +30,7 @@ use aio::Aio;
 use identity::Identities;
 use mappings::Mappings;
 use reservations::Reservations;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use syncs::Syncs;
 
@@ -67,6 +67,8 @@ pub(crate) struct Storage {
     /// The files for which the last `close` of an open file description matters: those that were
     /// truncated to zero, and those without a name that are mapped or come from `O_TMPFILE`.
     awaiting_close: BTreeMap<FileKey, InodeId>,
+    /// The files in `awaiting_close` that were truncated by path, and have not changed since.
+    unopened: BTreeSet<InodeId>,
 }
 
 impl Storage {
@@ -94,9 +96,10 @@ impl Storage {
             syncs: Syncs::default(),
             aio: Aio::default(),
             has_fifos: false,
-            mappings: Mappings::default(),
+            mappings: Mappings::new(clock.wall),
             reservations: Reservations::new(),
             awaiting_close: BTreeMap::new(),
+            unopened: BTreeSet::new(),
         };
         storage.import_disk().during("read the node's disk")?;
         storage.import_memory().during("read the node's /run")?;
@@ -168,10 +171,10 @@ impl Storage {
         self.settings.can_fill
     }
 
-    /// Returns true if the disk model tracks a host device, so that writes to its files must be
-    /// recorded.
-    pub(crate) fn is_modelled(&self, device: u64) -> bool {
-        self.model.is_some() && self.is_disk(device)
+    /// Returns true if the data of writes to a file must be recorded, for the disk model or to tell
+    /// them from stores to a mapping.
+    pub(crate) fn tracks_contents(&self, key: FileKey) -> bool {
+        self.is_disk(key.device) && (self.model.is_some() || self.may_be_mapped(key))
     }
 
     fn model_for(&mut self, device: u64) -> Option<&mut Disk> {

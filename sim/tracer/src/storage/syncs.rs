@@ -60,12 +60,12 @@ impl Storage {
         let can_fail = !matches!(request, SyncRequest::Everything);
         let scope = match request {
             SyncRequest::Everything | SyncRequest::Filesystem => {
-                self.scan_all_mappings();
+                self.clean_all_mappings();
                 Some(SyncScope::Everything)
             }
             SyncRequest::File { key, bytes, data_only } => {
                 let id = self.id(key);
-                self.scan_mapping(id, bytes.clone());
+                self.clean_mapping(id, bytes.clone());
                 Some(SyncScope::Inode { id, bytes, data_only })
             }
             SyncRequest::Wait => None,

@@ -1,6 +1,6 @@
 //! Syscalls that close or replace descriptors, or change their flags.
 
-use super::{Action, Context, Fd, Handled, diagnostics, fail, fs, lock, ok, socket};
+use super::{Action, Closing, Context, Fd, Handled, diagnostics, fail, lock, ok, socket};
 use crate::node::{File, Object, RegularFile};
 use crate::ptrace::{Address, Failure};
 use crate::storage::FileKey;
@@ -17,22 +17,24 @@ pub(super) fn close(cx: &mut Context<'_>, fd: Fd) -> Handled {
 
 /// Prepares for a syscall that closes `fd`.
 fn release(cx: &mut Context<'_>, fd: Fd) -> Handled {
-    fs::before_close(cx, fd)?;
-    lock::before_close(cx, fd);
+    Closing::of_one(cx.node, cx.pid, fd).apply(cx.node, cx.pid);
     cx.node.forget_descriptors(cx.pid, fd..=fd);
     Ok(Action::PassThrough)
 }
 
-pub(super) fn close_range(cx: &mut Context<'_>, first: u32, last: u32, _: u32) -> Handled {
+pub(super) fn close_range(cx: &mut Context<'_>, first: u32, last: u32, flags: u32) -> Handled {
     let fd = |number: u32| Fd(i32::try_from(number).unwrap_or(i32::MAX));
-    if first <= last {
-        cx.node.forget_descriptors(cx.pid, fd(first)..=fd(last));
+    // With `CLOSE_RANGE_CLOEXEC` or an unknown flag, nothing is closed.
+    if first <= last && flags & !libc::CLOSE_RANGE_UNSHARE == 0 {
+        let range = fd(first)..=fd(last);
+        Closing::of(cx.node, cx.pid, |fd| range.contains(&fd)).apply(cx.node, cx.pid);
+        cx.node.forget_descriptors(cx.pid, range);
     }
     Ok(Action::PassThrough)
 }
 
-pub(super) fn dup2(cx: &mut Context<'_>, _: Fd, new: Fd) -> Handled {
-    release(cx, new)
+pub(super) fn dup2(cx: &mut Context<'_>, old: Fd, new: Fd) -> Handled {
+    if old == new || cx.copy(old).is_err() { Ok(Action::PassThrough) } else { release(cx, new) }
 }
 
 /// Records a change to the status flags of an open file description. Other descriptors may share

@@ -4,7 +4,7 @@ use super::{
     Action, Context, Fd, Handled, diagnostics, fail, fs, inotify, ok, sdk, signal, socket, stream,
     timer,
 };
-use crate::node::{File, Object};
+use crate::node::{File, Object, RegularFile};
 use crate::ptrace::{Address, Buffers};
 use rustix::io::Errno;
 
@@ -66,10 +66,7 @@ fn message_flags(flags: i32) -> i32 {
 fn read_at(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, offset: i64) -> Handled {
     match cx.file(fd)? {
         File::Random => fill_randomly(cx, buffers),
-        File::Regular(file) => {
-            fs::check_direct_read(cx, fd, file, buffers, Some(offset as u64))?;
-            Ok(Action::PassThrough)
-        }
+        File::Regular(file) => read_file(cx, fd, file, buffers, Some(offset as u64)),
         _ => Ok(Action::PassThrough),
     }
 }
@@ -91,12 +88,24 @@ fn read_into(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers, flags: i32) -> Han
         File::Stream { .. } => stream::receive(cx, fd, buffers, flags, true),
         File::Random => fill_randomly(cx, buffers),
         File::Output(..) => fail(Errno::BADF),
-        File::Regular(file) => {
-            fs::check_direct_read(cx, fd, file, buffers, None)?;
-            Ok(Action::PassThrough)
-        }
+        File::Regular(file) => read_file(cx, fd, file, buffers, None),
         File::Other => Ok(Action::PassThrough),
     }
+}
+
+/// Handles a read of a regular file. `offset` is `None` for the current file offset.
+fn read_file(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    file: RegularFile,
+    buffers: &Buffers,
+    offset: Option<u64>,
+) -> Handled {
+    if file.is_generated {
+        crate::procfs::refresh(cx, fd, offset)?;
+    }
+    fs::check_direct_read(cx, fd, file, buffers, offset)?;
+    Ok(Action::PassThrough)
 }
 
 pub(super) fn fill_randomly(cx: &mut Context<'_>, buffers: &Buffers) -> Handled {
@@ -164,6 +173,7 @@ fn write_from(
         return ok(buffers.len());
     }
     match file {
+        File::Regular(file) if file.is_generated => fail(Errno::BADF),
         File::Regular(file) => fs::write_file(cx, fd, file, buffers, offset, flags),
         File::Random => ok(buffers.len()),
         _ if offset.is_some() => Ok(Action::PassThrough),

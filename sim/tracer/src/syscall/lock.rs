@@ -124,15 +124,6 @@ pub(super) fn flock(cx: &mut Context<'_>, fd: Fd, operation: i32) -> Handled {
     ok(0)
 }
 
-/// Releases the process's record locks on a file of the host, before it closes `fd`.
-pub(super) fn before_close(cx: &mut Context<'_>, fd: Fd) {
-    if !cx.node.host_locks.is_empty()
-        && let Ok(Some(file)) = HostFile::of(cx, fd)
-    {
-        cx.node.host_locks.release(cx.pid, file.key);
-    }
-}
-
 /// Handles the `fcntl` commands that set or query a record lock on a file of the host.
 fn host_record_lock(
     cx: &mut Context<'_>,

@@ -1,7 +1,7 @@
 //! Syscalls that create and end threads and processes, and that wait for children.
 
 use super::time::{ResourceUsage, resource_usage};
-use super::{Action, Context, Fd, Handled, PathPtr, fail, futex, ok};
+use super::{Action, Closing, Context, Fd, Handled, PathPtr, fail, futex, ok};
 use crate::node::{Interruption, Wait, WaitKey};
 use crate::ptrace::{Address, Ptr, SignalInfo};
 use rustix::io::Errno;
@@ -38,25 +38,35 @@ pub(super) fn unshare(cx: &mut Context<'_>, flags: i32) -> Handled {
     Ok(Action::PassThrough)
 }
 
-/// `execve` is trapped only so that the tracer knows that the process's other threads are about to
-/// exit.
-pub(super) fn execve(_: &mut Context<'_>, _: PathPtr, _: Address, _: Address) -> Handled {
+/// `execve` is trapped so that the tracer knows that the process's other threads are about to
+/// exit, and which descriptors are about to be closed.
+pub(super) fn execve(cx: &mut Context<'_>, _: PathPtr, _: Address, _: Address) -> Handled {
+    let process = &cx.node.processes[&cx.pid];
+    let closing = Closing::of(cx.node, cx.pid, |fd| process.closes_on_exec(fd));
+    cx.node.thread_mut(cx.tid).closing = closing;
     Ok(Action::PassThrough)
 }
 
-pub(super) fn execveat(_: &mut Context<'_>, _: Fd, _: PathPtr, _: Address, _: Address) -> Handled {
-    Ok(Action::PassThrough)
+pub(super) fn execveat(
+    cx: &mut Context<'_>,
+    _: Fd,
+    path: PathPtr,
+    arguments: Address,
+    environment: Address,
+) -> Handled {
+    execve(cx, path, arguments, environment)
 }
 
-pub(super) fn exit_group(_: &mut Context<'_>, _: i32) -> Handled {
+pub(super) fn exit_group(cx: &mut Context<'_>, _: i32) -> Handled {
+    cx.node.prepare_exit(cx.pid);
     Ok(Action::ExitProcess)
 }
 
-pub(super) fn exit(cx: &mut Context<'_>, _: i32) -> Handled {
+pub(super) fn exit(cx: &mut Context<'_>, code: i32) -> Handled {
     if cx.tid != cx.pid {
         return Ok(Action::ExitThread);
     } else if cx.node.processes[&cx.pid].threads.len() == 1 {
-        return Ok(Action::ExitProcess);
+        return exit_group(cx, code);
     }
     // The tracer accesses a process's descriptors through the thread group leader, so the leader's
     // exit is postponed until the other threads have exited. Clearing its `clear_child_tid` word

@@ -32,8 +32,11 @@ fn send(cx: &mut Context<'_>, target: Tid, signal: i32, is_for_thread: bool) -> 
     let process = cx.node.threads.get(&target).map(|thread| thread.pid);
     if signal == 0 {
         return Ok(Action::PassThrough);
-    } else if signal == libc::SIGKILL && process == Some(cx.pid) {
-        return Ok(Action::ExitProcess);
+    } else if let (libc::SIGKILL, Some(pid)) = (signal, process) {
+        cx.node.prepare_exit(pid);
+        if pid == cx.pid {
+            return Ok(Action::ExitProcess);
+        }
     }
     let result = cx.execute_original()?;
     cx.made_progress();

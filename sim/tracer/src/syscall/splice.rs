@@ -52,16 +52,37 @@ pub(super) fn tee(cx: &mut Context<'_>, from: Fd, to: Fd, count: usize, flags: u
 
 pub(super) fn copy_file_range(
     cx: &mut Context<'_>,
-    _: Fd,
-    _: Ptr<i64>,
+    from: Fd,
+    from_offset: Ptr<i64>,
     to: Fd,
-    offset: Ptr<i64>,
-    _: usize,
+    to_offset: Ptr<i64>,
+    count: usize,
 ) -> Handled {
-    match cx.file(to)? {
-        File::Regular(file) => fs::copy_into(cx, to, file, offset),
-        _ => Ok(Action::PassThrough),
+    if let Some(handled) = fs::resume_sync(cx) {
+        return handled;
     }
+    let File::Regular(file) = cx.file(to)? else { return Ok(Action::PassThrough) };
+    prepare(cx, Transfer { from, from_offset, to, to_offset, count, pipes_never_block: false })?;
+    fs::copy_into(cx, to, file, to_offset)
+}
+
+/// Applies the rules that the kernel cannot apply to a transfer's regular files. Returns the
+/// transfer with the count that `O_DIRECT` allows, which also replaces the syscall's argument.
+fn prepare(cx: &mut Context<'_>, transfer: Transfer) -> Result<Transfer, Failure> {
+    let Transfer { from, from_offset, to, to_offset, count, .. } = transfer;
+    if let File::Regular(file) = cx.file(from)?
+        && file.is_generated
+    {
+        let offset = cx.tracee.read_optional(from_offset)?;
+        crate::procfs::refresh(cx, from, offset.map(|offset| offset as u64))?;
+    }
+    let from = fs::CopyEnd { fd: from, offset: from_offset };
+    let allowed = fs::limit_copy(cx, from, fs::CopyEnd { fd: to, offset: to_offset }, count)?;
+    if allowed < count {
+        let index = if cx.call.number == libc::SYS_sendfile { 3 } else { 4 };
+        cx.call = cx.call.with(index, allowed as u64);
+    }
+    Ok(Transfer { count: allowed, ..transfer })
 }
 
 pub(super) fn vmsplice(cx: &mut Context<'_>, fd: Fd, _: Address, _: usize, flags: u32) -> Handled {
@@ -78,6 +99,7 @@ fn transfer(cx: &mut Context<'_>, transfer: Transfer) -> Handled {
     if let Some(handled) = fs::resume_sync(cx) {
         return handled;
     }
+    let transfer = prepare(cx, transfer)?;
     let (source, target) = (cx.file(transfer.from)?, cx.file(transfer.to)?);
     let is_pipe = |file| matches!(file, File::Stream { is_socket: false, .. } | File::Output(..));
     // Unsupported combinations of files fail with `EINVAL`, after which programs fall back to

@@ -96,6 +96,72 @@ static void mappings(void) {
   SHOW(reap(CHILD(handle(SIGBUS, _exit, 0); shared[4096] = 1)));
 }
 
+static void store_updates_times(void) {
+  int fd = create("file");
+  ftruncate(fd, 4096);
+  char *shared = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+  long before = ms(info("file").st_mtim);
+  nap(30);
+  shared[0] = 'a';
+  long after = ms(deadline(CLOCK_REALTIME, 0));
+  nap(30);
+  SHOW(ms(info("file").st_mtim) > before && ms(info("file").st_ctim) <= after);
+}
+
+static int is_locked_by(pid_t owner) {
+  struct flock query = {F_WRLCK};
+  fcntl(open("/etc/passwd", O_RDONLY), F_GETLK, &query);
+  return query.l_type != F_UNLCK && query.l_pid == owner;
+}
+
+// Closing any descriptor of a file releases the process's record locks on it.
+static void every_close_releases_locks(void) {
+  for (int way = 0; way < 6; way++) {
+    int ends[2];
+    pipe(ends);
+    pid_t child = CHILD({
+      int kept = open("/etc/passwd", O_RDONLY), other = dup(kept);
+      fcntl(kept, F_SETLK, &(struct flock){F_RDLCK});
+      if (way == 0) syscall(SYS_close_range, other, other, 0);
+      if (way == 1 || way == 2) syscall(SYS_close_range, other, other, CLOSE_RANGE_CLOEXEC);
+      if (way == 2) execl("missing", "missing", NULL);
+      if (way == 3) dup2(other, other), dup2(99, other);
+      if (way == 4) fcntl(other, F_SETFD, FD_CLOEXEC);
+      dup2(ends[1], 1);
+      if (way >= 4) execlp("sh", "sh", "-c", "echo; exec sleep 9", NULL);
+      write(1, "", 1), pause();
+    });
+    read(ends[0], buf, 1);
+    dprintf(1, "way %d: locked %d\n", way, is_locked_by(child));
+    kill(child, SIGKILL), reap(child);
+  }
+}
+
+static char *read_again(int fd) {
+  buf[pread(fd, buf, 9999, 0)] = 0;
+  return strdup(buf);
+}
+
+static void proc_is_current_when_read_again(void) {
+  int uptime = open("/proc/uptime", O_RDONLY), status = open("/proc/self/status", O_RDONLY);
+  char *first = read_again(uptime), text[99] = "";
+  nap(30), umask(027);
+  SHOW(!strcmp(first, read_again(uptime)));
+  SHOW(!!strstr(read_again(status), "Umask:\t0027"));
+  SHOW(reap(CHILD(umask(077); _exit(!!strstr(read_again(status), "Umask:\t0027")))));
+  // The rest of a partial read is not generated again.
+  read(status, text, 1), umask(007), read(status, text, 98);
+  SHOW(!!strstr(text, "Umask:\t0027"));
+  lseek(status, 0, SEEK_SET), read(dup(status), text, 98);
+  SHOW(!!strstr(text, "Umask:\t0007"));
+  SHOW(write(status, "a", 1));
+  pid_t child = CHILD(pause());
+  sprintf(text, "/proc/%d/stat", child);
+  int other = open(text, O_RDONLY);
+  kill(child, SIGKILL), reap(child);
+  SHOW(read(other, text, 1));
+}
+
 static void aio(void) {
   aio_context_t context = 0;
   struct io_event event;
@@ -116,4 +182,5 @@ static void aio(void) {
   SHOW(syscall(SYS_io_destroy, context));
 }
 
-MAIN(CASE(sizes_and_identity), CASE(times), CASE(links), CASE(mappings), CASE(aio))
+MAIN(CASE(sizes_and_identity), CASE(times), CASE(links), CASE(mappings), CASE(store_updates_times),
+     CASE(every_close_releases_locks), CASE(proc_is_current_when_read_again), CASE(aio))

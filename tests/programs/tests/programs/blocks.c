@@ -1,6 +1,7 @@
-// Direct I/O and preallocation. `ext4/blocks.txt` has the output on real ext4.
+// Direct I/O, mappings and preallocation. `ext4/blocks.txt` has the output on real ext4.
 #include "../differential/common.h"
 #include <linux/aio_abi.h>
+#include <sys/sendfile.h>
 #include <sys/statvfs.h>
 #include <sys/uio.h>
 
@@ -68,12 +69,80 @@ static void direct_aio(void) {
   }
 }
 
+static int filled(const char *path, int size, int flags) {
+  write(create(path, 0), buf, size);
+  return create(path, flags);
+}
+
+#define AT(offset) &(off64_t){offset}
+
+static void copies_to_direct_file(void) {
+  int from = filled("from", 200000, 0), to = create("to", O_DIRECT), ends[2];
+  SHOW(sendfile(to, from, AT(0), 1024));
+  SHOW(sendfile(to, from, AT(0), 100));
+  SHOW(sendfile(to, from, AT(100), 512));
+  SHOW(sendfile(to, from, AT(199680), 512));
+  SHOW(sendfile(to, from, AT(200000), 100));
+  SHOW(sendfile(to, from, AT(0), MIB));
+  SHOW(copy_file_range(from, AT(512), to, AT(512), 512, 0));
+  SHOW(copy_file_range(from, AT(0), to, AT(100), 512, 0));
+  SHOW(copy_file_range(from, AT(0), to, AT(0), 100, 0));
+  SHOW(copy_file_range(from, AT(0), to, AT(0), 70000, 0));
+  pipe(ends), write(ends[1], buf, 1100);
+  SHOW(splice(ends[0], NULL, to, AT(100), 512, 0));
+  SHOW(splice(ends[0], NULL, to, AT(0), 100, 0));
+  SHOW(splice(ends[0], NULL, to, AT(0), 512, 0));
+  SHOW(splice(ends[0], NULL, to, AT(0), PAGE, 0));
+}
+
+static void copies_from_direct_file(void) {
+  int from = filled("from", 200000, O_DIRECT), to = create("to", 0), ends[2], client, server;
+  SHOW(sendfile(to, from, AT(0), 1024));
+  SHOW(sendfile(to, from, AT(0), 100));
+  SHOW(sendfile(to, from, AT(100), 512));
+  SHOW(sendfile(to, from, AT(199680), 512));
+  SHOW(sendfile(to, from, AT(200000), 100));
+  SHOW(sendfile(to, from, AT(0), 200000));
+  SHOW(sendfile(to, from, AT(0), MIB + 1));
+  SHOW(copy_file_range(from, AT(0), to, AT(100), 512, 0));
+  SHOW(copy_file_range(from, AT(0), to, AT(0), 100, 0));
+  SHOW(copy_file_range(from, AT(199680), to, AT(0), 512, 0));
+  pipe(ends), tcp_pair(&client, &server);
+  SHOW(splice(from, AT(0), ends[1], NULL, 100, 0));
+  SHOW(splice(from, AT(0), ends[1], NULL, 512, 0));
+  SHOW(sendfile(client, from, AT(100), 512));
+  SHOW(sendfile(client, from, AT(512), 512));
+}
+
 static void direct_alignment_in_statx(void) {
   // Older headers lack STATX_DIOALIGN and its two fields.
   unsigned words[64];
   create("file", 0);
   SHOW(syscall(SYS_statx, AT_FDCWD, "file", 0, 0x2000, words));
   dprintf(1, "mask %x, memory %u, offset %u\n", words[0] & 0x2000, words[38], words[39]);
+}
+
+static long modified(int fd) {
+  struct stat status;
+  fstat(fd, &status);
+  return status.st_mtim.tv_sec * 1000 + status.st_mtim.tv_nsec / 1000000;
+}
+
+// Prints whether statements change the modification time of `fd`.
+#define TOUCHES(...) show(#__VA_ARGS__, ({ long old_ = modified(fd); nap(30); __VA_ARGS__; modified(fd) > old_; }))
+
+static void times_of_mapped_file(void) {
+  int fd = filled("file", 2 * PAGE, 0);
+  fsync(fd);
+  char *map = mmap(NULL, 2 * PAGE, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+  TOUCHES(map[0] = 1);
+  TOUCHES(map[0] = 2);
+  TOUCHES(msync(map, PAGE, MS_SYNC));
+  TOUCHES(map[0] = 3);
+  pwrite(fd, "a", 1, PAGE);
+  TOUCHES(fsync(fd));
+  ftruncate(fd, PAGE), ftruncate(fd, 2 * PAGE);
+  TOUCHES(buf[0] = map[PAGE]);
 }
 
 static void reserved_blocks(void) {
@@ -101,5 +170,6 @@ static void free_space(void) {
   SHOW(free_mib() >= size - 1);
 }
 
-MAIN(CASE(direct_writes), CASE(direct_reads), CASE(direct_aio), CASE(direct_alignment_in_statx),
-     CASE(reserved_blocks), CASE(free_space))
+MAIN(CASE(direct_writes), CASE(direct_reads), CASE(direct_aio), CASE(copies_to_direct_file),
+     CASE(copies_from_direct_file), CASE(direct_alignment_in_statx),
+     CASE(times_of_mapped_file), CASE(reserved_blocks), CASE(free_space))

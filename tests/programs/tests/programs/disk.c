@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/aio_abi.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -155,6 +156,39 @@ static void rewrite_through_duplicate(void) {
   sync_path(".");
 }
 
+// Rewrites the file in a child, which gives up its descriptor in the way that `change` names.
+static void rewrite_in_child(void) {
+  int reader = CHECK(open("file", O_RDONLY));
+  if (!fork()) {
+    int fd = put("file", O_TRUNC | (IS("by-exec") ? O_CLOEXEC : 0), "new");
+    CHECK(fcntl(reader, F_SETFL, O_NONBLOCK));
+    if (IS("by-close-range")) CHECK(syscall(SYS_close_range, fd, ~0U, 0));
+    if (IS("by-exit")) _exit(0);
+    if (IS("by-signal")) raise(SIGKILL);
+    if (IS("by-exec") || IS("kept-by-exec")) execlp("sleep", "sleep", "99", NULL);
+    if (IS("kept-by-dup2")) dup2(fd, fd);
+    if (IS("by-munmap") || IS("kept-by-mapping")) {
+      char *map = store_in_mapping(fd);
+      close(fd);
+      if (IS("by-munmap")) munmap(map, PAGE);
+    }
+    for (;;) pause();
+  }
+  usleep(200000);
+  sync_path(".");
+}
+
+// Changes a file of `pages` pages through a mapping, with syscalls between the versions.
+static void store_versions(int fd, int pages, int syscalls) {
+  CHECK(ftruncate(fd, pages * PAGE));
+  char *map = memset(mmap(NULL, pages * PAGE, PROT_WRITE, MAP_SHARED, fd, 0), 0, pages * PAGE);
+  CHECK(msync(strcpy(map, "old"), pages * PAGE, MS_SYNC));
+  for (const char **version = (const char *[]){"mid", "new", NULL}; *version; version++) {
+    for (int i = 0; i < syscalls; i++) close(-1);
+    strcpy(map, *version);
+  }
+}
+
 static void print_blocks(void) {
   struct stat status;
   CHECK(stat("file", &status));
@@ -192,6 +226,9 @@ static void apply(int fd) {
   else if (IS("dirs") || IS("dirs-synced")) write_to_dirs(IS("dirs-synced"));
   else if (!strncmp(change, "tmp-", 4)) replace_from_tmp();
   else if (IS("rewrite-duplicate")) rewrite_through_duplicate();
+  else if (!strncmp(change, "by-", 3) || !strncmp(change, "kept-", 5)) rewrite_in_child();
+  else if (IS("versions")) store_versions(fd, 1, 1);
+  else if (IS("versions-large")) store_versions(fd, 512, 1000);
   else if (IS("preallocate")) CHECK(fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 1 << 20)), CHECK(fsync(fd));
   else if (!IS("failing-moves")) exit(2);
 }

@@ -19,6 +19,8 @@ tests![
     files_move_between_directories_of_the_disk,
     moves_between_directories_fail_as_on_one_file_system,
     truncated_file_is_written_at_its_last_close,
+    power_loss_can_keep_any_version_of_a_mapped_page,
+    sampled_versions_of_a_large_mapping_cause_a_warning,
     preallocated_blocks_survive_power_loss,
     go_monitor_wakes_twice_during_each_sync,
 ];
@@ -144,7 +146,32 @@ fn moves_between_directories_fail_as_on_one_file_system() {
 }
 
 fn truncated_file_is_written_at_its_last_close() {
-    assert_eq!(state_after("last-close", POWER_LOSS, "rewrite-duplicate"), "new");
+    let closes = "rewrite-duplicate by-close-range by-exec by-exit by-signal by-munmap";
+    for change in closes.split(' ') {
+        assert_eq!(state_after("last-close", POWER_LOSS, change), "new", "{change}");
+    }
+    for change in ["kept-by-exec", "kept-by-dup2", "kept-by-mapping"] {
+        assert_eq!(state_after("last-close", POWER_LOSS, change), "", "{change}");
+    }
+}
+
+fn power_loss_can_keep_any_version_of_a_mapped_page() {
+    let faults = POWER_LOSS.faults.replace("drop", "reorder");
+    let state =
+        |seed| state_after("versions", Probe { seed, faults: &faults, ..PROBE }, "versions");
+    let states: BTreeSet<String> = (1..=12).map(state).collect();
+    assert_eq!(Vec::from_iter(states), ["mid", "new", "old"]);
+}
+
+fn sampled_versions_of_a_large_mapping_cause_a_warning() {
+    let faults = POWER_LOSS.faults.replace("drop", "reorder");
+    let run = |seed, change| {
+        Probe { seed, faults: &faults, ..PROBE }.run("disk-sampled", &[&PROGRAM, change])
+    };
+    assert!(!run(1, "versions").outcome.to_string().contains("sampled-stores"));
+    let mut runs = (1..=12).map(|seed| run(seed, "versions-large"));
+    let found = runs.find(|run| run.lines("n1")[1] == "mid").expect("a run keeps that version");
+    assert!(found.outcome.to_string().contains("sampled-stores"));
 }
 
 fn preallocated_blocks_survive_power_loss() {

@@ -1,88 +1,127 @@
-//! Detects the last `close` of an open file description. It makes ext4 write a file that was
-//! truncated to zero, and frees a file from `O_TMPFILE` that has no name.
+//! Detects the last close of an open file description: by `close` and its variants, by `execve`, by
+//! the exit of a process, or by the removal of a mapping. It makes ext4 write a file that was
+//! truncated to zero, and frees a file that has no name.
 
-use super::key_of;
-use super::mapping::is_mapped;
-use crate::node::{File, Node, Tid};
-use crate::ptrace::Failure;
+use super::mapping::find_mapping;
+use crate::node::{Node, Tid, is_same_description};
 use crate::storage::{FileKey, OpenFile};
-use crate::syscall::{Context, Fd};
-use rustix::fs::{OFlags, fcntl_getfl, fcntl_setfl};
+use crate::syscall::Fd;
+use rustix::fs::{OFlags, fcntl_getfl};
 use std::os::fd::OwnedFd;
+use std::path::PathBuf;
 
-pub(in crate::syscall) fn before_close(cx: &mut Context<'_>, fd: Fd) -> Result<(), Failure> {
-    if !cx.node.storage.awaits_any_close() {
-        return Ok(());
+/// The effects of closing some of a process's descriptors, determined while they are still open.
+#[derive(Debug, Default)]
+pub(crate) struct Closing {
+    /// The files that await a close, and lose the last descriptor of an open file description.
+    released: Vec<FileKey>,
+    /// The files on which the process loses its POSIX record locks.
+    unlocked: Vec<FileKey>,
+}
+
+/// A file whose descriptors are closed, but that a mapping keeps open.
+#[derive(Debug)]
+pub(crate) struct OpenMapping {
+    key: FileKey,
+    /// The mapping's entry in `/proc/PID/map_files`.
+    entry: PathBuf,
+}
+
+impl Closing {
+    /// Determines the effects of closing one descriptor.
+    pub(in crate::syscall) fn of_one(node: &Node, pid: Tid, fd: Fd) -> Closing {
+        Closing::of_listed(node, pid, || vec![fd])
     }
-    let Ok(Ok(file)) = cx.copy(fd).map(OpenFile::new) else { return Ok(()) };
-    if !cx.node.storage.awaits_close(file.key()) || fcntl_getfl(&file.fd)?.contains(OFlags::PATH) {
-        return Ok(());
+
+    /// Determines the effects of closing the descriptors that `closes` accepts.
+    pub(crate) fn of(node: &Node, pid: Tid, closes: impl Fn(Fd) -> bool) -> Closing {
+        let all = || node.processes[&pid].descriptors().into_iter();
+        Closing::of_listed(node, pid, || all().filter(|fd| closes(*fd)).collect())
     }
-    // A file without a name exists until all of its open file descriptions are closed.
-    let (closing, is_unnamed) = ((cx.pid, fd), file.stat.st_nlink == 0);
-    let keeps_open = |descriptor, copy: &OwnedFd| {
-        descriptor != closing && (is_unnamed || share_description(&file.fd, copy) == Ok(true))
-    };
-    if !is_open(cx.node, file.key(), keeps_open)? && (is_unnamed || !is_mapped(cx, file.key())?) {
-        cx.node.storage.record_close(file.key());
+
+    fn of_listed(node: &Node, pid: Tid, list: impl FnOnce() -> Vec<Fd>) -> Closing {
+        let mut closing = Closing::default();
+        if !node.storage.awaits_any_close() && node.host_locks.is_empty() {
+            return closing;
+        }
+        let fds = list();
+        for fd in &fds {
+            let Ok(file) = node.processes[&pid].copy(*fd).and_then(OpenFile::new) else { continue };
+            if fcntl_getfl(&file.fd).is_ok_and(|flags| flags.contains(OFlags::PATH)) {
+                continue;
+            }
+            closing.unlocked.push(file.key());
+            // A file without a name exists until all of its open file descriptions are closed.
+            let keeps_open = |owner, fd, copy: &OwnedFd| {
+                (owner != pid || !fds.contains(&fd))
+                    && (file.stat.st_nlink == 0 || is_same_description(&file.fd, copy))
+            };
+            if node.storage.awaits_close(file.key()) && !is_open(node, file.key(), keeps_open) {
+                closing.released.push(file.key());
+            }
+        }
+        closing
     }
-    Ok(())
+
+    pub(crate) fn apply(self, node: &mut Node, pid: Tid) {
+        for key in self.unlocked {
+            node.host_locks.release(pid, key);
+        }
+        for key in self.released {
+            close_unless_mapped(node, key);
+        }
+        close_unmapped(node);
+    }
+}
+
+fn close_unless_mapped(node: &mut Node, key: FileKey) {
+    node.open_mappings.retain(|mapping| mapping.key != key);
+    match find_mapping(node, key) {
+        Some(entry) => node.open_mappings.push(OpenMapping { key, entry }),
+        None => node.storage.record_close(key),
+    }
+}
+
+/// Records the close of each file whose last mapping has been removed after its last descriptor.
+pub(crate) fn close_unmapped(node: &mut Node) {
+    let is_gone = |mapping: &mut OpenMapping| mapping.entry.symlink_metadata().is_err();
+    for mapping in node.open_mappings.extract_if(.., is_gone).collect::<Vec<_>>() {
+        close_unless_mapped(node, mapping.key);
+    }
 }
 
 /// Records that a file is closed if it has lost its last name and has no descriptor. `file` was
 /// opened before the removal.
-pub(super) fn after_removal(cx: &mut Context<'_>, file: &OpenFile) -> Result<(), Failure> {
+pub(super) fn after_removal(node: &mut Node, file: &OpenFile) {
     if file.stat.st_nlink <= 1
-        && cx.node.storage.awaits_close(file.key())
-        && !is_open(cx.node, file.key(), |_, _| true)?
+        && node.storage.awaits_close(file.key())
+        && !is_open(node, file.key(), |_, _, _| true)
     {
-        cx.node.storage.record_close(file.key());
+        close_unless_mapped(node, file.key());
     }
-    Ok(())
 }
 
-/// Records the closing of `files`, the cached descriptors of a process that has been removed.
-pub(crate) fn after_exit<'a>(node: &mut Node, files: impl Iterator<Item = &'a File>) {
-    let key = |file: &File| if let File::Regular(it) = file { Some(key_of(*it)) } else { None };
-    for closed in files.filter_map(key) {
-        let mut others = node.processes.values().flat_map(|process| process.files.values());
-        if node.storage.awaits_close(closed) && !others.any(|it| key(it) == Some(closed)) {
-            node.storage.record_close(closed);
+/// Records the closes of a process that has been removed. `closing` is empty after a SIGKILL to a
+/// process group, so a file also counts as closed once nobody can write to it.
+pub(crate) fn after_exit(node: &mut Node, pid: Tid, closing: Closing) {
+    closing.apply(node, pid);
+    let keeps_open = |_, _, copy: &OwnedFd| {
+        fcntl_getfl(copy).is_ok_and(|flags| flags.intersects(OFlags::WRONLY | OFlags::RDWR))
+            || rustix::fs::fstat(copy).is_ok_and(|stat| stat.st_nlink == 0)
+    };
+    for key in node.storage.opened_files_awaiting_close() {
+        if node.open_mappings.iter().all(|it| it.key != key) && !is_open(node, key, keeps_open) {
+            close_unless_mapped(node, key);
         }
     }
 }
 
-/// Whether any process has a descriptor of a file that `counts` accepts. Such descriptors are added
-/// to their processes' caches, where [`after_exit`] finds them.
-fn is_open(
-    node: &mut Node,
-    key: FileKey,
-    counts: impl Fn((Tid, Fd), &OwnedFd) -> bool,
-) -> Result<bool, Failure> {
-    let mut found = Vec::new();
-    for (&pid, process) in &node.processes {
-        let entries = std::fs::read_dir(format!("/proc/{}/fd", process.host_pid));
-        for entry in entries.into_iter().flatten().flatten() {
-            if let Some(fd) = entry.file_name().to_str().and_then(|it| it.parse().ok()).map(Fd)
-                && rustix::fs::stat(entry.path()).is_ok_and(|it| FileKey::of(&it) == key)
-                && process.copy(fd).is_ok_and(|copy| counts((pid, fd), &copy))
-            {
-                found.push((pid, fd));
-            }
-        }
-    }
-    for &(pid, fd) in &found {
-        node.file(pid, fd)?;
-    }
-    Ok(!found.is_empty())
-}
-
-/// Whether two descriptors of a regular file share their status flags. `kcmp` would tell directly,
-/// but not every kernel has it.
-fn share_description(first: &OwnedFd, second: &OwnedFd) -> rustix::io::Result<bool> {
-    let (flags, before) = (fcntl_getfl(first)?, fcntl_getfl(second)?);
-    fcntl_setfl(first, flags ^ OFlags::NONBLOCK)?;
-    let after = fcntl_getfl(second);
-    fcntl_setfl(first, flags)?;
-    Ok(after? != before)
+/// Whether any process has a descriptor of a file that `counts` accepts.
+fn is_open(node: &Node, key: FileKey, counts: impl Fn(Tid, Fd, &OwnedFd) -> bool) -> bool {
+    node.processes.iter().any(|(pid, process)| {
+        process.descriptors().into_iter().any(|fd| {
+            let file = process.copy(fd).and_then(OpenFile::new);
+            file.is_ok_and(|file| file.key() == key && counts(*pid, fd, &file.fd))
+        })
+    })
 }

@@ -1,15 +1,18 @@
 //! `O_DIRECT`, which tmpfs accepts from Linux 6.6 on but does not enforce.
 
 use crate::ipc::Warning;
-use crate::node::RegularFile;
-use crate::ptrace::{Buffers, Failure};
+use crate::node::{File, RegularFile};
+use crate::ptrace::{Buffers, Failure, Ptr};
 use crate::storage::OpenFile;
 use crate::syscall::{Context, Fd, fail};
 use rustix::fs::{OFlags, SeekFrom, fcntl_getfl, fcntl_setfl, fstat, seek, tell};
-use rustix::io::Errno;
+use rustix::io::{Errno, ioctl_fionread};
 
 /// The alignment that direct I/O needs for offsets, lengths and addresses: the disk's sector size.
 pub(super) const ALIGNMENT: u64 = 512;
+
+/// The size of the pieces in which Linux copies between files: the capacity of a pipe.
+const COPY_CHUNK: u64 = 1 << 16;
 
 /// Sets `O_DIRECT` on a file of the node's disk that was opened without it.
 pub(super) fn enable(cx: &mut Context<'_>, file: &OpenFile) -> Result<(), Failure> {
@@ -54,4 +57,65 @@ pub(in crate::syscall) fn check_read(
     let data = seek(&copy, SeekFrom::Data(offset));
     seek(&copy, SeekFrom::Start(position))?;
     if data.is_ok_and(|start| start < offset + buffers.len() as u64) { aligned } else { Ok(()) }
+}
+
+/// The source or the target of `sendfile`, `splice` or `copy_file_range`.
+#[derive(Clone, Copy)]
+pub(in crate::syscall) struct CopyEnd {
+    pub(in crate::syscall) fd: Fd,
+    /// The address of the offset, or null for the current file offset.
+    pub(in crate::syscall) offset: Ptr<i64>,
+}
+
+impl CopyEnd {
+    /// Returns the offset at which the syscall began.
+    fn start(self, cx: &Context<'_>) -> Result<u64, Failure> {
+        let current = match cx.tracee.read_optional(self.offset)? {
+            Some(offset) => offset as u64,
+            None => tell(cx.copy(self.fd)?)?,
+        };
+        Ok(current.saturating_sub(cx.progress.transferred as u64))
+    }
+}
+
+/// Returns how many of `count` bytes a copy may transfer. If a file is direct, the copy ends before
+/// its first misaligned piece, and fails with `EINVAL` if that is the first one.
+pub(in crate::syscall) fn limit_copy(
+    cx: &mut Context<'_>,
+    from: CopyEnd,
+    to: CopyEnd,
+    count: usize,
+) -> Result<usize, Failure> {
+    let (source, target) = (cx.file(from.fd)?, cx.file(to.fd)?);
+    let [reads_directly, writes_directly] =
+        [source, target].map(|file| matches!(file, File::Regular(file) if is_direct(cx, file)));
+    if !reads_directly && !writes_directly {
+        return Ok(count);
+    }
+    let (start, available) = if let File::Regular(_) = source {
+        let start = from.start(cx)?;
+        (start, (fstat(cx.copy(from.fd)?)?.st_size as u64).saturating_sub(start))
+    } else {
+        (0, ioctl_fionread(cx.copy(from.fd)?).unwrap_or(0))
+    };
+    let moved = available.min(count as u64);
+    if moved == 0 {
+        return Ok(count);
+    }
+    if !start.is_multiple_of(ALIGNMENT)
+        || writes_directly && !to.start(cx)?.is_multiple_of(ALIGNMENT)
+    {
+        return fail(Errno::INVAL);
+    }
+    // Only `copy_file_range` shortens its last read to the end of the source.
+    let is_shortened = writes_directly || cx.call.number == libc::SYS_copy_file_range;
+    let last_piece = (moved - 1) / COPY_CHUNK * COPY_CHUNK;
+    let end = if is_shortened { moved } else { count as u64 };
+    if (end - last_piece).min(COPY_CHUNK).is_multiple_of(ALIGNMENT) {
+        Ok(count)
+    } else if last_piece > 0 {
+        Ok(last_piece as usize)
+    } else {
+        fail(Errno::INVAL)
+    }
 }

@@ -3,8 +3,8 @@
 use super::resolve::resolve;
 use super::write::is_writable;
 use super::{CWD, or_end_run, sync};
-use crate::error::During;
-use crate::node::File;
+use crate::error::{During, Error};
+use crate::node::{File, Node};
 use crate::ptrace::Failure;
 use crate::storage::{FileKey, OpenFile, SyncRequest};
 use crate::syscall::{Action, Context, Fd, Handled, ok};
@@ -13,6 +13,7 @@ use procfs_core::process::{MMPermissions, MMapPath, MemoryMap, MemoryMaps};
 use rustix::fs::makedev;
 use std::ops::Range;
 use std::os::unix::ffi::OsStrExt;
+use std::path::PathBuf;
 
 fn addresses(start: u64, length: usize) -> Range<u64> {
     start..start.saturating_add(length as u64)
@@ -22,26 +23,43 @@ fn mapped_file(map: &MemoryMap) -> FileKey {
     FileKey { device: makedev(map.dev.0 as u32, map.dev.1 as u32), inode: map.inode }
 }
 
+fn read_shared_mappings(host_tid: i32) -> Result<Vec<MemoryMap>, Error> {
+    let operation = "read the mappings of a process";
+    let text = std::fs::read(format!("/proc/{host_tid}/maps")).during(operation)?;
+    let text = String::from_utf8_lossy(&text);
+    let mut maps = MemoryMaps::from_buf_read(text.as_bytes()).during(operation)?.0;
+    maps.retain(|map| map.perms.contains(MMPermissions::SHARED));
+    Ok(maps)
+}
+
 /// Returns the calling process's shared mappings that overlap `range` and map a file on the node's
 /// disk.
 fn shared_mappings(cx: &Context<'_>, range: &Range<u64>) -> Result<Vec<MemoryMap>, Failure> {
-    let operation = "read the mappings of a process";
-    let text = std::fs::read(format!("/proc/{}/maps", cx.tracee.host_tid)).during(operation)?;
-    let text = String::from_utf8_lossy(&text);
-    let mut maps = MemoryMaps::from_buf_read(text.as_bytes()).during(operation)?.0;
+    let mut maps = read_shared_mappings(cx.tracee.host_tid)?;
     maps.retain(|map| {
-        map.perms.contains(MMPermissions::SHARED)
-            && map.address.0 < range.end
+        map.address.0 < range.end
             && range.start < map.address.1
             && cx.node.storage.is_disk(mapped_file(map).device)
     });
     Ok(maps)
 }
 
-/// Whether the calling process has a shared mapping of a file that has been mapped for writing.
-pub(super) fn is_mapped(cx: &Context<'_>, key: FileKey) -> Result<bool, Failure> {
-    Ok(cx.node.storage.may_be_mapped(key)
-        && shared_mappings(cx, &(0..u64::MAX))?.iter().any(|map| mapped_file(map) == key))
+/// If a file has been mapped for writing and any process still has a shared mapping of it, returns
+/// that mapping's entry in `/proc/PID/map_files`.
+pub(super) fn find_mapping(node: &Node, key: FileKey) -> Option<PathBuf> {
+    if !node.storage.may_be_mapped(key) {
+        return None;
+    }
+    node.processes.values().filter(|process| process.has_mapped_file).find_map(|process| {
+        let maps = read_shared_mappings(process.host_pid).ok()?;
+        let (start, end) = maps.iter().find(|map| mapped_file(map) == key)?.address;
+        Some(format!("/proc/{}/map_files/{start:x}-{end:x}", process.host_pid).into())
+    })
+}
+
+fn record_writable(cx: &mut Context<'_>, file: &OpenFile) -> Result<(), Failure> {
+    cx.node.process_mut(cx.pid).has_mapped_file = true;
+    or_end_run(cx.node.storage.record_writable_mapping(file))
 }
 
 pub(in crate::syscall) fn mmap(
@@ -58,7 +76,7 @@ pub(in crate::syscall) fn mmap(
         return Ok(Action::PassThrough);
     }
     match cx.file(fd)? {
-        File::Regular(file) if is_writable(file) && cx.node.storage.is_modelled(file.device) => {}
+        File::Regular(file) if is_writable(file) && cx.node.storage.is_disk(file.device) => {}
         _ => return Ok(Action::PassThrough),
     }
     let address = cx.execute_original()?;
@@ -66,7 +84,7 @@ pub(in crate::syscall) fn mmap(
         cx.node.storage.record_read_only_mapping(addresses(address as u64, length));
     } else {
         let file = or_end_run(OpenFile::new(cx.copy(fd)?))?;
-        or_end_run(cx.node.storage.record_writable_mapping(&file))?;
+        record_writable(cx, &file)?;
     }
     ok(address)
 }
@@ -89,7 +107,7 @@ pub(in crate::syscall) fn mprotect(
             && let Ok(file) = resolve(cx, CWD, path.as_os_str().as_bytes(), false)
             && file.key() == mapped_file(&map)
         {
-            or_end_run(cx.node.storage.record_writable_mapping(&file))?;
+            record_writable(cx, &file)?;
         }
     }
     ok(0)
@@ -132,11 +150,6 @@ pub(in crate::syscall) fn msync(
         SyncRequest::File { key: mapped_file(map), bytes, data_only: true }
     };
     let maps = shared_mappings(cx, &range)?;
-    // The tracer does not observe stores to a mapping, so `msync` updates the file's modification
-    // time.
-    for map in maps.iter().filter(|map| map.perms.contains(MMPermissions::WRITE)) {
-        cx.node.storage.touch(mapped_file(map));
-    }
     let requests = maps.iter().rev().map(request).collect();
     sync::begin(cx, requests, 0)
 }

@@ -127,7 +127,7 @@ pub(in crate::syscall) fn unlinkat(
     let (file, location) = or_end_run(found)?;
     if cx.node.storage.is_node_volume(file.stat.st_dev) {
         cx.node.storage.record_removal(&location.name, &file);
-        close::after_removal(cx, &file)?;
+        close::after_removal(cx.node, &file);
     }
     ok(0)
 }
@@ -171,7 +171,7 @@ pub(in crate::syscall) fn renameat2(
         let (names, is_exchange) = ([&from.name, &to.name], flags & libc::RENAME_EXCHANGE != 0);
         cx.node.storage.record_rename(names, moved.key(), replaced.as_ref(), is_exchange);
         if let Some(replaced) = replaced.filter(|it| !is_exchange && it.key() != moved.key()) {
-            close::after_removal(cx, &replaced)?;
+            close::after_removal(cx.node, &replaced);
         }
     }
     ok(0)

@@ -121,10 +121,6 @@ fn open_file(
     if has(libc::O_DIRECT) && cx.node.storage.is_disk(file.stat.st_dev) {
         direct::enable(cx, &file)?;
     }
-    if cx.node.storage.awaits_close(file.key()) {
-        // The exit of a process closes only the descriptors that are in its cache.
-        cx.file(Fd(fd as i32))?;
-    }
     ok(fd)
 }
 

@@ -80,7 +80,7 @@ impl FileWrite<'_> {
         if count == 0 || !cx.node.storage.is_node_volume(file.device) {
             return Ok(None);
         }
-        if !cx.node.storage.is_modelled(file.device) {
+        if !cx.node.storage.tracks_contents(key_of(file)) {
             cx.node.storage.touch(key_of(file));
             return Ok(sync_after_write(cx, file, 0..u64::MAX, rwf_flags));
         }
@@ -116,7 +116,7 @@ pub(in crate::syscall) fn write_file(
     }
     let write = FileWrite { fd, file, buffers, offset, rwf_flags };
     write.check_alignment(cx)?;
-    if !cx.node.storage.is_modelled(file.device) && sync_mode(cx, file, rwf_flags).is_none() {
+    if !cx.node.storage.tracks_contents(key_of(file)) && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them
         // if the write then fails with `ENOSPC`.
         cx.node.storage.touch(key_of(file));
@@ -155,12 +155,20 @@ pub(in crate::syscall) fn copy_into(
     };
     let bytes = end - count as u64..end;
     or_end_run(cx.node.storage.record_written_range(&copy, bytes.clone()))?;
+    if direct::is_direct(cx, file) {
+        cx.node.storage.record_writeback(key_of(file), bytes.clone(), true);
+    }
     let request = sync_after_write(cx, file, bytes, 0);
     sync::begin(cx, request.into_iter().collect(), count)
 }
 
 pub(in crate::syscall) fn truncate(cx: &mut Context<'_>, path: PathPtr, length: i64) -> Handled {
-    resize(cx, Target::path(path), length)
+    let action = resize(cx, Target::path(path), length)?;
+    if length == 0 {
+        let key = Target::path(path).open(cx)?.key();
+        cx.node.storage.mark_unopened(key);
+    }
+    Ok(action)
 }
 
 pub(in crate::syscall) fn ftruncate(cx: &mut Context<'_>, fd: Fd, length: i64) -> Handled {
