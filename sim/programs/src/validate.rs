@@ -83,6 +83,15 @@ fn validate_program(
             return invalid(&["limits", key], format!("`limits.{key}` must be at least 1MB"));
         }
     }
+    if program.limits.open_files.is_some_and(|limit| limit < 16) {
+        return invalid(
+            &["limits", "open_files"],
+            "`limits.open_files` must be at least 16".into(),
+        );
+    }
+    if program.limits.stack.is_some_and(|limit| limit.count() < 128_000) {
+        return invalid(&["limits", "stack"], "`limits.stack` must be at least 128kB".into());
+    }
     Ok(())
 }
 
@@ -163,14 +172,11 @@ fn validate_disk_fault(path: &[&str], disk: &Disk) -> Result<(), InvalidSetting>
         ("misread", disk.misread != Ratio::ZERO),
         ("miswrite", disk.miswrite != Ratio::ZERO),
         ("phantom", disk.phantom != Ratio::ZERO),
-        ("read_error", disk.read_error != Ratio::ZERO),
-        ("write_error", disk.write_error != Ratio::ZERO),
         ("lie", disk.lie != Ratio::ZERO),
         ("rot", disk.rot > 0),
     ];
     let Some((key, _)) = unsupported.iter().find(|(_, is_set)| *is_set) else { return Ok(()) };
-    let message = format!(
-        "`disk.{key}` cannot be done to programs; `full`, `sync_error`, `latency` and `stall` can"
-    );
+    let message =
+        format!("`disk.{key}` cannot be done to programs; the fault `damage` corrupts their files");
     invalid(path, message)
 }

@@ -41,6 +41,7 @@ pages! {
         servers "servers": "shipped scenarios for real servers, and how the models compare"
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"
+        program_faults "program-faults": "damaged files, exhausted resources and stalled threads"
         maelstrom "maelstrom": "programs written for Maelstrom"
     }
     "recorded histories" {

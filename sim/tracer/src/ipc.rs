@@ -8,6 +8,7 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
 pub use crate::disk::{FilesystemModel, Survival};
+pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 
 /// The settings of a whole run.
@@ -26,6 +27,8 @@ pub struct Settings {
     pub disk: DiskSettings,
     /// Whether the seed decides which runnable thread runs next.
     pub shuffle_threads: bool,
+    /// Whether the simulator may send [`SyscallFault::Exhaust`], which needs more syscalls trapped.
+    pub can_exhaust: bool,
 }
 
 /// The behaviour of a node's disk.
@@ -58,6 +61,12 @@ pub struct Limits {
     pub processes: u32,
     /// The number of CPUs that programs see, from 1 to [`Limits::MAX_CPUS`].
     pub cpus: u32,
+    /// `RLIMIT_NOFILE`. Default: 16,384, or the host's hard limit if that is lower.
+    pub open_files: Option<u64>,
+    /// `RLIMIT_FSIZE`, in bytes. Default: the host's hard limit.
+    pub file_size: Option<u64>,
+    /// `RLIMIT_STACK`, in bytes. Default: 8 MiB, or the host's hard limit if that is lower.
+    pub stack: Option<u64>,
 }
 
 impl Limits {
@@ -67,7 +76,15 @@ impl Limits {
 
 impl Default for Limits {
     fn default() -> Limits {
-        Limits { memory: 8_000_000_000, disk: 8_000_000_000, processes: 4096, cpus: 1 }
+        Limits {
+            memory: 8_000_000_000,
+            disk: 8_000_000_000,
+            processes: 4096,
+            cpus: 1,
+            open_files: None,
+            file_size: None,
+            stack: None,
+        }
     }
 }
 
@@ -155,6 +172,12 @@ pub enum Input {
         /// The age in nanoseconds of the backup to restore, or `None` for a new disk.
         backup: Option<u64>,
     },
+    /// Damages a file of a node that is down.
+    Damage(Damage),
+    /// Begins a fault, with an id of the simulator's choice.
+    BeginFault(u32, SyscallFault),
+    /// Ends the fault with this id.
+    EndFault(u32),
     /// A packet arrives from another node.
     Packet(Packet),
     /// A disk sync has completed or failed.
@@ -429,6 +452,10 @@ pub struct Response {
     pub processes: Vec<(JobId, ProcessEvent)>,
     /// The unsynced changes that a power loss lost or tore, such as `write to /srv/wal`.
     pub lost: Vec<String>,
+    /// What faults have done to the node's files and syscalls, for people.
+    pub fault_notes: Vec<String>,
+    /// After [`Input::Damage`] or [`Input::EndFault`]: whether that fault has changed anything.
+    pub has_fault_had_effect: bool,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not

@@ -31,6 +31,7 @@ mod client;
 mod cpus;
 mod disk;
 mod error;
+mod fault;
 pub mod ipc;
 mod net;
 mod random;

@@ -72,7 +72,7 @@ impl Server {
         let log = settings.syscall_log.as_deref().map(SyscallLog::create).transpose()?;
         let status = Status::from_file("/proc/self/status").during("read /proc")?;
         let shared = Shared {
-            filter: seccomp::filter(log.is_some()),
+            filter: seccomp::filter(log.is_some(), settings.can_exhaust),
             log: log.map(RefCell::new),
             vdso: Vdso::read()?,
             handles: HandleListener::bind(&host.scratch().join("handles"))?,

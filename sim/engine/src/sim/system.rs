@@ -167,6 +167,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         self.crash_node(node, (unsynced, RenameOrder::PerFile), rng, cause);
     }
 
+    fn has_machines(&self) -> bool {
+        Self::HAS_MACHINES
+    }
+
+    fn mark_damaged(&mut self, node: NodeId) {
+        self.core.nodes[node.index()].env.disk.mark_unreliable();
+    }
+
     fn notify_machine(
         &mut self,
         node: NodeId,

@@ -196,6 +196,15 @@ pub struct Limits {
     /// The limit on the number of processes and threads. Default: 4096.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub processes: Option<NonZeroU32>,
+    /// The limit on each process's file descriptors (`RLIMIT_NOFILE`), at least 16. Default: 16384.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub open_files: Option<u32>,
+    /// The size to which a file can grow (`RLIMIT_FSIZE`). Default: no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub file_size: Option<Bytes>,
+    /// The size of a main thread's stack (`RLIMIT_STACK`), at least 128kB. Default: 8MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stack: Option<Bytes>,
     /// The number of CPUs that programs see, at most 64. Threads still run one at a time.
     /// Default: 1.
     #[serde(skip_serializing_if = "Option::is_none")]

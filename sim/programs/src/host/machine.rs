@@ -2,7 +2,7 @@
 
 use super::Run;
 use squall::prelude::*;
-use squall_tracer::ipc::{Clock, Connection, Input, Packet, Request, Response, Survival};
+use squall_tracer::ipc::{Clock, Connection, Input, JobId, Packet, Request, Response, Survival};
 
 /// The value of `CLOCK_MONOTONIC` when the run begins, in nanoseconds. It is large because programs
 /// do not expect an uptime near zero.
@@ -53,6 +53,10 @@ pub(crate) struct Machine {
     /// kept here, because they are sent immediately.
     backlog: Option<Response>,
     pub(crate) is_disk_full: bool,
+    /// The command that is the node's program, if that was running at the latest machine input.
+    pub(super) program_job: Option<JobId>,
+    /// The faults that began or ended before the first boot. They follow it in the first request.
+    early_faults: Vec<Input>,
 }
 
 /// The packets and other effects that a machine's kernel produced while its program was paused or
@@ -85,6 +89,8 @@ impl Machine {
             deferred: Vec::new(),
             backlog: None,
             is_disk_full: false,
+            program_job: None,
+            early_faults: Vec::new(),
         }
     }
 
@@ -184,6 +190,28 @@ impl Machine {
         KernelActivity { packets, wake, ..KernelActivity::default() }
     }
 
+    /// Applies a fault of files or syscalls, also without power. `reason` explains why the fault
+    /// has had no effect, in case the tracer says so.
+    pub(super) fn inject(
+        &mut self,
+        run: &Run,
+        input: Input,
+        reason: Option<String>,
+    ) -> KernelActivity {
+        if self.state == State::NeverBooted {
+            self.early_faults.extend((!matches!(input, Input::Damage(_))).then_some(input));
+            return KernelActivity { no_effect: reason, ..KernelActivity::default() };
+        }
+        let mut response = self.request(run, vec![input], true);
+        let no_effect = if response.has_fault_had_effect { None } else { reason };
+        let note = response.fault_notes.pop().or_else(|| no_effect.clone());
+        let (packets, wake) = (std::mem::take(&mut response.packets), response.wake);
+        if self.state == State::Booted {
+            self.backlog = Some(self.prepend_backlog(response));
+        }
+        KernelActivity { packets, wake, note, no_effect, ..KernelActivity::default() }
+    }
+
     /// Simulates a crash as either a SIGKILL or a power loss, depending on `unsynced` and `seed`.
     pub(super) fn crash(&mut self, run: &Run, unsynced: Unsynced, seed: u64) -> KernelActivity {
         match choose_survival(unsynced, seed) {
@@ -232,6 +260,7 @@ impl Machine {
         request.disk_full = self.is_disk_full;
         request.paused = paused;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
+        request.inputs.append(&mut self.early_faults);
         let mut response = run.request(&request);
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
         response

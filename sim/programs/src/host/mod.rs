@@ -2,6 +2,7 @@
 //! run.
 
 mod faults;
+mod local_faults;
 mod machine;
 pub(crate) mod prelude;
 mod progress;
@@ -138,6 +139,7 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     ) -> MachineOutput<MessageOf<P>> {
         let (run, mut machine) = (&*self.run, self.run.machine(node));
         machine.set_clock(clock.now, clock.wall);
+        machine.program_job = self.nodes[node.index()].as_mut().and_then(|it| P::process(it).job());
         if matches!(input, MachineInput::Crash { .. } | MachineInput::Wipe { .. }) {
             run.cluster().record_crash(node);
         }

@@ -15,6 +15,7 @@ pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> 
     settings.hosts = hosts_file(roster);
     settings.keep = config.keep.as_ref().map(PathBuf::from);
     settings.shuffle_threads = config.threads == Threads::Shuffled;
+    settings.can_exhaust = plan.faults.iter().any(|fault| fault.added_keys().exhaust.is_some());
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;

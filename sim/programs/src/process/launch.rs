@@ -50,6 +50,9 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     limits.disk = program.limits.disk.map_or(limits.disk, Bytes::count);
     limits.processes = program.limits.processes.map_or(limits.processes, NonZeroU32::get);
     limits.cpus = program.limits.cpus.map_or(limits.cpus, NonZeroU32::get);
+    limits.open_files = program.limits.open_files.map(u64::from);
+    limits.file_size = program.limits.file_size.map(Bytes::count);
+    limits.stack = program.limits.stack.map(Bytes::count);
     let preemption = &mut boot.preemption;
     preemption.preempt_ppm = program.limits.preempt.map_or(0, Ratio::as_ppm);
     preemption.stall_ppm = program.limits.stall.map_or(0, Ratio::as_ppm);

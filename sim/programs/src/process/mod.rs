@@ -30,7 +30,7 @@ use deadline::Deadline;
 use log::Log;
 use squall::prelude::*;
 use squall::sorted::VecMap;
-use squall_tracer::ipc::{Input, Response, SyncId};
+use squall_tracer::ipc::{Input, JobId, Response, SyncId};
 use std::rc::Rc;
 
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
@@ -131,6 +131,11 @@ impl Process {
     /// Returns true if the program can read its standard input.
     pub(crate) fn is_running(&self) -> bool {
         self.supervisor.is_running()
+    }
+
+    /// Returns the id of the program's command while that is running.
+    pub(crate) fn job(&self) -> Option<JobId> {
+        self.is_running().then_some(self.supervisor.job.id)
     }
 
     pub(crate) fn has_ended(&self) -> bool {
@@ -246,6 +251,7 @@ impl Process {
         lines: &[OutputLine],
     ) {
         let now = self.read_clocks(cx);
+        response.fault_notes.iter().for_each(|note| cx.note(note));
         self.log_lines(cx, lines);
         let patterns = &self.supervisor.config.fail_on;
         if !patterns.is_empty() && !response.output.is_empty() {

@@ -1,6 +1,7 @@
 //! Calls the handler of a trapped syscall, and performs the [`Action`] that the handler returns.
 
 use super::Node;
+use super::faults::dispatch_with_faults;
 use super::preemption::Delay;
 use super::process::{Suspension, Tid};
 use super::run::Turn;
@@ -59,12 +60,16 @@ impl Node {
         let call = thread.tracee.enter_syscall()?;
         if is_logged {
             thread.pending_log_entry = Some(log::format_call(&thread.tracee, call));
-            // Pass-through syscalls are trapped only for the syscall log, which must not change the
-            // run.
-            if table::passes_through(call) {
-                return Ok(Flow::Continue);
-            }
         }
+        // Pass-through syscalls are trapped only for the syscall log and in case a fault makes them
+        // fail. That must not change the run otherwise.
+        if (is_logged || self.shared.settings.can_exhaust)
+            && table::passes_through(call)
+            && self.find_exhausting_fault(tid, call).is_none()
+        {
+            return Ok(Flow::Continue);
+        }
+        let thread = self.thread_mut(tid);
         interrupts::set_last_syscall(call.number);
         (thread.call, thread.last_syscall) = (Some(call), call.number);
         let restarted = thread.restart.take().filter(|(interrupted, _)| *interrupted == call);
@@ -73,7 +78,10 @@ impl Node {
             self.storage.observe_stores();
             close_unmapped(self);
         }
-        if self.preempt(tid) || self.inject_delay(tid) == Flow::EndTurn {
+        if self.begin_stall(tid, call)
+            || self.preempt(tid)
+            || self.inject_delay(tid) == Flow::EndTurn
+        {
             return Ok(Flow::EndTurn);
         }
         self.handle_syscall(tid, turn)
@@ -134,7 +142,7 @@ impl Node {
         let (pid, tracee) = (thread.pid, thread.tracee.clone());
         let progress = std::mem::take(&mut thread.progress);
         let mut cx = Context { node: self, tid, pid, tracee, call, progress };
-        let handled = table::dispatch(&mut cx);
+        let handled = dispatch_with_faults(&mut cx);
         let Context { tracee, progress, .. } = cx;
         self.thread_mut(tid).tracee = tracee;
         self.notify_sockets();

@@ -66,6 +66,7 @@ impl Node {
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
         process.lineage = self.processes[&pid].lineage.for_child(pid);
         (process.sweeper_trap, process.has_mapped_file) = (sweeper_trap, has_mapped_file);
+        process.exhausted_by.clone_from(&self.processes[&pid].exhausted_by);
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);
         self.add_thread(child, child, tracee, affinity);
@@ -101,6 +102,8 @@ impl Node {
         }
         let process = self.process_mut(pid);
         process.files.clear();
+        // A new program starts with few descriptors, and its dynamic loader needs free ones.
+        process.exhausted_by.clear();
         process.threads.insert(pid);
         process.address_space = space;
         let tracee = Tracee::new(process.host_pid);

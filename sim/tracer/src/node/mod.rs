@@ -4,6 +4,7 @@
 mod descriptors;
 mod dispatch;
 mod epoll;
+mod faults;
 mod go_sweeper;
 mod host_locks;
 mod jobs;
@@ -26,6 +27,7 @@ pub(crate) use descriptors::{
     WRITABLE,
 };
 pub(crate) use epoll::{Epoll, EpollEvent, Interest};
+pub(crate) use faults::Access;
 pub(crate) use host_locks::{HostLock, HostLocks, LockOwner, is_same_description};
 pub(crate) use process::{AddressSpace, Suspension, Tid};
 pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
@@ -90,6 +92,7 @@ pub(crate) struct Node {
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
     preemptor: preemption::Preemptor,
+    faults: Vec<faults::ActiveFault>,
     pub(crate) descriptions: descriptors::Descriptions,
     pub(crate) timers: timers::Timers,
     pub(crate) watch: watch::Watch,
@@ -147,6 +150,7 @@ impl Node {
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
             preemptor: preemption::Preemptor::new(boot),
+            faults: Vec::new(),
             descriptions: descriptors::Descriptions::default(),
             timers: timers::Timers::default(),
             watch: watch::Watch::new()?,
@@ -217,6 +221,11 @@ impl Node {
                     None => self.is_wiped = true,
                 }
             }
+            // A wiped disk keeps its old files until the next boot.
+            Input::Damage(_) if self.is_wiped => {}
+            Input::Damage(damage) => self.damage_file(&damage)?,
+            Input::BeginFault(id, fault) => self.begin_fault(id, fault),
+            Input::EndFault(id) => self.end_fault(id),
             Input::Packet(packet) => self.network.receive(packet),
             Input::SyncDone { id, ok } => {
                 self.storage.complete_sync(id, ok);

@@ -51,6 +51,8 @@ pub(crate) struct Thread {
     pub(crate) signalled: bool,
     pub(crate) suspension: Option<Suspension>,
     pub(crate) affinity: CpuSet,
+    /// The id of the fault that stalls the thread.
+    pub(super) stalled_by: Option<u32>,
     pub(super) polling: Polling,
     pub(super) short_waits: ShortWaits,
     /// Whether the thread has been put to sleep for making too many syscalls, and has not blocked
@@ -77,6 +79,7 @@ impl Thread {
             signalled: false,
             suspension: None,
             affinity,
+            stalled_by: None,
             polling: Polling::default(),
             short_waits: ShortWaits::default(),
             is_overworked: false,
@@ -104,6 +107,8 @@ pub(crate) struct Process {
     pub(crate) closing: Closing,
     /// Whether the process may have a shared writable mapping of a file on the node's disk.
     pub(crate) has_mapped_file: bool,
+    /// The ids of the faults that leave the process without a free descriptor.
+    pub(super) exhausted_by: Vec<u32>,
     /// The monotonic time at which the process was created.
     pub(crate) started: u64,
     /// Extra CPU time in nanoseconds: the total time that the tracer has made the process's threads
@@ -139,6 +144,7 @@ impl Process {
             files: BTreeMap::new(),
             closing: Closing::default(),
             has_mapped_file: false,
+            exhausted_by: Vec::new(),
             started,
             extra_cpu_time: 0,
             stopped: false,
@@ -163,6 +169,27 @@ impl Process {
         let entries = std::fs::read_dir(format!("/proc/{}/fd", self.host_pid));
         let names = entries.into_iter().flatten().flatten().map(|entry| entry.file_name());
         names.filter_map(|name| name.to_str()?.parse().ok()).map(Fd).collect()
+    }
+
+    /// Returns the process's `RLIMIT_NOFILE`, and replaces it if `new` is given.
+    #[expect(unsafe_code, reason = "both pointers are null or valid for the call")]
+    pub(super) fn open_files_limit(
+        &self,
+        new: Option<&libc::rlimit>,
+    ) -> Result<libc::rlimit, Errno> {
+        let mut old = libc::rlimit { rlim_cur: 0, rlim_max: 0 };
+        let new = new.map_or(std::ptr::null(), std::ptr::from_ref);
+        let result =
+            unsafe { libc::prlimit(self.host_pid, libc::RLIMIT_NOFILE, new, &raw mut old) };
+        crate::ptrace::from_libc(result.into()).map(|_| old)
+    }
+
+    /// Whether all descriptors below the process's `RLIMIT_NOFILE` are open.
+    pub(crate) fn is_at_open_files_limit(&self) -> bool {
+        let Ok(limit) = self.open_files_limit(None) else { return false };
+        let limit = i32::try_from(limit.rlim_cur).unwrap_or(i32::MAX);
+        self.copy(Fd(limit - 1)).is_ok()
+            && self.descriptors().get(limit as usize - 1) == Some(&Fd(limit - 1))
     }
 
     pub(crate) fn closes_on_exec(&self, fd: Fd) -> bool {

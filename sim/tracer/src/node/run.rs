@@ -109,6 +109,9 @@ impl Node {
     }
 
     fn run_thread(&mut self, mut tid: Tid, turn: &mut Turn) -> Result<(), Failure> {
+        if self.continue_stall(tid) {
+            return Ok(());
+        }
         if self.threads[&tid].call.is_some() && self.handle_syscall(tid, turn)? == Flow::EndTurn {
             return Ok(());
         }

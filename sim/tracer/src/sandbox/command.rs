@@ -3,7 +3,7 @@
 use super::sys;
 use super::user::User;
 use crate::error::{During, Error};
-use crate::ipc::{self, Command};
+use crate::ipc::{self, Command, Limits};
 use rustix::io::retry_on_intr;
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
@@ -80,6 +80,7 @@ fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {
 pub(super) struct Launcher<'a> {
     pub(super) user: User,
     pub(super) filter: &'a BpfProgram,
+    pub(super) limits: Limits,
 }
 
 impl Launcher<'_> {
@@ -98,7 +99,8 @@ impl Launcher<'_> {
         process.env_clear().envs(ENVIRONMENT).envs(super::SDK_VARIABLES);
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
-        reset_attributes().during("prepare a process")?;
+        let limits = configured_limits(self.limits)?;
+        reset_attributes(&limits).during("prepare a process")?;
         self.user.switch_to()?;
         let forbidden = |what: &str, error: &dyn std::error::Error| {
             Error::Ptrace(format!("cannot {what}: {error}"))
@@ -117,12 +119,31 @@ impl Launcher<'_> {
     }
 }
 
-fn reset_attributes() -> io::Result<()> {
+/// Returns the resource limits that the node's settings give. Fails if the host does not allow one.
+fn configured_limits(limits: Limits) -> Result<Vec<(Resource, u64)>, Error> {
+    let mut configured = Vec::new();
+    for (name, resource, wanted) in [
+        ("open_files", Resource::Nofile, limits.open_files),
+        ("file_size", Resource::Fsize, limits.file_size),
+        ("stack", Resource::Stack, limits.stack),
+    ] {
+        let Some(wanted) = wanted else { continue };
+        if let Some(most) = process::getrlimit(resource).maximum.filter(|most| *most < wanted) {
+            let reason = format!("the host's hard limit is {most}");
+            return Err(reason).during(format_args!("set `limits.{name}` to {wanted}"));
+        }
+        configured.push((resource, wanted));
+    }
+    Ok(configured)
+}
+
+fn reset_attributes(configured: &[(Resource, u64)]) -> io::Result<()> {
     sys::reset_signals();
     process::setsid()?;
     process::chdir("/srv")?;
     process::umask(0o022.into());
-    for (resource, wanted) in LIMITS {
+    for (resource, default) in LIMITS {
+        let wanted = configured.iter().find(|it| it.0 == resource).map_or(default, |it| it.1);
         let limit = Some(process::getrlimit(resource).maximum.map_or(wanted, |it| it.min(wanted)));
         process::setrlimit(resource, Rlimit { current: limit, maximum: limit })?;
     }

@@ -197,7 +197,7 @@ impl Storage {
                 }
                 old.copy_from_slice(new);
                 self.mappings.has_missed_versions |= file.stale_since.is_some();
-                // Linux updates the times only at a store to a clean page, which is write-protected.
+                // Linux updates the times only at a store to a clean, write-protected page.
                 if page.dirty_since.is_none_or(|since| now - since >= writeback) {
                     (page.dirty_since, has_faulted) = (Some(now), true);
                 }

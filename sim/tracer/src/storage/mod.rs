@@ -6,6 +6,7 @@
 
 mod aio;
 mod changes;
+mod damage;
 mod file;
 mod identity;
 mod import;

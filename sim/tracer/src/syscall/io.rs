@@ -4,8 +4,9 @@ use super::{
     Action, Context, Fd, Handled, diagnostics, fail, fs, inotify, ok, sdk, signal, socket, stream,
     timer,
 };
-use crate::node::{File, Object, RegularFile};
+use crate::node::{Access, File, Object, RegularFile};
 use crate::ptrace::{Address, Buffers};
+use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 /// Each block of this many bytes counts as one extra syscall in `Node::work`, which limits the
@@ -105,6 +106,9 @@ fn read_file(
         crate::procfs::refresh(cx, fd, offset)?;
     }
     fs::check_direct_read(cx, fd, file, buffers, offset)?;
+    if buffers.len() > 0 && !file.flags.contains(OFlags::WRONLY) {
+        cx.node.inject_io_error(cx.pid, fd, Access::Read)?;
+    }
     Ok(Action::PassThrough)
 }
 

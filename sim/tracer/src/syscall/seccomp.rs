@@ -10,8 +10,8 @@ use seccompiler::{
 use std::collections::BTreeMap;
 
 /// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
-/// syscalls are trapped.
-pub(crate) fn filter(traps_all: bool) -> BpfProgram {
+/// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are.
+pub(crate) fn filter(traps_all: bool, can_exhaust: bool) -> BpfProgram {
     let rule = |exception: &table::Exception| {
         let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(exception.mask));
         let condition = SeccompCondition::new(exception.argument, width, operator, exception.value);
@@ -26,6 +26,10 @@ pub(crate) fn filter(traps_all: bool) -> BpfProgram {
         for exception in table::EXCEPTIONS {
             allowed.entry(exception.number).or_default().push(rule(exception));
         }
+    }
+    if can_exhaust {
+        let creators = table::DESCRIPTOR_CREATORS;
+        allowed.retain(|number, _| *number != libc::SYS_fcntl && !creators.contains(number));
     }
     let filter =
         SeccompFilter::new(allowed, SeccompAction::Trace(0), SeccompAction::Allow, SECCOMP_ARCH);

@@ -2,7 +2,9 @@
 
 use super::stream::without_blocking;
 use super::{Action, Context, Fd, Handled, fail, fs, ok, socket};
-use crate::node::{DescriptionId, File, Interruption, READABLE, WRITABLE, Wait, WaitKey, poll_now};
+use crate::node::{
+    Access, DescriptionId, File, Interruption, READABLE, WRITABLE, Wait, WaitKey, poll_now,
+};
 use crate::ptrace::{Address, Failure, Ptr};
 use rustix::fs::SeekFrom;
 use rustix::io::Errno;
@@ -75,6 +77,10 @@ fn prepare(cx: &mut Context<'_>, transfer: Transfer) -> Result<Transfer, Failure
     {
         let offset = cx.tracee.read_optional(from_offset)?;
         crate::procfs::refresh(cx, from, offset.map(|offset| offset as u64))?;
+    }
+    if !cx.progress.has_blocked {
+        cx.node.inject_io_error(cx.pid, from, Access::Read)?;
+        cx.node.inject_io_error(cx.pid, to, Access::Write)?;
     }
     let from = fs::CopyEnd { fd: from, offset: from_offset };
     let allowed = fs::limit_copy(cx, from, fs::CopyEnd { fd: to, offset: to_offset }, count)?;

@@ -16,6 +16,7 @@ use super::{
 };
 use super::{system, sysv, time, timer};
 use crate::arch::Call;
+use crate::ptrace::{Ptr, Tracee};
 use rustix::io::Errno;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,6 +57,48 @@ pub(super) const EXCEPTIONS: &[Exception] = &[
     pass_if(libc::SYS_fcntl, 1, !3, 0),
     pass_if(libc::SYS_fcntl, 1, !0, libc::F_DUPFD_CLOEXEC),
 ];
+
+/// The syscalls that always create a descriptor. `dup2` and `dup3` are missing, because they are
+/// given the descriptor's number.
+pub(super) const DESCRIPTOR_CREATORS: &[i64] = {
+    use libc::*;
+    &[
+        SYS_accept,
+        SYS_accept4,
+        SYS_creat,
+        SYS_dup,
+        SYS_epoll_create,
+        SYS_epoll_create1,
+        SYS_eventfd,
+        SYS_eventfd2,
+        SYS_inotify_init,
+        SYS_inotify_init1,
+        SYS_memfd_create,
+        SYS_mq_open,
+        SYS_open,
+        SYS_openat,
+        SYS_openat2,
+        SYS_pidfd_getfd,
+        SYS_pidfd_open,
+        SYS_pipe,
+        SYS_pipe2,
+        SYS_socket,
+        SYS_socketpair,
+        SYS_timerfd_create,
+    ]
+};
+
+pub(crate) fn creates_descriptor(tracee: &Tracee, call: Call) -> bool {
+    let [first, second, ..] = call.arguments;
+    let has_pidfd = |flags: u64| flags & libc::CLONE_PIDFD as u64 != 0;
+    match call.number {
+        libc::SYS_fcntl => matches!(second as i32, libc::F_DUPFD | libc::F_DUPFD_CLOEXEC),
+        libc::SYS_signalfd | libc::SYS_signalfd4 => first as i32 == -1,
+        libc::SYS_clone => has_pidfd(first),
+        libc::SYS_clone3 => tracee.read(Ptr::new(first)).is_ok_and(has_pidfd),
+        number => DESCRIPTOR_CREATORS.contains(&number),
+    }
+}
 
 macro_rules! table {
     ($($number:literal $name:ident: $class:ident($($detail:tt)*),)*) => {

@@ -6,8 +6,10 @@
 )]
 
 use serde_json::{Value, json};
+use squall::engine::event::Event;
 use squall::engine::scenario::Document;
 use squall::engine::subject::Planner;
+use squall::engine::trace::{Reader, RunState};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -24,7 +26,8 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["run", file, seed] => run(file, seed),
+        ["run", file, seed] => run(file, seed, None),
+        ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
         ["sleep"] => sleep(),
         ["tick", _] => loop {
             thread::sleep(Duration::from_millis(10));
@@ -53,7 +56,15 @@ fn main() -> ExitCode {
 }
 
 /// Runs a scenario and prints its report as JSON.
-fn run(file: &str, seed: &str) -> ExitCode {
+struct EventPrinter;
+
+impl Reader for EventPrinter {
+    fn event(&mut self, event: &Event, _: &dyn RunState) {
+        println!("{}", event.text.as_deref().unwrap_or_default());
+    }
+}
+
+fn run(file: &str, seed: &str, reader: Option<&mut dyn Reader>) -> ExitCode {
     let text = fs::read_to_string(file).expect("the scenario can be read");
     let document = Document::parse(file, &text).expect("the scenario is TOML");
     let is_maelstrom = text.contains("protocol = 'maelstrom'");
@@ -66,7 +77,7 @@ fn run(file: &str, seed: &str) -> ExitCode {
         .and_then(|planner| planner.plan(seed.parse().expect("a seed is a number")));
     match plan
         .map_err(|error| error.to_string())
-        .and_then(|plan| subject.run(&plan, None).map_err(|error| error.to_string()))
+        .and_then(|plan| subject.run(&plan, reader).map_err(|error| error.to_string()))
     {
         Ok(report) => {
             println!("{}", serde_json::to_string(&report).expect("a report is plain data"));

@@ -289,8 +289,7 @@ fn unsupported_settings_are_rejected_before_run() {
     let expected = "`slow.cpu` does nothing to programs: computing takes them no time";
     let slow = fault("slow = { cpu = '2x' }");
     assert_eq!(refused("client = 'redis'", &slow).as_deref(), Some(expected));
-    let expected = "`disk.rot` cannot be done to programs; `full`, `sync_error`, `latency` and \
-                    `stall` can";
+    let expected = "`disk.rot` cannot be done to programs; the fault `damage` corrupts their files";
     assert_eq!(
         refused("client = 'redis'", &fault("disk = { rot = 1 }")).as_deref(),
         Some(expected)

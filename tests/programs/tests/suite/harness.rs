@@ -33,9 +33,14 @@ fn scenario_path(name: &str) -> PathBuf {
 /// Runs a scenario and returns its report or its error message. `TRIAL` in the scenario stands for
 /// the path of `squall-trial`.
 pub(crate) fn printed(name: &str, seed: u64, scenario: &str) -> String {
+    printed_by("run", name, seed, scenario)
+}
+
+/// Like [`printed`], for any command of `squall-trial` that takes a scenario and a seed.
+pub(crate) fn printed_by(command: &str, name: &str, seed: u64, scenario: &str) -> String {
     let file = scenario_path(name);
     fs::write(&file, scenario.replace("TRIAL", TRIAL)).expect("the scratch directory is writable");
-    let output = Command::new(TRIAL).arg("run").arg(&file).arg(seed.to_string()).output();
+    let output = Command::new(TRIAL).arg(command).arg(&file).arg(seed.to_string()).output();
     let output = output.expect("squall-trial starts");
     let bytes = if output.stdout.is_empty() { output.stderr } else { output.stdout };
     String::from_utf8_lossy(&bytes).into_owned()

@@ -27,6 +27,7 @@ mod imports;
 mod isolation;
 mod keep;
 mod lifecycle;
+mod local_faults;
 mod maelstrom;
 mod network;
 mod probe;
@@ -57,6 +58,7 @@ const MODULES: &[&[Test]] = &[
     isolation::TESTS,
     keep::TESTS,
     lifecycle::TESTS,
+    local_faults::TESTS,
     maelstrom::TESTS,
     network::TESTS,
     races::TESTS,

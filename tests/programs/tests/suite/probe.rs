@@ -1,6 +1,6 @@
 //! Runs a program that prints what it observes, and returns its output.
 
-use crate::harness::{create_empty_dir, printed, run_ok};
+use crate::harness::{create_empty_dir, printed, printed_by, run_ok};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -47,6 +47,12 @@ impl Probe<'_> {
         output
     }
 
+    /// Runs the scenario, and returns the texts of its events, one in each line.
+    pub(crate) fn events(self, name: &str, command: &[&str]) -> String {
+        let kept = create_empty_dir(&format!("{name}-kept"));
+        printed_by("events", name, self.seed, &self.scenario(&kept, command))
+    }
+
     fn scenario(self, kept: &Path, command: &[&str]) -> String {
         let Probe { duration, cluster, config, program, faults, .. } = self;
         format!(
@@ -67,7 +73,7 @@ impl Probe<'_> {
 }
 
 impl Run {
-    /// Returns all that a node printed, however the run ended.
+    /// Returns all that a node printed, printed_by, however the run ended.
     pub(crate) fn raw_output(&self, node: &str) -> String {
         fs::read_to_string(self.kept.join("printed").join(node)).unwrap_or_default()
     }

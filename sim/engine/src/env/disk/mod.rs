@@ -344,6 +344,11 @@ impl Disk {
         !self.replaced && !self.restored && !self.unreliable
     }
 
+    /// Records that a fault has changed durable data that this disk does not hold itself.
+    pub(crate) fn mark_unreliable(&mut self) {
+        self.unreliable = true;
+    }
+
     /// Samples the latency of one sync, excluding queueing and faults.
     fn sample_sync_latency(&mut self, range: SpanRange) -> Span {
         if range.low == range.high { range.low } else { self.stream.span(range) }

@@ -2,6 +2,7 @@
 //! down.
 
 use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator};
+use crate::api::machine::FaultPhase;
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
@@ -71,7 +72,13 @@ const ROT_MAX: u32 = 1_000_000;
 const ROT_LIMIT_ERROR: &str = "`rot` must be at most 1,000,000";
 
 /// The nodes whose disks the fault affects until it ends.
-struct FaultyDisks(Vec<NodeId>);
+struct FaultyDisks {
+    nodes: Vec<NodeId>,
+    /// Whether the machines of real programs implement the read and write errors.
+    uses_machines: bool,
+    /// Whether the simulated disks implement any part of the fault.
+    uses_disks: bool,
+}
 
 impl FaultBehaviour for Disk {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
@@ -90,17 +97,29 @@ impl FaultBehaviour for Disk {
         targets: ResolvedTargets,
         state: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
-        for node in targets.selected_nodes() {
-            state.system.trouble_disk(*node, state.fault_index, self, state.effect_stream);
+        let (nodes, mut simulated) = (targets.selected_nodes().to_vec(), self.clone());
+        if state.system.has_machines() {
+            (simulated.read_error, simulated.write_error) = (Ratio::ZERO, Ratio::ZERO);
+        }
+        let (uses_machines, uses_disks) = (simulated != *self, simulated != Disk::default());
+        if uses_machines {
+            state.notify_machines(&nodes, FaultPhase::Begin);
+        }
+        for node in &nodes {
+            state.system.trouble_disk(*node, state.fault_index, &simulated, state.effect_stream);
             state.system.expect_relief(*node, state.fault_index, state.until);
         }
-        Some(Box::new(FaultyDisks(targets.selected_nodes().to_vec())))
+        Some(Box::new(FaultyDisks { nodes, uses_machines, uses_disks }))
     }
 }
 
 impl ActiveFault for FaultyDisks {
     fn end(&mut self, state: &mut FaultContext<'_>) {
-        for node in &self.0 {
+        if self.uses_machines {
+            state.notify_machines(&self.nodes, FaultPhase::End);
+            state.no_effect.take_if(|_| self.uses_disks);
+        }
+        for node in &self.nodes {
             state.system.relieve_disk(*node, state.fault_index);
         }
     }

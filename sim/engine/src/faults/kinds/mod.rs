@@ -10,8 +10,10 @@ mod chance;
 mod clock;
 mod clog;
 mod crash;
+mod damage;
 mod degrade;
 mod disk;
+mod exhaust;
 mod fault;
 mod hold;
 mod join;
@@ -23,6 +25,7 @@ mod pause;
 mod restart;
 pub(crate) mod revision;
 mod slow;
+mod stall;
 mod tables;
 mod wipe;
 
@@ -30,8 +33,10 @@ pub use chance::{Chance, ChaosChance};
 pub use clock::{ChaosClock, Clock, Strobe};
 pub use clog::{ChaosClog, Clog};
 pub use crash::{ChaosCrash, Crash, Extent, Unsynced};
+pub use damage::{ChaosDamage, Damage, DamageAction};
 pub use degrade::{ChaosDegrade, Degrade};
 pub use disk::{ChaosDisk, Disk, Stall};
+pub use exhaust::{ChaosExhaust, Exhaust};
 pub use fault::assign_default_names;
 pub use hold::{ChaosHold, Hold};
 pub use join::Join;
@@ -43,6 +48,7 @@ pub use pause::{ChaosPause, Pause};
 pub use restart::{ChaosRestart, Restart};
 pub(crate) use slow::ActiveSlowdowns;
 pub use slow::{ChaosSlow, Slow};
+pub use stall::{ChaosStall, SyscallClass, ThreadStall};
 pub use wipe::{ChaosWipe, Wipe};
 
 use crate::api::event::EventKind;
@@ -156,6 +162,12 @@ fault_kinds! {
         revision: u32,
     }
     added kinds {
+        /// Kills real programs, and damages one of their files while they are down.
+        damage: Damage,
+        /// Leaves real programs without a free file descriptor.
+        exhaust: Exhaust,
+        /// Stops one thread of a real program at a syscall while the others run.
+        stall: ThreadStall,
     }
 }
 
@@ -194,6 +206,12 @@ chaos_kinds! {
     added common {
     }
     added kinds {
+        /// Real programs that are killed and restart with a damaged file.
+        damage: ChaosDamage,
+        /// Real programs that temporarily have no free file descriptor.
+        exhaust: ChaosExhaust,
+        /// Threads of real programs that stop at a syscall.
+        stall: ChaosStall,
     }
 }
 
@@ -397,5 +415,21 @@ impl ActiveFault for HeldNodes {
         for node in &self.0 {
             cx.system.release(*node, cx.fault_index, cx.cause);
         }
+    }
+}
+
+/// The machines of real programs that implement a fault until it ends.
+struct FaultyMachines(Vec<NodeId>);
+
+impl FaultyMachines {
+    fn begin(nodes: &[NodeId], cx: &mut FaultContext<'_>) -> Box<dyn ActiveFault> {
+        cx.notify_machines(nodes, FaultPhase::Begin);
+        Box::new(FaultyMachines(nodes.to_vec()))
+    }
+}
+
+impl ActiveFault for FaultyMachines {
+    fn end(&mut self, cx: &mut FaultContext<'_>) {
+        cx.notify_machines(&self.0, FaultPhase::End);
     }
 }

@@ -141,6 +141,17 @@ pub trait System {
     ) {
         self.crash(node, unsynced, rng, cause);
     }
+    /// Returns true if the nodes are real programs.
+    #[doc(hidden)]
+    fn has_machines(&self) -> bool {
+        false
+    }
+    /// Records that a fault has changed durable data of a real program, so that the node counts as
+    /// [lost](System::is_lost).
+    #[doc(hidden)]
+    fn mark_damaged(&mut self, node: NodeId) {
+        let _ = node;
+    }
     /// Passes a fault to the machine of a real program. Returns why the fault has had no effect
     /// there, if that is so. The default implementation has no machines.
     #[doc(hidden)]

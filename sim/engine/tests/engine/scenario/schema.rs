@@ -42,6 +42,12 @@ const KINDS: Expect = expect![[r#"
       down: a duration or a range such as "150ms..300ms"
       for_good: true or false [false]
       unsynced: "random" or "drop" or "keep" or "reorder" or "tear" [random]
+    damage — Kills real programs, and damages one of their files while they are down.
+      action: "flip" or "truncate" or "zero" or "delete" (required)
+      bits: an integer, at least 1
+      down: a duration or a range such as "150ms..300ms"
+      files: a string (required)
+      offset: an integer
     degrade — Degrades links temporarily.
       bandwidth: a rate of data such as "10MB/s" or a table
       between: a list, each item a string or a list of strings
@@ -64,6 +70,7 @@ const KINDS: Expect = expect![[r#"
       stall: a table
       sync_error: a ratio such as "1%" or "5ppm" [0%]
       write_error: a ratio such as "1%" or "5ppm" [0%]
+    exhaust — Leaves real programs without a free file descriptor.
     hold — Holds messages at the receiving end of their link, and delivers them in one burst when the fault ends.
       between: a list, each item a string or a list of strings
       from: a string or a list of strings
@@ -99,6 +106,9 @@ const KINDS: Expect = expect![[r#"
     slow — Slows down the CPU or disk of nodes.
       cpu: a factor or a range such as "2x..20x"
       disk: a factor or a range such as "2x..20x"
+    stall — Stops one thread of a real program at a syscall while the others run.
+      skip: an integer [0]
+      syscall: "any" or "disk" or "sync" or "network" [any]
     wipe — Crashes nodes and erases their disks.
       backup: a duration such as "150ms"
       down: a duration or a range such as "150ms..300ms"
@@ -143,12 +153,13 @@ fn every_common_fault_key_is_documented() {
 /// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down wiped
-    chaos: chance clock clog crash degrade disk hold lag membership partition pause restart slow swarm wipe
+    chaos: chance clock clog crash damage degrade disk exhaust hold lag membership partition pause restart slow stall swarm wipe
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
     chaos.clock.strobe: by period
     chaos.clog: every for
     chaos.crash: down every for_good unsynced whom
+    chaos.damage: actions down every files
     chaos.degrade: bandwidth corruption duplication every for latency loss reordering
     chaos.degrade.bandwidth: queue rate
     chaos.degrade.latency: constant exponential log_normal uniform
@@ -157,6 +168,7 @@ const TABLES: Expect = expect![[r#"
     chaos.disk: every for ways
     chaos.disk.ways: full latency lie misread miswrite phantom read_error rot stall sync_error write_error
     chaos.disk.ways.stall: by share
+    chaos.exhaust: every for
     chaos.hold: every for
     chaos.lag: by every for
     chaos.membership: every for least most stop
@@ -164,18 +176,20 @@ const TABLES: Expect = expect![[r#"
     chaos.pause: every for
     chaos.restart: config down every
     chaos.slow: cpu disk every for
+    chaos.stall: every for syscalls
     chaos.wipe: down every
     checks: allow always consistency eventually final_reads isolation progress_within recovers_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: after after_step at bind chance clock clog crash degrade delay disk for handler hold join lag membership name nodes of partition past pause restart revision slow step through_calm when wipe within
+    faults: after after_step at bind chance clock clog crash damage degrade delay disk exhaust for handler hold join lag membership name nodes of partition past pause restart revision slow stall step through_calm when wipe within
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
     faults.clock.strobe: by period
     faults.clog: between from to
     faults.crash: down for_good unsynced
+    faults.damage: action bits down files offset
     faults.degrade: bandwidth between corruption duplication from latency loss reordering to
     faults.degrade.bandwidth: queue rate
     faults.degrade.latency: constant exponential log_normal uniform
@@ -189,6 +203,7 @@ const TABLES: Expect = expect![[r#"
     faults.partition: among clients connected groups isolate one_way period shape share
     faults.restart: config down gap
     faults.slow: cpu disk
+    faults.stall: skip syscall
     faults.when: assertion changed event field file message nodes nth point prints required role within
     faults.wipe: backup down
     limits: check effects events in_flight inbox

@@ -103,8 +103,8 @@ fn fault_kind_is_validated() {
     assert_fault_validation(
         "at = \"1s\"",
         "s.toml:9:1: this fault has no kind; expected `partition`, `crash`, `pause`, `degrade`, \
-         `lag`, `clog`, `hold`, `wipe`, `restart`, `slow`, `disk`, `clock`, `chance`, `join` or \
-         `membership`",
+         `lag`, `clog`, `hold`, `wipe`, `restart`, `slow`, `disk`, `clock`, `chance`, `join`, \
+         `membership`, `damage`, `exhaust` or `stall`",
     );
     assert_fault_validation(
         "at = \"1s\"\nnodes = \"n1\"\ncrash = {}\npause = {}",
@@ -535,4 +535,24 @@ fn limits_and_chaos_intervals_are_validated() {
         "[chaos]\ncrash = { every = \"1us\", down = \"1s\" }",
         "s.toml:8:19: one `crash` every 1us exceeds the limit of 10000 per storm",
     );
+}
+
+#[test]
+fn faults_of_files_and_threads_need_real_programs() {
+    for (kind, keys, chaos_keys) in [
+        ("damage", "files = 'a', action = 'zero'", "files = 'a', down = '1s'"),
+        ("exhaust", "", "for = '1s'"),
+        ("stall", "", "for = '1s'"),
+    ] {
+        let expected = format!("`{kind}` needs real programs");
+        let fault = format!("[[faults]]\nat = '1s'\nnodes = 'n1'\n{kind} = {{ {keys} }}");
+        let chaos = format!("[chaos]\n{kind} = {{ every = '1s', {chaos_keys} }}");
+        for text in [fault, chaos] {
+            let heading = "format = 1\nscenario = { protocol = 'raft', duration = '9s' }";
+            let text = format!("{heading}\ncluster.nodes = 3\n{text}");
+            let document = squall_engine::scenario::Document::parse("s.toml", &text).unwrap();
+            let error = super::load_scenario(&document).unwrap_err().to_string();
+            assert!(error.contains(&expected), "{error}");
+        }
+    }
 }

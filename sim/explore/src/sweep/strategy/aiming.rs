@@ -114,6 +114,7 @@ fn has_budget(fault: &Fault) -> bool {
     fault.crash.is_some()
         || fault.restart.is_some()
         || fault.wipe.is_some()
+        || fault.added_keys().damage.is_some()
         || fault.partition.is_some()
 }
 

@@ -9,7 +9,8 @@ use squall_explore::text::truncate_end;
 const BLOCKS: [char; 9] = [' ', '▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 const LABEL_WIDTH: u16 = 8;
 /// Fault kinds that target nodes. All other kinds target links.
-const NODE_FAULT_KINDS: [&str; 7] = ["crash", "restart", "wipe", "pause", "slow", "disk", "clock"];
+const NODE_FAULT_KINDS: [&str; 10] =
+    ["crash", "restart", "wipe", "pause", "slow", "disk", "clock", "damage", "exhaust", "stall"];
 
 /// Draws the timeline with a heading and three rows: event density, link faults and node faults.
 pub(crate) fn draw_wide_timeline(canvas: &mut Canvas<'_>, scene: &RenderContext<'_>, y: u16) {

@@ -5,7 +5,7 @@ use super::write::{FileWrite, is_writable};
 use super::{direct, key_of};
 use crate::arch::Call;
 use crate::disk::PAGE_SIZE;
-use crate::node::{File, Interruption, RegularFile, Wait, WaitKey};
+use crate::node::{Access, File, Interruption, RegularFile, Wait, WaitKey};
 use crate::ptrace::{Address, Failure, Ptr, plain_struct};
 use crate::storage::{AioContext, AioContextId, AioEvent, OpenFile, SyncRequest};
 use crate::syscall::{Action, Context, Fd, Handled, Timespec, fail, ok};
@@ -162,7 +162,9 @@ fn transfer(
     } else {
         direct::check_read(cx, fd, file, &buffers, offset)
     };
-    // Linux reports a misaligned request in its completion event.
+    let access = if is_write { Access::Write } else { Access::Read };
+    let checked = checked.and_then(|()| cx.node.inject_io_error(cx.pid, fd, access));
+    // Linux reports a misaligned or failed request in its completion event.
     let result = match checked {
         Ok(()) => cx.tracee.execute_raw(Call::new(number, &arguments))?,
         Err(Failure::Errno(errno)) => -i64::from(errno.raw_os_error()),

@@ -2,7 +2,7 @@
 
 use super::resolve::Target;
 use super::{direct, key_of, or_end_run, sync};
-use crate::node::{File, RegularFile};
+use crate::node::{Access, File, RegularFile};
 use crate::ptrace::{Buffers, Failure, Ptr};
 use crate::storage::{OpenFile, SyncRequest};
 use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, ok};
@@ -116,6 +116,7 @@ pub(in crate::syscall) fn write_file(
     }
     let write = FileWrite { fd, file, buffers, offset, rwf_flags };
     write.check_alignment(cx)?;
+    cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
     if !cx.node.storage.tracks_contents(key_of(file)) && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them
         // if the write then fails with `ENOSPC`.

@@ -46,7 +46,12 @@ pub(in crate::syscall) fn accept4(
     if flags & !CREATION_FLAGS != 0 {
         return fail(Errno::INVAL);
     }
-    let socket = match Target::of(cx, fd)? {
+    let target = Target::of(cx, fd)?;
+    // Linux reserves the descriptor before it looks for a connection.
+    if !cx.progress.has_blocked && cx.node.processes[&cx.pid].is_at_open_files_limit() {
+        return cx.timed_out(-i64::from(libc::EMFILE));
+    }
+    let socket = match target {
         Target::Emulated(socket) => socket,
         Target::Unix { nonblocking } => return unix::accept(cx, fd, nonblocking),
     };

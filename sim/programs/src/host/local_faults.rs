@@ -1,0 +1,67 @@
+//! Passes the faults of files and syscalls to the tracer: `damage`, `exhaust`, `stall`, and the
+//! read and write errors of `disk`.
+
+use super::machine::KernelActivity;
+use super::{Machine, Run};
+use squall::engine::machine::{FaultNotice, FaultPhase};
+use squall::engine::scenario::fault::{AddedKeys, Damage, DamageAction, SyscallClass};
+use squall_tracer::ipc::{self, Input, SyscallFault};
+use std::num::NonZeroU32;
+
+/// Applies `notice`, or returns `None` if its fault is of another kind.
+pub(super) fn apply(
+    machine: &mut Machine,
+    run: &Run,
+    notice: &FaultNotice,
+    keys: &AddedKeys,
+) -> Option<KernelActivity> {
+    const NOT_RUNNING: &str = "its program is not running";
+    if let Some(damage) = &keys.damage {
+        let reason = format!("no file that it would change matches `{}`", damage.files);
+        return Some(machine.inject(run, damage_input(damage, notice.seed), Some(reason)));
+    }
+    let job = machine.program_job;
+    let (fault, reason) = if keys.exhaust.is_some() {
+        (job.map(SyscallFault::Exhaust), "its program needed no new descriptor")
+    } else if let Some(stall) = &keys.stall {
+        let (class, skip) = (convert_class(stall.syscall), stall.skip);
+        let fault = job.map(|job| SyscallFault::Stall { job, class, skip });
+        (fault, "no thread of its program reached such a syscall")
+    } else {
+        let disk = notice.fault.disk.as_ref()?;
+        let (read_ppm, write_ppm) = (disk.read_error.as_ppm(), disk.write_error.as_ppm());
+        let fault = SyscallFault::IoErrors { read_ppm, write_ppm, seed: notice.seed };
+        (Some(fault), "no read or write failed")
+    };
+    Some(match (notice.phase, fault) {
+        (FaultPhase::Begin, Some(fault)) => {
+            machine.inject(run, Input::BeginFault(notice.index, fault), None)
+        }
+        (FaultPhase::Begin, None) => {
+            let no_effect = Some(NOT_RUNNING.to_string());
+            KernelActivity { no_effect, ..machine.run_kernel(run, Vec::new()) }
+        }
+        _ => machine.inject(run, Input::EndFault(notice.index), Some(reason.to_string())),
+    })
+}
+
+fn damage_input(damage: &Damage, seed: u64) -> Input {
+    let action = match damage.action {
+        DamageAction::Truncate => ipc::DamageAction::Truncate,
+        DamageAction::Zero => ipc::DamageAction::Zero,
+        DamageAction::Delete => ipc::DamageAction::Delete,
+        _ => ipc::DamageAction::Flip(damage.bits.map_or(1, NonZeroU32::get)),
+    };
+    let mut input = ipc::Damage::new(damage.files.clone(), action, seed);
+    input.offset = damage.offset;
+    Input::Damage(input)
+}
+
+fn convert_class(class: SyscallClass) -> ipc::SyscallClass {
+    match class {
+        SyscallClass::Disk => ipc::SyscallClass::Disk,
+        SyscallClass::Sync => ipc::SyscallClass::Sync,
+        SyscallClass::Network => ipc::SyscallClass::Network,
+        _ => ipc::SyscallClass::Any,
+    }
+}
