@@ -1,9 +1,10 @@
 //! Assigns IP addresses and connection ids. The first node is 10.0.0.1, and the first client is
-//! 10.1.0.1.
+//! 10.1.0.1. When the first node gets new addresses, they are 10.2.0.1, 10.3.0.1 and so on.
 
 use crate::config::initial_nodes_of;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::{ClientId, JobId};
 use std::net::Ipv4Addr;
 
@@ -15,17 +16,55 @@ const PROBE_BIT: u64 = 1 << 63;
 /// The source address of HTTP readiness probes. No client has this address.
 pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 
+/// The addresses of the nodes that have moved, and those that their names have.
+#[derive(Default)]
+pub(crate) struct Addresses {
+    current: VecMap<NodeId, Ipv4Addr>,
+    published: VecMap<NodeId, Ipv4Addr>,
+    version: u32,
+}
+
+impl Addresses {
+    pub(crate) fn current(&self, id: NodeId) -> Ipv4Addr {
+        self.current.get(&id).copied().unwrap_or_else(|| address_of(id))
+    }
+
+    fn published(&self, id: NodeId) -> Ipv4Addr {
+        self.published.get(&id).copied().unwrap_or_else(|| address_of(id))
+    }
+
+    /// Returns a number that grows with every change.
+    pub(crate) fn version(&self) -> u32 {
+        self.version
+    }
+
+    /// Gives a node its next address. Its name keeps the old one.
+    pub(crate) fn renew(&mut self, node: NodeId) {
+        let [first, second, high, low] = self.current(node).octets();
+        let second = if (2..254).contains(&second) { second + 1 } else { 2 };
+        self.current.insert(node, Ipv4Addr::new(first, second, high, low));
+        self.version += 1;
+    }
+
+    /// Makes a node's name resolve to its current address.
+    pub(crate) fn publish(&mut self, node: NodeId) {
+        self.published.insert(node, self.current(node));
+        self.version += 1;
+    }
+}
+
+/// Returns the address that a node or client has at first.
 pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
     let [high, low] = (id.index() as u16 + 1).to_be_bytes();
     Ipv4Addr::new(10, u8::from(id.is_client()), high, low)
 }
 
-/// Returns the node or client that has `address`.
+/// Returns the node or client that has or had `address`.
 pub(crate) fn participant_at(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
     let [first, second, high, low] = address.octets();
     let index = u32::from(u16::from_be_bytes([high, low])).checked_sub(1)?;
     match (first, second) {
-        (10, 0) if index < roster.node_count() => Some(NodeId::node(index)),
+        (10, 0 | 2..=254) if index < roster.node_count() => Some(NodeId::node(index)),
         (10, 1) if index < roster.client_count() => Some(NodeId::client(index)),
         _ => None,
     }
@@ -52,14 +91,14 @@ pub(crate) fn is_probe(id: ClientId) -> bool {
 
 /// Returns the contents of `/etc/hosts`. It lists every node and client by name. It also maps the
 /// name of each node kind to all nodes of that kind, except spares.
-pub(crate) fn hosts_file(roster: &Roster) -> String {
+pub(crate) fn hosts_file(roster: &Roster, addresses: &Addresses) -> String {
     let mut hosts = "127.0.0.1 localhost\n".to_string();
     for id in roster.participants() {
-        hosts += &format!("{} {}\n", address_of(id), roster.name(id));
+        hosts += &format!("{} {}\n", addresses.published(id), roster.name(id));
     }
     for kind in roster.kinds().filter(|kind| *kind != "localhost" && roster.find(kind).is_none()) {
         for id in initial_nodes_of(kind, roster) {
-            hosts += &format!("{} {kind}\n", address_of(id));
+            hosts += &format!("{} {kind}\n", addresses.published(id));
         }
     }
     hosts

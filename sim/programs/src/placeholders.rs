@@ -1,17 +1,17 @@
 //! Expands `{ip}`, `{name}`, `{index}`, `{peers}` and `{ip.NAME}` in commands, environment values
 //! and files.
 
-use crate::address::address_of;
+use crate::host::Run;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 
 /// Replaces the placeholders in `text` by their values on `node`. Other braces are left alone.
-pub(crate) fn expand(text: &str, node: NodeId, roster: &Roster) -> String {
+pub(crate) fn expand(text: &str, node: NodeId, run: &Run) -> String {
     let mut parts = text.split('{');
     let mut expanded = parts.next().unwrap_or_default().to_string();
     for part in parts {
         if let Some((name, rest)) = part.split_once('}')
-            && let Some(value) = placeholder_value(name, node, roster)
+            && let Some(value) = placeholder_value(name, node, run)
         {
             expanded += &value;
             expanded += rest;
@@ -23,17 +23,19 @@ pub(crate) fn expand(text: &str, node: NodeId, roster: &Roster) -> String {
     expanded
 }
 
-fn placeholder_value(placeholder: &str, node: NodeId, roster: &Roster) -> Option<String> {
+fn placeholder_value(placeholder: &str, node: NodeId, run: &Run) -> Option<String> {
+    let (roster, addresses) = (&run.roster, run.addresses.borrow());
     let same_kind = roster.nodes().filter(|id| roster.kind_of(*id) == roster.kind_of(node));
     Some(match placeholder {
-        "ip" => address_of(node).to_string(),
+        "ip" => addresses.current(node).to_string(),
         "name" => roster.name(node),
         "index" => (same_kind.take_while(|id| *id != node).count() + 1).to_string(),
         "peers" => {
-            let peers = same_kind.filter(|id| *id != node).map(|id| address_of(id).to_string());
+            let peers =
+                same_kind.filter(|id| *id != node).map(|id| addresses.current(id).to_string());
             peers.collect::<Vec<_>>().join(",")
         }
-        _ => address_of(roster.find(placeholder.strip_prefix("ip.")?)?).to_string(),
+        _ => addresses.current(roster.find(placeholder.strip_prefix("ip.")?)?).to_string(),
     })
 }
 

@@ -2,7 +2,7 @@
 
 use crate::config::{Client, Config, Program};
 use crate::{client, placeholders, validate_commands};
-use squall::engine::scenario::fault::Disk;
+use squall::engine::scenario::fault::{Disk, Fault};
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
 
@@ -165,6 +165,21 @@ pub(crate) fn validate_faults(scenario: &Scenario) -> Result<(), InvalidSetting>
     }
     let mut disk_faults = scenario.chaos.disk.iter().flat_map(|disk| &disk.ways);
     disk_faults.try_for_each(|disk| validate_disk_fault(&["chaos", "disk"], disk))
+}
+
+/// Rejects the faults of addresses and names, for programs that have no sockets to each other.
+pub(crate) fn reject_name_faults(scenario: &Scenario) -> Result<(), InvalidSetting> {
+    const MESSAGE: &str = "`address` and `dns` need programs that communicate through sockets";
+    let mut keys = scenario.faults.iter().map(Fault::added_keys);
+    if keys.any(|keys| keys.address.is_some() || keys.dns.is_some()) {
+        return invalid(&["faults"], MESSAGE);
+    }
+    let chaos = scenario.chaos.added_keys();
+    match (chaos.address, chaos.dns) {
+        (None, None) => Ok(()),
+        (Some(_), _) => invalid(&["chaos", "address"], MESSAGE),
+        (None, Some(_)) => invalid(&["chaos", "dns"], MESSAGE),
+    }
 }
 
 fn validate_disk_fault(path: &[&str], disk: &Disk) -> Result<(), InvalidSetting> {

@@ -13,6 +13,7 @@ pages! {
     "scenarios" {
         scenarios "scenarios": "the format of scenario files"
         faults "faults": "what can go wrong, when, and on which nodes"
+        network_faults "network-faults": "broken connections, new addresses and failing lookups"
         catalogue "catalogue": "the protocols and systems that squall ships"
     }
     "failures" {

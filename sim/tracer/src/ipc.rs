@@ -9,6 +9,9 @@ use std::path::PathBuf;
 
 pub use crate::disk::{FilesystemModel, Survival};
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
+pub use crate::net::faults::{
+    ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
+};
 pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 
 /// The settings of a whole run.
@@ -17,6 +20,9 @@ pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 pub struct Settings {
     /// The contents of `/etc/hosts` on every node.
     pub hosts: String,
+    /// Whether addresses can change or lookups can fail. If so, a node's `/etc/hosts` lists only
+    /// the node itself, and the other names come from its name server.
+    pub has_name_faults: bool,
     /// The directory that receives each node's `/srv` when the tracer exits.
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.
@@ -190,6 +196,10 @@ pub enum Input {
     /// An action of a simulated client on its connection to this node. The action takes effect
     /// without network latency.
     Client(ClientId, ClientAction),
+    /// Resets or drops open TCP connections.
+    BreakConnections(ConnectionFault),
+    /// Replaces the node's names and active network faults, until its next boot.
+    NetworkRules(NetworkRules),
 }
 
 /// The configuration with which a node boots.
@@ -271,6 +281,8 @@ pub enum ClientEvent {
     Data(#[serde(with = "serde_bytes")] Vec<u8>),
     /// The connection was refused, closed or reset. Its [`ClientId`] is no longer valid.
     Closed,
+    /// A fault discards the connection's segments. A real client notices that by its timeout.
+    Dropped,
 }
 
 /// An output stream of a command.
@@ -439,6 +451,8 @@ pub struct Response {
     /// The disk syncs that have begun. The simulator must answer each with an [`Input::SyncDone`],
     /// unless it kills the node first.
     pub syncs: Vec<SyncId>,
+    /// The effects of network faults.
+    pub network: Vec<NetworkEvent>,
     /// The TCP ports on which the node has begun to listen.
     pub listening: Vec<u16>,
     /// The node's established connections, sorted, or `None` if they have not changed.

@@ -177,7 +177,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             model,
             monitors: checks::monitors::Monitors::new(host.properties(&config), &mut core),
             operations: clients::Operations::new(&core.plan),
-            sessions: sessions::Sessions::new(core.plan.network.stream),
+            sessions: sessions::Sessions::new(
+                core.plan.network.stream,
+                core.plan.network.idle_timeout().filter(|_| !Self::HAS_MACHINES),
+            ),
             messages: Slab::new(),
             timers: std::iter::repeat_with(timers::Timers::default).take(nodes).collect(),
             deferred_effects: std::iter::repeat_with(StagedEffects::new).take(nodes).collect(),

@@ -181,6 +181,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
         notice: FaultNotice,
         cause: EventId,
     ) -> Option<String> {
+        if Self::HAS_SESSIONS && !Self::HAS_MACHINES {
+            return self.break_sessions(node, &notice, cause);
+        }
         self.pass_fault_to_machine(node, notice, cause)
     }
 

@@ -1,8 +1,8 @@
 //! Implements [`Subject`] for any [`Protocol`].
 
 use super::validate::{
-    check_names, check_operations, check_ranges, check_shrinkable, enforced_schema,
-    locate_config_error, parse_config, restart_config_paths, validate_operation,
+    check_connectionless, check_names, check_operations, check_ranges, check_shrinkable,
+    enforced_schema, locate_config_error, parse_config, restart_config_paths, validate_operation,
 };
 use super::{Decisions, PlanError, Report, RunOptions, RunOutput, Subject};
 use crate::api::decider::{Decider, SeededDecider};
@@ -10,7 +10,7 @@ use crate::api::event::Event;
 use crate::api::host::{Host, NativeHost};
 use crate::api::logs::{LogFilter, LogRecord, connect_libraries};
 use crate::api::monitor::Properties;
-use crate::api::protocol::{Measure, Protocol, ProtocolConstants};
+use crate::api::protocol::{Links, Measure, Protocol, ProtocolConstants};
 use crate::base::digest::Digest;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::misuse::blame_protocol;
@@ -126,6 +126,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         let mut info = self.facts();
         info.roles.extend(P::configured_roles(&config));
         crate::config::scenario::validate(document, &scenario, &info)?;
+        if !matches!(P::LINKS, Links::Stream) {
+            check_connectionless(document, &scenario)?;
+        }
         let roster = Roster::new(&scenario.cluster, P::KINDS);
         let schema = enforced_schema::<P>();
         let check = |config: &P::Config, steps: &[PathSegment]| {
@@ -151,6 +154,9 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         let (mut info, config) = (self.facts(), parse_config::<P>(plan));
         info.roles.extend(config.iter().flat_map(P::configured_roles));
         crate::config::scenario::validate_plan(name, plan, &info)?;
+        if !matches!(P::LINKS, Links::Stream) {
+            check_connectionless(&Document::without_text(name), &plan.as_scenario())?;
+        }
         let result = config.and_then(|_| check_operations(plan, &validate_operation::<P>));
         let result = result.and_then(|()| check_names(plan, P::KINDS));
         // Skip `check_cluster`, because a stored repro may have been shrunk to a cluster that it

@@ -37,6 +37,26 @@ pub(super) fn parse_config<P: Protocol>(plan: &Plan) -> Result<P::Config, PlanEr
     config.map_err(|error| PlanError(format!("plan.config: {error}")))
 }
 
+/// Rejects the settings that concern connections, for a protocol that has none.
+pub(super) fn check_connectionless(
+    document: &Document,
+    scenario: &Scenario,
+) -> Result<(), ScenarioError> {
+    let fault = scenario.faults.iter().position(|it| it.added_keys().connection.is_some());
+    let (path, key) = if let Some(index) = fault {
+        (steps!["faults", index, "connection"].to_vec(), "connection")
+    } else if scenario.chaos.added_keys().connection.is_some() {
+        (steps!["chaos", "connection"].to_vec(), "connection")
+    } else if scenario.network.idle_timeout().is_some() {
+        (steps!["network", "idle_timeout"].to_vec(), "idle_timeout")
+    } else {
+        return Ok(());
+    };
+    let protocol = &scenario.scenario.protocol;
+    let message = format!("`{key}` needs TCP connections or streams; {protocol} has none");
+    Err(document.key_error(&path, message))
+}
+
 /// Returns the JSON schema of a protocol's configuration, if the protocol enforces its ranges.
 pub(super) fn enforced_schema<P: Protocol>() -> Option<Value> {
     P::ENFORCE_RANGES.then(|| schemars::schema_for!(P::Config).to_value())

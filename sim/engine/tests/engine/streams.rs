@@ -1,12 +1,12 @@
 //! Tests of stream links, with one test for each documented guarantee about sessions.
 
-use crate::script::{ScriptRun, digest_over_streams, plan, run_over_streams};
+use crate::script::{ScriptRun, digest_over_streams, plan, plan_for, run_over_streams};
 use expect_test::expect;
 use proptest::prelude::*;
 use squall_engine::{plan::PlannedOperation, units::Span};
 
 fn run_stream_script(script: &str) -> ScriptRun {
-    run_over_streams(plan(script, 1))
+    run_over_streams(plan_for::<true>(script, 1))
 }
 
 #[track_caller]
@@ -527,4 +527,56 @@ proptest! {
         }
         prop_assert_eq!(numbers.last(), Some(&81), "streams must recover in the calm");
     }
+}
+
+/// Runs three exchanges between n1 and n2, at 0 ms, 100 ms and 6 s, after the lines in `setting`.
+fn run_exchanges(setting: &str) -> String {
+    let script = format!(
+        "set scenario.duration=10s
+         {setting}
+         n1 start: send n2 a; set second 100ms; set third 6s
+         n1 timer second: send n2 b
+         n1 timer third: send n2 c
+         n2 a: send n1 x
+         n2 b: send n1 y
+         n2 c: send n1 z"
+    );
+    let result = run_stream_script(&script);
+    ["n2", "n1"].map(|node| received_messages(&result, node).concat()).join(" ")
+}
+
+#[test]
+fn connection_faults_break_one_session_and_the_next_one_works() {
+    let run = |keys: &str| {
+        run_exchanges(&format!(
+            r#"fault {{ at = "50ms", nodes = "n2", connection = {{ {keys} }} }}"#
+        ))
+    };
+    assert_eq!(run(r#"action = "drop""#), "ac xz");
+    assert_eq!(run(r#"action = "drop", direction = "outbound""#), "abc xz");
+    assert_eq!(run(r#"action = "cut-response", count = 1"#), "abc xz");
+    assert_eq!(run(r#"action = "cut-response""#), "abc x");
+    assert_eq!(run(r#"action = "drop", peers = "n2""#), "abc xyz");
+}
+
+#[test]
+fn reset_ends_the_session_at_both_ends() {
+    let script = r#"fault { at = "50ms", nodes = "n2", connection = { action = "reset" } }
+                    n1 start: send n2 a"#;
+    let transcript = run_stream_script(script).transcript;
+    for line in ["50 n2 session with n1 is down", "51 n1 session with n2 is down"] {
+        assert!(transcript.contains(line), "{transcript}");
+    }
+}
+
+#[test]
+#[should_panic(expected = "`idle_timeout` needs TCP connections or streams")]
+fn datagram_protocol_rejects_the_idle_timeout() {
+    plan("set network.idle_timeout=1s", 1);
+}
+
+#[test]
+fn idle_session_is_dropped_silently() {
+    assert_eq!(run_exchanges("set network.idle_timeout=1s"), "ab xy");
+    assert_eq!(run_exchanges("set network.idle_timeout=7s"), "abc xyz");
 }

@@ -44,7 +44,10 @@ pub(super) fn loses_messages(plan: &Plan) -> bool {
 
 /// Returns a fault-free network in which every message has the given latency.
 pub(super) fn constant_network(network: &Network, latency: Span) -> Network {
-    Network { latency: Latency::Constant(latency), stream: network.stream, ..Network::default() }
+    let latency = Latency::Constant(latency);
+    let mut constant = Network { latency, stream: network.stream, ..Network::default() };
+    constant.set_idle_timeout(network.idle_timeout());
+    constant
 }
 
 pub(super) fn typical_latency(latency: Latency) -> Span {
@@ -96,7 +99,11 @@ impl Shrinker<'_, '_> {
             |network| network.reordering = Reordering::default(),
             |network| network.loss = Ratio::ZERO,
             |network| network.bandwidth = None,
-            |network| (network.zones, network.links) = (None, Vec::new()),
+            |network| {
+                let idle_timeout = network.idle_timeout();
+                (network.zones, network.links) = (None, Vec::new());
+                network.set_idle_timeout(idle_timeout);
+            },
             |network| network.latency = Latency::Constant(typical_latency(network.latency)),
         ];
         for simplify in simplifications {

@@ -1,6 +1,7 @@
 //! A node's simulated machine: the clocks and power state, which persist when its program exits.
 
 use super::Run;
+use super::network_faults::NetworkFaults;
 use squall::prelude::*;
 use squall_tracer::ipc::{Clock, Connection, Input, JobId, Packet, Request, Response, Survival};
 
@@ -57,6 +58,7 @@ pub(crate) struct Machine {
     pub(super) program_job: Option<JobId>,
     /// The faults that began or ended before the first boot. They follow it in the first request.
     early_faults: Vec<Input>,
+    pub(crate) network: NetworkFaults,
 }
 
 /// The packets and other effects that a machine's kernel produced while its program was paused or
@@ -91,7 +93,12 @@ impl Machine {
             is_disk_full: false,
             program_job: None,
             early_faults: Vec::new(),
+            network: NetworkFaults::default(),
         }
+    }
+
+    pub(super) fn id(&self) -> NodeId {
+        self.id
     }
 
     pub(super) fn has_power(&self) -> bool {
@@ -187,7 +194,9 @@ impl Machine {
         if self.state == State::Booted {
             self.backlog = Some(self.prepend_backlog(response));
         }
-        KernelActivity { packets, wake, ..KernelActivity::default() }
+        let notes = std::mem::take(&mut self.network.notes);
+        let note = (!notes.is_empty()).then(|| notes.join("; "));
+        KernelActivity { packets, wake, note, ..KernelActivity::default() }
     }
 
     /// Applies a fault of files or syscalls, also without power. `reason` explains why the fault
@@ -261,7 +270,9 @@ impl Machine {
         request.paused = paused;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
         request.inputs.append(&mut self.early_faults);
+        self.network.add_rules(self.id, run, &mut request.inputs);
         let mut response = run.request(&request);
+        self.network.observe(run, &response.network);
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
         response
     }

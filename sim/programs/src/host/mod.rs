@@ -4,6 +4,7 @@
 mod faults;
 mod local_faults;
 mod machine;
+mod network_faults;
 pub(crate) mod prelude;
 mod progress;
 mod protocol;

@@ -2,7 +2,7 @@
 
 use super::settings::tracer_settings;
 use super::{ClusterProgress, Machine};
-use crate::address::participant_at;
+use crate::address::{Addresses, participant_at};
 use crate::assertions::Assertions;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
@@ -28,6 +28,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 pub(crate) struct Run {
     pub(crate) roster: Roster,
+    pub(crate) addresses: RefCell<Addresses>,
     pub(crate) duration: Span,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
@@ -110,6 +111,7 @@ impl Run {
         });
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
+            addresses: RefCell::default(),
             duration: plan.scenario.duration,
             can_fill_disk: settings.disk.can_fill,
             failure_cause: RefCell::default(),
@@ -191,7 +193,8 @@ impl Run {
     /// Returns the node that `packets` are addressed to, or `None` if no node has that address.
     pub(crate) fn destination(&self, packets: &[Packet]) -> Option<NodeId> {
         let address = *packets.first()?.destination().ip();
-        participant_at(address, &self.roster).filter(|id| !id.is_client())
+        let node = participant_at(address, &self.roster)?;
+        (!node.is_client() && self.addresses.borrow().current(node) == address).then_some(node)
     }
 
     fn record_tracer_error(&self, node: NodeId, error: &Error) {

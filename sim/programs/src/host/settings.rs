@@ -1,6 +1,6 @@
 //! Derives the tracer's settings from a plan.
 
-use crate::address::hosts_file;
+use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Threads};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
@@ -12,7 +12,10 @@ use std::path::PathBuf;
 pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
-    settings.hosts = hosts_file(roster);
+    settings.hosts = hosts_file(roster, &Addresses::default());
+    let mut added_keys = plan.faults.iter().map(Fault::added_keys);
+    settings.has_name_faults = added_keys.any(|keys| keys.address.is_some() || keys.dns.is_some());
+    settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);
     settings.keep = config.keep.as_ref().map(PathBuf::from);
     settings.shuffle_threads = config.threads == Threads::Shuffled;
     settings.can_exhaust = plan.faults.iter().any(|fault| fault.added_keys().exhaust.is_some());

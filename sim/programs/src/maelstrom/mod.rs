@@ -20,7 +20,7 @@ use crate::config::{ROLES, Role};
 use crate::host::{NEEDS_SUBJECT, ProgramProtocol, Run};
 use crate::process::{self, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
-use crate::validate::{InvalidSetting, invalid, validate_faults};
+use crate::validate::{InvalidSetting, invalid, reject_name_faults, validate_faults};
 use crate::{assertions, role_names};
 use shared::{RunInfo, Shared};
 use squall::engine::plan::Plan;
@@ -171,6 +171,7 @@ impl ProgramProtocol for Maelstrom {
             let message = "all nodes run the same program: `cluster.nodes` is a number";
             return invalid(&["cluster", "nodes"], message);
         }
+        reject_name_faults(scenario)?;
         validate_faults(scenario)
     }
 

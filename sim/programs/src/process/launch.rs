@@ -1,10 +1,8 @@
 //! Builds the tracer's inputs that boot a node and start its commands.
 
-use crate::address::address_of;
 use crate::config::Program;
 use crate::host::Run;
 use crate::{copy, placeholders};
-use squall::engine::scenario::Roster;
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
 use squall_tracer::ipc::{Boot, Command};
@@ -16,13 +14,8 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
 /// expanded for `node`.
-pub(super) fn command(
-    words: &[String],
-    program: &Program,
-    node: NodeId,
-    roster: &Roster,
-) -> Command {
-    let expand = |text: &String| placeholders::expand(text, node, roster);
+pub(super) fn command(words: &[String], program: &Program, node: NodeId, run: &Run) -> Command {
+    let expand = |text: &String| placeholders::expand(text, node, run);
     let mut command = Command::default();
     command.words = words.iter().map(expand).collect();
     command.environment =
@@ -31,8 +24,8 @@ pub(super) fn command(
 }
 
 pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boot {
-    let expand = |text: &String| placeholders::expand(text, node, &run.roster);
-    let mut boot = Boot::new(run.roster.name(node), address_of(node), seed);
+    let expand = |text: &String| placeholders::expand(text, node, run);
+    let mut boot = Boot::new(run.roster.name(node), run.addresses.borrow().current(node), seed);
     for (name, source) in &program.copy {
         if let Err(error) = add_copy(&mut boot, name, source) {
             run.abort(&format!("cannot copy `{name}` to {}: {error}", boot.name));

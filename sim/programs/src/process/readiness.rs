@@ -57,7 +57,7 @@ impl Readiness {
             return;
         }
         if let Some(words) = &self.condition.command {
-            let command = launch::command(words, program, self.node, &run.roster);
+            let command = launch::command(words, program, self.node, run);
             let task = Task::new(run.next_job_id(), now, PROBE_TIMEOUT);
             out.push(Input::Spawn(task.id(), Box::new(command)));
             self.probe = Probe::Command(Box::new(task));

@@ -267,7 +267,7 @@ impl Supervisor {
     }
 
     fn spawn(&mut self, run: &Run, words: &[String], has_stdin: bool) -> JobId {
-        let mut command = launch::command(words, &self.config, self.node, &run.roster);
+        let mut command = launch::command(words, &self.config, self.node, run);
         command.has_stdin = has_stdin;
         let id = run.next_job_id();
         self.inputs.push(Input::Spawn(id, Box::new(command)));

@@ -31,6 +31,8 @@ struct Connection {
     /// needs a new one.
     is_closing: bool,
     is_closed: bool,
+    /// Whether a fault discards the connection's segments.
+    is_dropped: bool,
 }
 
 impl Connections {
@@ -56,6 +58,14 @@ impl Connections {
             respond::<Service>(cx, &request, Outcome::Refused);
             return inputs;
         };
+        // A client whose request has timed out on a dropped connection opens a new one.
+        if let Some(id) = self.ids.get(&request.process).copied()
+            && self.open.get(&id).is_some_and(|it| it.is_dropped && !it.pending.is_empty())
+        {
+            self.ids.remove(&request.process);
+            self.open.remove(&id);
+            inputs.push(Input::Client(id, ClientAction::Reset));
+        }
         let id = *self.ids.entry(request.process).or_insert_with(|| {
             let id = connection_id(sender::<Service>(&request), shared.next_connection_number());
             let from = address_of(sender::<Service>(&request));
@@ -91,6 +101,7 @@ impl Connections {
         let Some(connection) = self.open.get_mut(id) else { return };
         match event {
             ClientEvent::Connected => connection.is_established = true,
+            ClientEvent::Dropped => connection.is_dropped = true,
             ClientEvent::Data(bytes) => {
                 connection.received.extend_from_slice(bytes);
                 connection.deliver_responses(cx, self.client, process, shared);

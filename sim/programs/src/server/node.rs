@@ -77,12 +77,19 @@ impl Program {
         if let Some(connections) = response.connections.take() {
             self.connections = connections;
         }
+        let notes = std::mem::take(&mut self.process.run.machine(self.process.id).network.notes);
+        notes.iter().for_each(|note| cx.note(note));
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
             self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
+            } else if let Some(address) = packets.first().map(|it| *it.destination().ip())
+                && let Some(owner) = participant_at(address, &self.process.run.roster)
+            {
+                let name = self.process.run.roster.name(owner);
+                cx.note(format_args!("sends to {address}, which {name} no longer has"));
             }
         }
         if let ClientTransport::BuiltIn(connections) = &mut self.clients {

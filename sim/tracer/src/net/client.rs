@@ -21,6 +21,10 @@ impl Clients {
         self.events.push((client, ClientEvent::Connected));
     }
 
+    pub(super) fn dropped(&mut self, client: ClientId) {
+        self.events.push((client, ClientEvent::Dropped));
+    }
+
     fn received(&mut self, client: ClientId, bytes: Vec<u8>) {
         let index = *self.data_events.entry(client).or_insert(self.events.len());
         match self.events.get_mut(index) {

@@ -1,10 +1,14 @@
-//! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the names in `/etc/hosts`,
-//! and answers that no other name exists.
+//! The name server that `/etc/resolv.conf` names (RFC 1035). It knows the names of the cluster, and
+//! answers that no other name exists.
 
-use super::{Datagram, IpHeader};
+use super::faults::{DnsFault, NetworkEvent};
+use super::{Datagram, IpHeader, Packet, Stack};
 use std::net::{Ipv4Addr, SocketAddrV4};
 
 pub(super) const PORT: u16 = 53;
+/// The name server's address if `/etc/hosts` does not list the cluster. Programs then depend on the
+/// server, so it answers there even if one of them has bound its port.
+pub(crate) const RESERVED_NAME_SERVER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 
 const HEADER_SIZE: usize = 12;
 /// The size limit of a message without EDNS.
@@ -13,64 +17,133 @@ const LABEL_MAX: usize = 63;
 /// The flags QR, AA and RA of the header.
 const ANSWER_FLAGS: u16 = 0x8480;
 const RECURSION_DESIRED: u16 = 0x0100;
+const SERVFAIL: u16 = 2;
 const NXDOMAIN: u16 = 3;
-/// The type A and the class IN.
-const ADDRESS_QUESTION: [u8; 4] = [0, 1, 0, 1];
-/// An A record up to its address: a pointer to the question's name, the type, the class, a TTL of
-/// 60 s and the length of the address.
-const RECORD_START: [u8; 12] = [0xc0, 12, 0, 1, 0, 1, 0, 0, 0, 60, 0, 4];
+/// The types A and PTR, each with the class IN.
+const ADDRESS: [u8; 4] = [0, 1, 0, 1];
+const POINTER: [u8; 4] = [0, 12, 0, 1];
+/// A compressed name that refers to the name in the question.
+const QUESTION_NAME: [u8; 2] = [0xc0, 12];
+/// How long a resolver may cache an answer, in seconds.
+const TTL: u32 = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct NameServer {
-    /// The contents of `/etc/hosts`.
+    /// The records, in the format of `/etc/hosts`.
     pub(super) hosts: String,
-    /// Whether a program has bound the port of DNS. While such a program is down, lookups must
-    /// fail as temporary errors.
+    pub(super) faults: Vec<DnsFault>,
+    /// Whether the server also answers at [`RESERVED_NAME_SERVER`].
+    pub(super) is_reserved: bool,
+    /// Whether a program has bound the port of DNS. While such a program is down, lookups at
+    /// 127.0.0.1 must fail as temporary errors.
     pub(super) is_replaced: bool,
 }
 
-impl NameServer {
-    /// Returns the answer if `query` is a standard query for this server.
-    pub(super) fn answer(&self, query: &Datagram) -> Option<Datagram> {
-        if self.is_replaced || query.destination != SocketAddrV4::new(Ipv4Addr::LOCALHOST, PORT) {
-            return None;
-        }
-        let (header, body) = query.payload.split_first_chunk::<HEADER_SIZE>()?;
+/// A standard query with one question.
+struct Query<'a> {
+    id: [u8; 2],
+    flags: u16,
+    /// The question as it was encoded.
+    question: &'a [u8],
+    name: String,
+    kind: [u8; 4],
+}
+
+impl Query<'_> {
+    fn parse(message: &[u8]) -> Option<Query<'_>> {
+        let (header, body) = message.split_first_chunk::<HEADER_SIZE>()?;
         let flags = u16::from_be_bytes([header[2], header[3]]);
         // QR and the opcode must be 0, and there must be one question.
         if flags >> 11 != 0 || header[4..6] != [0, 1] {
             return None;
         }
         let (name, name_size) = parse_name(body)?;
-        let question = body.get(..name_size + ADDRESS_QUESTION.len())?;
-        let mut addresses = self.look_up(&name);
-        let code = if addresses.is_empty() { NXDOMAIN } else { 0 };
-        let room = MESSAGE_MAX.saturating_sub(HEADER_SIZE + question.len());
-        let fitting = room / (RECORD_START.len() + size_of::<Ipv4Addr>());
-        addresses.truncate(if question.ends_with(&ADDRESS_QUESTION) { fitting } else { 0 });
-
-        let mut payload = header[..2].to_vec();
-        let flags = ANSWER_FLAGS | flags & RECURSION_DESIRED | code;
-        for field in [flags, 1, addresses.len() as u16, 0, 0] {
-            payload.extend(field.to_be_bytes());
-        }
-        payload.extend(question);
-        for address in addresses {
-            payload.extend(RECORD_START);
-            payload.extend(address.octets());
-        }
-        let (source, destination) = (query.destination, query.source);
-        Some(Datagram { source, destination, header: IpHeader::default(), payload })
+        let question = body.get(..name_size + ADDRESS.len())?;
+        let (name, kind) = (String::from_utf8_lossy(&name).into_owned(), *question.last_chunk()?);
+        Some(Query { id: [header[0], header[1]], flags, question, name, kind })
     }
 
-    fn look_up(&self, name: &[u8]) -> Vec<Ipv4Addr> {
-        let address_of = |line: &str| {
-            let mut words = line.split_whitespace();
-            let address = words.next()?.parse().ok()?;
-            words.any(|word| word.as_bytes().eq_ignore_ascii_case(name)).then_some(address)
-        };
-        self.hosts.lines().filter_map(address_of).collect()
+    /// Encodes a response with as many of `records` as fit.
+    fn respond(&self, code: u16, records: &[Vec<u8>]) -> Vec<u8> {
+        let (mut body, mut count) = (self.question.to_vec(), 0);
+        for data in records {
+            let length = (data.len() as u16).to_be_bytes();
+            let record = [&QUESTION_NAME[..], &self.kind, &TTL.to_be_bytes(), &length, data];
+            let record = record.concat();
+            if HEADER_SIZE + body.len() + record.len() <= MESSAGE_MAX {
+                body.extend(record);
+                count += 1;
+            }
+        }
+        let fields = [ANSWER_FLAGS | self.flags & RECURSION_DESIRED | code, 1, count, 0, 0];
+        [&self.id[..], fields.map(u16::to_be_bytes).as_flattened(), &body].concat()
     }
+}
+
+impl NameServer {
+    fn listens_at(&self, address: SocketAddrV4) -> bool {
+        address.port() == PORT
+            && (self.is_reserved && *address.ip() == RESERVED_NAME_SERVER
+                || !self.is_replaced && *address.ip() == Ipv4Addr::LOCALHOST)
+    }
+
+    fn answer(&self, query: &Query<'_>) -> Vec<u8> {
+        let (mut exists, mut records) = (false, Vec::new());
+        for (address, name) in self.hosts.lines().filter_map(|line| line.split_once(' ')) {
+            let Ok(address) = address.parse::<Ipv4Addr>() else { continue };
+            let [a, b, c, d] = address.octets();
+            if query.name.eq_ignore_ascii_case(name) {
+                exists = true;
+                if query.kind == ADDRESS {
+                    records.push(address.octets().to_vec());
+                }
+            } else if query.name.eq_ignore_ascii_case(&format!("{d}.{c}.{b}.{a}.in-addr.arpa")) {
+                exists = true;
+                if query.kind == POINTER && records.is_empty() {
+                    records.push(encode_name(name));
+                }
+            }
+        }
+        query.respond(if exists { 0 } else { NXDOMAIN }, &records)
+    }
+}
+
+impl Stack {
+    /// Answers a datagram if it is a query for the name server. Returns false if it is not.
+    pub(super) fn serve_name_query(&mut self, datagram: &Datagram) -> bool {
+        if !self.name_server.listens_at(datagram.destination) {
+            return false;
+        }
+        let Some(query) = Query::parse(&datagram.payload) else { return false };
+        let (mut fails, mut delay) = (false, 0);
+        for DnsFault { fail_ppm, delay: (low, high) } in &self.name_server.faults {
+            fails |= self.random.below(1_000_000) < u64::from(*fail_ppm);
+            delay += low + self.random.below(high - low + 1);
+        }
+        let payload =
+            if fails { query.respond(SERVFAIL, &[]) } else { self.name_server.answer(&query) };
+        if !self.name_server.faults.is_empty() {
+            self.fault_events.push(NetworkEvent::Lookup { name: query.name, fails, delay });
+        }
+        let (source, destination) = (datagram.destination, datagram.source);
+        let header = IpHeader::default();
+        let answer = Packet::Udp(Datagram { source, destination, header, payload });
+        if delay == 0 {
+            self.emit(answer);
+        } else {
+            self.deliver_later(answer, delay);
+        }
+        true
+    }
+}
+
+fn encode_name(name: &str) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    for label in name.split('.').chain([""]) {
+        bytes.push(label.len() as u8);
+        bytes.extend(label.as_bytes());
+    }
+    bytes
 }
 
 /// Returns the name at the start of `bytes` with dots between its labels, and its encoded size.

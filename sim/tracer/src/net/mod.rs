@@ -8,6 +8,8 @@ mod address;
 mod client;
 mod dns;
 mod errno;
+pub(crate) mod faults;
+mod middlebox;
 mod outbox;
 mod packet;
 mod proc;
@@ -25,6 +27,7 @@ mod tests;
 mod udp;
 
 pub(crate) use address::{Device, IPV6_LOOPBACK, is_group_address};
+pub(crate) use dns::RESERVED_NAME_SERVER;
 pub(crate) use errno::NetError;
 pub(crate) use packet::IpHeader;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};

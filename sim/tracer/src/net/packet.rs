@@ -170,10 +170,17 @@ pub struct TcpSettings {
     pub timeout: u64,
     /// The maximum number of unacknowledged segments on one connection.
     pub max_in_flight: u32,
+    /// After how many nanoseconds without a segment a connection is dropped silently.
+    pub idle_timeout: Option<u64>,
 }
 
 impl Default for TcpSettings {
     fn default() -> TcpSettings {
-        TcpSettings { retransmit: 200_000_000, timeout: 924_600_000_000, max_in_flight: 1000 }
+        TcpSettings {
+            retransmit: 200_000_000,
+            timeout: 924_600_000_000,
+            max_in_flight: 1000,
+            idle_timeout: None,
+        }
     }
 }

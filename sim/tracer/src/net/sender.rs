@@ -143,6 +143,14 @@ impl Sender {
         self.stop_timer();
     }
 
+    /// Starts the retransmission timer if anything is unacknowledged and the timer is not running.
+    pub(super) fn start_timer(&mut self, now: u64, minimum: u64) {
+        if self.is_busy() && self.retransmit_at.is_none() {
+            self.retransmit_at = Some(now + self.rto(minimum));
+            self.stalled_since.get_or_insert(now);
+        }
+    }
+
     pub(super) fn stop_timer(&mut self) {
         self.backoff = 0;
         self.retransmit_at = None;

@@ -183,6 +183,12 @@ pub(super) struct Socket {
     /// Whether the peer is in the same network stack, so that segments arrive immediately and are
     /// never lost.
     pub(super) loopback: bool,
+    /// Whether a fault discards segments, so that even a loopback connection needs its timers.
+    pub(super) loses_segments: bool,
+    /// Whether data has arrived since the socket last sent any.
+    pub(super) owes_response: bool,
+    /// When the connection last had a segment, if there is an idle timeout.
+    pub(super) last_segment: Option<u64>,
     pub(super) sender: Sender,
     pub(super) receiver: Receiver,
     pub(super) deferral: Deferral,
@@ -228,6 +234,9 @@ impl Socket {
             connection: ConnectionId::default(),
             outgoing: false,
             loopback: false,
+            loses_segments: false,
+            owes_response: false,
+            last_segment: None,
             sender: Sender::default(),
             receiver: Receiver::default(),
             deferral: Deferral::default(),
@@ -247,6 +256,11 @@ impl Socket {
 
     pub(super) fn remote(&self) -> SocketAddrV4 {
         self.peer.unwrap_or(UNBOUND)
+    }
+
+    /// Returns true if every segment of the connection arrives at once.
+    pub(super) fn is_reliable(&self) -> bool {
+        self.loopback && !self.loses_segments
     }
 
     pub(super) fn is_connecting(&self) -> bool {

@@ -3,12 +3,14 @@
 
 use super::client::Clients;
 use super::dns::NameServer;
+use super::faults::{NetworkEvent, NetworkRules};
+use super::middlebox::Middlebox;
 use super::outbox::Outbox;
 use super::socket::{Owner, Socket, State};
 use super::tcp_output::DelayedAcks;
 use super::tcp_timer::TimeWaits;
 use super::{NetError, Options, Packet, Protocol, SocketId, TcpSettings};
-use crate::ipc::Connection;
+use crate::ipc::{Connection, Settings};
 use crate::random::Random;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::mem::take;
@@ -93,6 +95,10 @@ pub(crate) struct Stack {
     /// Packets that await delivery within this stack. Every operation that queues a packet here
     /// delivers it before returning.
     loopback: VecDeque<Packet>,
+    /// Packets for this stack that arrive at a later time, sorted by that time.
+    late: VecDeque<(u64, Packet)>,
+    pub(super) middlebox: Middlebox,
+    pub(super) fault_events: Vec<NetworkEvent>,
     pub(super) clients: Clients,
     pub(super) name_server: NameServer,
     events: Vec<(SocketId, u32)>,
@@ -128,6 +134,9 @@ impl Stack {
             delayed_acks: DelayedAcks::default(),
             outbox: Outbox::default(),
             loopback: VecDeque::new(),
+            late: VecDeque::new(),
+            middlebox: Middlebox::default(),
+            fault_events: Vec::new(),
             clients: Clients::default(),
             name_server: NameServer::default(),
             events: Vec::new(),
@@ -138,9 +147,21 @@ impl Stack {
         }
     }
 
-    /// Sets the names that the node's name server knows, in the format of `/etc/hosts`.
-    pub(crate) fn set_hosts(&mut self, hosts: &str) {
-        hosts.clone_into(&mut self.name_server.hosts);
+    /// Replaces the stack by one without sockets. Dropped connections stay dropped.
+    pub(crate) fn reboot(&mut self, address: Ipv4Addr, settings: &Settings, seed: u64) {
+        let middlebox = take(&mut self.middlebox);
+        *self = Stack { middlebox, ..Stack::new(address, settings.tcp, seed) };
+        self.name_server.hosts.clone_from(&settings.hosts);
+        self.name_server.is_reserved = settings.has_name_faults;
+    }
+
+    pub(crate) fn set_rules(&mut self, rules: NetworkRules) {
+        (self.name_server.hosts, self.name_server.faults) = (rules.hosts, rules.dns);
+        self.middlebox.cuts = rules.cuts;
+    }
+
+    pub(crate) fn take_fault_events(&mut self) -> Vec<NetworkEvent> {
+        take(&mut self.fault_events)
     }
 
     pub(crate) fn address(&self) -> Ipv4Addr {
@@ -157,6 +178,9 @@ impl Stack {
     pub(crate) fn set_time(&mut self, now: u64) {
         self.now = self.now.max(now);
         self.time_waits.expire(self.now);
+        let due = self.late.partition_point(|(time, _)| *time <= self.now);
+        self.loopback.extend(self.late.drain(..due).map(|(_, packet)| packet));
+        self.deliver_loopback();
         while let Some(&(deadline, id)) = self.timers.first()
             && deadline <= self.now
         {
@@ -169,17 +193,28 @@ impl Stack {
     /// starts timers.
     pub(crate) fn next_deadline(&self) -> Option<u64> {
         let timer = self.timers.first().map(|&(deadline, _)| deadline);
-        timer.into_iter().chain(self.delayed_acks.next_deadline()).min()
+        let packet = self.late.front().map(|(time, _)| *time);
+        [timer, packet, self.delayed_acks.next_deadline()].into_iter().flatten().min()
     }
 
     pub(crate) fn receive(&mut self, packet: Packet) {
-        if *packet.destination().ip() == self.address {
+        if *packet.destination().ip() == self.address && self.admits(&packet) {
             self.loopback.push_back(packet);
             self.deliver_loopback();
         }
     }
 
+    /// Delivers a packet within this stack after `delay`, but not before the next request.
+    pub(super) fn deliver_later(&mut self, packet: Packet, delay: u64) {
+        let arrival = self.now.saturating_add(delay);
+        let index = self.late.partition_point(|(time, _)| *time <= arrival);
+        self.late.insert(index, (arrival, packet));
+    }
+
     pub(super) fn emit(&mut self, packet: Packet) {
+        if !self.admits(&packet) {
+            return;
+        }
         if self.is_in_stack(*packet.destination().ip()) {
             self.loopback.push_back(packet);
         } else {

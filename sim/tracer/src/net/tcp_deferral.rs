@@ -44,7 +44,7 @@ pub(crate) fn round_accept_delay(seconds: i32) -> u64 {
 
 impl Stack {
     /// Passes written bytes to the sender, except for a partial segment that must wait. As in
-    /// Linux, Nagle's algorithm holds a partial segment only while an earlier one is unacknowledged.
+    /// Linux, Nagle's algorithm holds a partial segment only while an earlier one is in flight.
     pub(super) fn queue_bytes(&mut self, id: SocketId, bytes: &[u8], more: bool) {
         let socket = &mut self.sockets[id];
         let (deferral, sender) = (&mut socket.deferral, &mut socket.sender);

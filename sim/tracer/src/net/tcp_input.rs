@@ -169,6 +169,7 @@ impl Stack {
         let (was_finished, old_next) = (receiver.finished, receiver.next());
         let fin = segment.kind == SegmentKind::Fin;
         let urgent = receiver.insert(segment.sequence, segment.payload, fin, self.now);
+        socket.owes_response |= receiver.next() > old_next;
         if receiver.finished && !was_finished {
             socket.read_shut = true;
             self.track_connection(id);

@@ -127,10 +127,9 @@ impl Stack {
             self.send_control(id, SegmentKind::Fin);
             self.sockets[id].sender.advance(1, self.now);
         }
-        let sender = &mut self.sockets[id].sender;
-        if !loopback && sender.is_busy() && sender.retransmit_at.is_none() {
-            sender.retransmit_at = Some(self.now + sender.rto(self.settings.retransmit));
-            sender.stalled_since.get_or_insert(self.now);
+        let socket = &mut self.sockets[id];
+        if !socket.is_reliable() {
+            socket.sender.start_timer(self.now, self.settings.retransmit);
         }
         self.schedule(id);
     }
@@ -146,6 +145,9 @@ impl Stack {
             let mut segment = socket.segment(SegmentKind::Data, self.now);
             segment.payload = socket.sender.take_data(length.min(MAX_SEGMENT), self.now);
             length -= segment.payload.len();
+            if std::mem::take(&mut socket.owes_response) {
+                self.intercept_response(id, &segment);
+            }
             self.delayed_acks.cancel(*segment.destination.ip(), id);
             self.emit(Packet::Tcp(segment));
         }

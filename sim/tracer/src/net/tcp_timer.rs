@@ -122,7 +122,7 @@ impl Stack {
         ];
         // An established loopback connection needs only the first two timers. Only a SYN can be
         // lost on loopback, when the listener's backlog is full.
-        let count = if socket.loopback && !socket.is_connecting() { 2 } else { timers.len() };
+        let count = if socket.is_reliable() && !socket.is_connecting() { 2 } else { timers.len() };
         timers.into_iter().take(count).filter_map(|(time, timer)| Some((time?, timer))).min()
     }
 

@@ -107,12 +107,11 @@ impl Stack {
 
     pub(super) fn receive_datagram(&mut self, datagram: Datagram) {
         let (local, remote) = (datagram.destination, datagram.source);
-        let Some(id) = self.find_bound(Protocol::Udp, local, remote) else {
-            self.emit(match self.name_server.answer(&datagram) {
-                Some(answer) => Packet::Udp(answer),
-                None => Packet::PortUnreachable { source: local, destination: remote },
-            });
+        if self.serve_name_query(&datagram) {
             return;
+        }
+        let Some(id) = self.find_bound(Protocol::Udp, local, remote) else {
+            return self.emit(Packet::PortUnreachable { source: local, destination: remote });
         };
         let socket = &mut self.sockets[id];
         if socket.datagram_bytes <= socket.options.receive_buffer {

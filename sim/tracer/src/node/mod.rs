@@ -233,6 +233,8 @@ impl Node {
                 self.scheduler.wake(WaitKey::Aio);
             }
             Input::Client(id, action) => self.network.client(id, action),
+            Input::BreakConnections(fault) => self.network.break_connections(&fault),
+            Input::NetworkRules(rules) => self.network.set_rules(rules),
         }
         Ok(())
     }
@@ -242,6 +244,7 @@ impl Node {
         let mut response = std::mem::take(&mut self.response);
         response.clients = self.network.take_client_events();
         response.packets = self.network.take_packets();
+        response.network = self.network.take_fault_events();
         response.listening = self.network.take_listening();
         response.connections = self.network.take_connections();
         response.has_unread_sdk = self.sdk_files.has_unread_sdk();
@@ -263,11 +266,10 @@ impl Node {
         let shared = self.shared.clone();
         self.random = Random::new(boot.seed);
         self.preemptor = preemption::Preemptor::new(&boot);
-        if !std::mem::replace(&mut self.has_power, true) {
+        if !std::mem::replace(&mut self.has_power, true) || boot.address != self.boot.address {
             self.boot_id = [self.random.next(), self.random.next()];
-            self.network = Stack::new(boot.address, shared.settings.tcp, self.random.next());
+            self.network.reboot(boot.address, &shared.settings, self.random.next());
             self.network.set_time(self.clock.monotonic);
-            self.network.set_hosts(&shared.settings.hosts);
         }
         if std::mem::take(&mut self.is_wiped) {
             self.volumes.reset_disk(&shared.host, &boot)?;
@@ -291,7 +293,7 @@ impl Node {
         self.kill();
         self.set_disk_full(false)?;
         self.has_power = false;
-        self.network = Stack::new(self.boot.address, self.shared.settings.tcp, 0);
+        self.network.reboot(self.boot.address, &self.shared.settings, 0);
         self.volumes.reset_memory(&self.shared.host, &self.boot)
     }
 

@@ -8,11 +8,13 @@ use super::{CLOCK_PATH, mounts, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Reply, Response, Settings};
+use crate::net::RESERVED_NAME_SERVER;
 use rustix::mount::{MountPropagationFlags, mount_change};
 use rustix::process::{self, Resource, Rlimit, Signal};
 use std::cell::Cell;
 use std::fs;
 use std::io::{Read, Write};
+use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
@@ -38,6 +40,7 @@ pub(crate) struct Host {
     base: PathBuf,
     scratch: PathBuf,
     directories: Cell<u32>,
+    pub(super) has_name_faults: bool,
     pub(super) id_mapping: IdMapping,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
@@ -79,6 +82,7 @@ impl Host {
             base: base.to_owned(),
             scratch: base.join("scratch"),
             directories: Cell::new(0),
+            has_name_faults: settings.has_name_faults,
             id_mapping,
             var: Skeleton::scan(Path::new("/var")),
             run: Skeleton::scan(Path::new("/run")),
@@ -118,14 +122,19 @@ impl Host {
     }
 
     fn replace_etc_files(&self, hosts: &str) -> Result<(), Error> {
-        // The node's network stack answers the queries to 127.0.0.1.
-        let files = [("hostname", ""), ("hosts", hosts), ("resolv.conf", "nameserver 127.0.0.1\n")];
+        // The node's network stack answers the queries to this address.
+        let server = if self.has_name_faults { RESERVED_NAME_SERVER } else { Ipv4Addr::LOCALHOST };
+        let resolver = format!("nameserver {server}\n");
+        let mut files = vec![("hostname", ""), ("hosts", hosts), ("resolv.conf", &resolver)];
+        let sources = self.has_name_faults.then(name_service_sources);
+        files.extend(sources.as_deref().map(|text| ("nsswitch.conf", text)));
         let etc = self.root().join("etc");
         if files.iter().any(|(name, _)| etc.join(name).symlink_metadata().is_err()) {
             // A bind mount needs an existing file as its target, and the host lacks one of `files`.
             // Mirror `/etc` on a tmpfs, where that file can be created without changing the host.
             mounts::tmpfs(&etc, 16 << 20)?;
-            mirror(Path::new("/etc"), &etc, &files.map(|(name, _)| name))?;
+            let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
+            mirror(Path::new("/etc"), &etc, &names)?;
             return files.iter().try_for_each(|(name, text)| write(&etc.join(name), text));
         }
         for (name, text) in files {
@@ -134,6 +143,13 @@ impl Host {
         }
         Ok(())
     }
+}
+
+/// Returns the host's `nsswitch.conf`, changed so that host names come from `/etc/hosts` and DNS.
+fn name_service_sources() -> String {
+    let original = fs::read_to_string("/etc/nsswitch.conf").unwrap_or_default();
+    let others = original.lines().filter(|line| !line.trim_start().starts_with("hosts:"));
+    others.chain(["hosts: files dns", ""]).collect::<Vec<_>>().join("\n")
 }
 
 pub(super) fn create_directory(path: &Path) -> Result<(), Error> {

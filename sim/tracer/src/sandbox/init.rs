@@ -17,15 +17,19 @@ use std::os::fd::{AsRawFd, IntoRawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 
-/// Returns the files that distinguish a node from the others, each with its only line.
-pub(super) fn identity(boot: &Boot) -> [(&'static str, String); 3] {
+/// Returns the files that distinguish a node from the others, each without its last newline.
+pub(super) fn identity(host: &Host, boot: &Boot) -> Vec<(&'static str, String)> {
     let mut random = Random::new(boot.address.to_bits().into());
     let [a, b, c, d] = boot.address.octets();
-    [
+    let mut files = vec![
         ("etc/hostname", boot.name.clone()),
         ("etc/machine-id", format!("{:016x}{:016x}", random.next(), random.next())),
         ("sys/class/net/eth0/address", format!("02:00:{a:02x}:{b:02x}:{c:02x}:{d:02x}")),
-    ]
+    ];
+    if host.has_name_faults {
+        files.push(("etc/hosts", format!("127.0.0.1 localhost\n{} {}", boot.address, boot.name)));
+    }
+    files
 }
 
 pub(super) struct Init<'a> {
@@ -103,7 +107,7 @@ impl Init<'_> {
         mounts::bind(&volumes.memory().join("run"), &root.join("run"))?;
         mounts::bind(&volumes.memory().join("shm"), &root.join("dev/shm"))?;
         mounts::bind(&volumes.directory.join("clock"), &root.join(&CLOCK_PATH[1..]))?;
-        for (path, _) in identity(self.boot) {
+        for (path, _) in identity(self.host, self.boot) {
             // Not every host has `/etc/machine-id`.
             if root.join(path).symlink_metadata().is_ok() {
                 mounts::bind(&volumes.identity_file(path), &root.join(path))?;

@@ -73,7 +73,7 @@ impl Sandbox {
         let cpus = CpuSet::all(&boot.limits);
         let init = Init { host, volumes, boot, cpus, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
-        for (path, line) in identity(boot) {
+        for (path, line) in identity(host, boot) {
             host::write(&volumes.identity_file(path), &format!("{line}\n"))?;
         }
         let (control, remote) = UnixStream::pair().during("create a socket pair")?;

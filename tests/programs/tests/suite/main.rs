@@ -30,6 +30,7 @@ mod lifecycle;
 mod local_faults;
 mod maelstrom;
 mod network;
+mod network_faults;
 mod probe;
 mod races;
 mod separate;
@@ -61,6 +62,7 @@ const MODULES: &[&[Test]] = &[
     local_faults::TESTS,
     maelstrom::TESTS,
     network::TESTS,
+    network_faults::TESTS,
     races::TESTS,
     separate::TESTS,
     startup::TESTS,

@@ -245,7 +245,7 @@ impl ChaosCrash {
 
 /// Returns the target spec and the nodes of a zone or cluster crash, or `None` for a single-node
 /// crash.
-fn select_group(
+pub(super) fn select_group(
     context: &ChaosContext<'_>,
     extent: Extent,
     random_bits: u32,

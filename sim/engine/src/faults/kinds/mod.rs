@@ -6,13 +6,16 @@
 //! has the full recipe.
 
 mod added;
+mod address;
 mod chance;
 mod clock;
 mod clog;
+mod connection;
 mod crash;
 mod damage;
 mod degrade;
 mod disk;
+mod dns;
 mod exhaust;
 mod fault;
 mod hold;
@@ -29,13 +32,16 @@ mod stall;
 mod tables;
 mod wipe;
 
+pub use address::{Address, ChaosAddress};
 pub use chance::{Chance, ChaosChance};
 pub use clock::{ChaosClock, Clock, Strobe};
 pub use clog::{ChaosClog, Clog};
+pub use connection::{ChaosConnection, Connection, ConnectionAction, Direction};
 pub use crash::{ChaosCrash, Crash, Extent, Unsynced};
 pub use damage::{ChaosDamage, Damage, DamageAction};
 pub use degrade::{ChaosDegrade, Degrade};
 pub use disk::{ChaosDisk, Disk, Stall};
+pub use dns::{ChaosDns, Dns};
 pub use exhaust::{ChaosExhaust, Exhaust};
 pub use fault::assign_default_names;
 pub use hold::{ChaosHold, Hold};
@@ -162,6 +168,12 @@ fault_kinds! {
         revision: u32,
     }
     added kinds {
+        /// Resets, drops or cuts single connections, while new ones work.
+        connection: Connection,
+        /// Restarts real programs with new IP addresses. Ends when their names have followed.
+        address: Address,
+        /// Makes the name lookups of real programs fail, slow or stale.
+        dns: Dns,
         /// Kills real programs, and damages one of their files while they are down.
         damage: Damage,
         /// Leaves real programs without a free file descriptor.
@@ -206,6 +218,12 @@ chaos_kinds! {
     added common {
     }
     added kinds {
+        /// Single connections that are reset, dropped or cut.
+        connection: ChaosConnection,
+        /// Restarts with new IP addresses.
+        address: ChaosAddress,
+        /// Name lookups that fail, are slow or are stale.
+        dns: ChaosDns,
         /// Real programs that are killed and restart with a damaged file.
         damage: ChaosDamage,
         /// Real programs that temporarily have no free file descriptor.

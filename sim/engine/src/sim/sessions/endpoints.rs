@@ -4,6 +4,7 @@
 //! Messages that are undelivered when a session ends are discarded, so the delivered messages are a
 //! prefix of those sent.
 
+use super::faults::ResponseCut;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::slab::Slab;
 use crate::base::sorted::VecMap;
@@ -24,6 +25,8 @@ pub(in crate::sim) struct Sessions<M> {
     /// For each node, the endpoints that hold undelivered segments because the node's inbox was
     /// full.
     pub(super) backpressured: VecMap<NodeId, VecDeque<u32>>,
+    pub(super) idle_timeout: Option<Span>,
+    pub(super) cuts: Vec<ResponseCut>,
 }
 
 /// One participant's side of the connection to a peer.
@@ -60,6 +63,12 @@ pub(super) struct Endpoint<M> {
     /// arrived, each with its corrupted replacement, if any.
     pub(super) expected: u64,
     pub(super) arrived: BTreeMap<u64, Option<M>>,
+    /// The session whose packets for this endpoint a fault discards, or 0.
+    pub(super) dropped_session: u64,
+    /// When the peer last sent a packet to this endpoint, or this one sent a segment.
+    pub(super) last_packet: Time,
+    /// Whether a message has been delivered in this session since the endpoint last sent one.
+    pub(super) owes_response: bool,
 }
 
 /// A message sent within a session.
@@ -112,13 +121,15 @@ pub(super) struct Closing<M> {
 }
 
 impl<M> Sessions<M> {
-    pub(in crate::sim) fn new(config: Table) -> Sessions<M> {
+    pub(in crate::sim) fn new(config: Table, idle_timeout: Option<Span>) -> Sessions<M> {
         Sessions {
             config,
             endpoints: Vec::new(),
             buffers: Rc::new(SendBuffers::new(config.buffer)),
             packets: Slab::new(),
             backpressured: VecMap::new(),
+            idle_timeout,
+            cuts: Vec::new(),
         }
     }
 
@@ -189,6 +200,9 @@ impl<M> Endpoint<M> {
             timer: None,
             expected: 0,
             arrived: BTreeMap::new(),
+            dropped_session: 0,
+            last_packet: Time::ZERO,
+            owes_response: false,
         }
     }
 
@@ -201,7 +215,7 @@ impl<M> Endpoint<M> {
 
     /// Leaves the current session and discards all buffered segments.
     pub(super) fn leave_session(&mut self) {
-        (self.session, self.established) = (0, false);
+        (self.session, self.established, self.owes_response) = (0, false, false);
         (self.first_unacknowledged, self.expected) = (0, 0);
         self.unacknowledged.clear();
         self.arrived.clear();
@@ -244,7 +258,7 @@ mod tests {
     #[test]
     fn endpoints_are_created_on_first_use() {
         let [first, second, third] = [0, 1, 2].map(NodeId::node);
-        let mut sessions: Sessions<()> = Sessions::new(Table::default());
+        let mut sessions: Sessions<()> = Sessions::new(Table::default(), None);
         assert_eq!(sessions.endpoints.capacity(), 0);
         let endpoint = sessions.get_or_create_endpoint(first, second);
         assert_eq!(sessions.endpoints.len(), 2);

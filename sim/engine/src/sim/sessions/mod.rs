@@ -6,6 +6,7 @@
 
 mod closing;
 mod endpoints;
+mod faults;
 mod flow_control;
 
 pub(super) use endpoints::Sessions;
@@ -42,6 +43,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         event: EventId,
     ) {
         let endpoint = self.sessions.get_or_create_endpoint(from, to);
+        if self.sessions.idle_timeout.is_some() || !self.sessions.cuts.is_empty() {
+            self.intercept_send(endpoint, event);
+        }
         if self.sessions.endpoints[endpoint as usize].unreported_closes > 0 {
             // The message belongs to a session that has ended, although the node has not been
             // notified yet.
@@ -57,6 +61,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.warn_stream_overflow((from, to), event);
             return self.end_session(endpoint, event);
         }
+        state.owes_response = false;
         let was_empty = state.unacknowledged.is_empty();
         if was_empty {
             state.waiting_since = now;
@@ -75,6 +80,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Transmits or retransmits a segment.
     fn transmit_segment(&mut self, endpoint: u32, number: u64) {
         let state = &mut self.sessions.endpoints[endpoint as usize];
+        state.last_packet = self.core.now;
         let segment = &mut state.unacknowledged[(number - state.first_unacknowledged) as usize];
         let random = match segment.attempts {
             0 => segment.random,
@@ -134,6 +140,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.core.overflow = self.core.overflow.or(Some(Overflow::InFlight));
             return;
         }
+        self.sessions.endpoints[packet.to as usize].last_packet = self.core.now;
         let packet = self.sessions.packets.insert(|| packet);
         let at = Time::from_nanos(self.core.now.as_nanos().saturating_add(after));
         self.core.schedule(at, Scheduled::Packet { packet });
@@ -141,6 +148,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Handles the arrival of a packet at its destination endpoint.
     pub(super) fn receive_packet(&mut self, packet: u32) {
+        let Packet { to, session, payload } = self.sessions.packets.get(packet);
+        if self.sessions.endpoints[*to as usize].dropped_session == *session
+            && !matches!(payload, Payload::RetryClose(_))
+        {
+            return self.drop_packet(packet);
+        }
         let Packet { to: endpoint, session, payload } = self.sessions.packets.remove(packet);
         let state = &self.sessions.endpoints[endpoint as usize];
         match payload {
@@ -247,7 +260,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         let Some(segment) = segment else { return false };
         let message = segment.message.take().expect("a segment is delivered only once");
         let (sent_by, sent_at) = (segment.sent_by, segment.sent_at);
-        self.sessions.endpoints[endpoint as usize].expected += 1;
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        (state.expected, state.owes_response) = (state.expected + 1, true);
         let message = replaced.unwrap_or(message);
         let envelope = InFlight { from, to, sent_by, sent_at, message };
         let envelope = self.messages.insert(|| envelope);

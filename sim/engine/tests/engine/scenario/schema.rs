@@ -25,6 +25,9 @@ fn render_docs(docs: &[TableDoc]) -> String {
 
 /// The expected `describe` output for the fault kinds.
 const KINDS: Expect = expect![[r#"
+    address — Restarts real programs with new IP addresses. Ends when their names have followed.
+      dns_delay: a duration or a range such as "150ms..300ms" [0s]
+      down: a duration or a range such as "150ms..300ms" [1s]
     chance — Triggers fault points in the protocol's code.
       enabled: a ratio such as "1%" or "5ppm" [25%]
       points: a list of strings
@@ -38,6 +41,12 @@ const KINDS: Expect = expect![[r#"
       between: a list, each item a string or a list of strings
       from: a string or a list of strings
       to: a string or a list of strings
+    connection — Resets, drops or cuts single connections, while new ones work.
+      action: "reset" or "drop" or "cut-response" (required)
+      count: an integer, at least 1
+      direction: "both" or "inbound" or "outbound"
+      peers: a string or a list of strings
+      port: an integer, at least 1
     crash — Stops nodes. They lose their memory and some of their unsynced writes.
       down: a duration or a range such as "150ms..300ms"
       for_good: true or false [false]
@@ -70,6 +79,10 @@ const KINDS: Expect = expect![[r#"
       stall: a table
       sync_error: a ratio such as "1%" or "5ppm" [0%]
       write_error: a ratio such as "1%" or "5ppm" [0%]
+    dns — Makes the name lookups of real programs fail, slow or stale.
+      delay: a duration or a range such as "150ms..300ms" [0s]
+      fail: a ratio such as "1%" or "5ppm" [0%]
+      stale: true or false [false]
     exhaust — Leaves real programs without a free file descriptor.
     hold — Holds messages at the receiving end of their link, and delivers them in one burst when the fault ends.
       between: a list, each item a string or a list of strings
@@ -153,11 +166,13 @@ fn every_common_fault_key_is_documented() {
 /// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down wiped
-    chaos: chance clock clog crash damage degrade disk exhaust hold lag membership partition pause restart slow stall swarm wipe
+    chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart slow stall swarm wipe
+    chaos.address: dns_delay down every whom
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
     chaos.clock.strobe: by period
     chaos.clog: every for
+    chaos.connection: actions every port
     chaos.crash: down every for_good unsynced whom
     chaos.damage: actions down every files
     chaos.degrade: bandwidth corruption duplication every for latency loss reordering
@@ -168,6 +183,7 @@ const TABLES: Expect = expect![[r#"
     chaos.disk: every for ways
     chaos.disk.ways: full latency lie misread miswrite phantom read_error rot stall sync_error write_error
     chaos.disk.ways.stall: by share
+    chaos.dns: delay every fail for stale
     chaos.exhaust: every for
     chaos.hold: every for
     chaos.lag: by every for
@@ -183,11 +199,13 @@ const TABLES: Expect = expect![[r#"
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: after after_step at bind chance clock clog crash damage degrade delay disk exhaust for handler hold join lag membership name nodes of partition past pause restart revision slow stall step through_calm when wipe within
+    faults: address after after_step at bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of partition past pause restart revision slow stall step through_calm when wipe within
+    faults.address: dns_delay down
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
     faults.clock.strobe: by period
     faults.clog: between from to
+    faults.connection: action count direction peers port
     faults.crash: down for_good unsynced
     faults.damage: action bits down files offset
     faults.degrade: bandwidth between corruption duplication from latency loss reordering to
@@ -197,6 +215,7 @@ const TABLES: Expect = expect![[r#"
     faults.degrade.reordering: by share
     faults.disk: full latency lie misread miswrite phantom read_error rot stall sync_error write_error
     faults.disk.stall: by share
+    faults.dns: delay fail stale
     faults.hold: between from to
     faults.lag: between by from to
     faults.membership: add least most remove retry stop
@@ -208,7 +227,7 @@ const TABLES: Expect = expect![[r#"
     faults.wipe: backup down
     limits: check effects events in_flight inbox
     measures: after by max min p50 p90 p99 p99.9 report within
-    network: bandwidth corruption duplication in_flight latency links loss priorities reordering stream zones
+    network: bandwidth corruption duplication idle_timeout in_flight latency links loss priorities reordering stream zones
     network.bandwidth: queue rate
     network.latency: constant exponential log_normal uniform
     network.latency.log_normal: median p99

@@ -104,7 +104,7 @@ fn fault_kind_is_validated() {
         "at = \"1s\"",
         "s.toml:9:1: this fault has no kind; expected `partition`, `crash`, `pause`, `degrade`, \
          `lag`, `clog`, `hold`, `wipe`, `restart`, `slow`, `disk`, `clock`, `chance`, `join`, \
-         `membership`, `damage`, `exhaust` or `stall`",
+         `membership`, `connection`, `address`, `dns`, `damage`, `exhaust` or `stall`",
     );
     assert_fault_validation(
         "at = \"1s\"\nnodes = \"n1\"\ncrash = {}\npause = {}",

@@ -67,13 +67,19 @@ fn script_to_scenario(script: &str) -> (String, Vec<String>) {
 
 /// Builds the plan for a script and a seed.
 pub fn plan(script: &str, seed: u64) -> Plan {
+    plan_for::<false>(script, seed)
+}
+
+/// Like [`plan`], for streams if `STREAM` is true. Only they can have faults of connections.
+pub fn plan_for<const STREAM: bool>(script: &str, seed: u64) -> Plan {
     let (text, settings) = script_to_scenario(script);
     let mut document = Document::parse_in_test("script.toml", &text, "script")
         .expect("the script yields valid TOML");
     for setting in settings {
         document.set(&setting).expect("a script's settings are known");
     }
-    let planner = Planner::new(const { &ProtocolSubject::<Script>::new() }, document);
+    let subject = const { &ProtocolSubject::<ScriptProtocol<STREAM, false>>::new() };
+    let planner = Planner::new(subject, document);
     planner.expect("a script is a valid scenario").plan(seed).expect("planning succeeds")
 }
 

@@ -116,6 +116,7 @@ fn has_budget(fault: &Fault) -> bool {
         || fault.wipe.is_some()
         || fault.added_keys().damage.is_some()
         || fault.partition.is_some()
+        || fault.added_keys().address.is_some()
 }
 
 fn template<'a>(fault: &'a Fault, roster: &Roster) -> Option<Template<'a>> {

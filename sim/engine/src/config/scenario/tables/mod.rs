@@ -7,9 +7,10 @@ mod network;
 mod time_limit;
 
 pub use crate::faults::kinds::{
-    AddedChaosKeys, Chaos, ChaosChance, ChaosClock, ChaosClog, ChaosCrash, ChaosDamage,
-    ChaosDegrade, ChaosDisk, ChaosExhaust, ChaosHold, ChaosLag, ChaosMembership, ChaosPartition,
-    ChaosPause, ChaosRestart, ChaosSlow, ChaosStall, ChaosWipe, Extent,
+    AddedChaosKeys, Chaos, ChaosAddress, ChaosChance, ChaosClock, ChaosClog, ChaosConnection,
+    ChaosCrash, ChaosDamage, ChaosDegrade, ChaosDisk, ChaosDns, ChaosExhaust, ChaosHold, ChaosLag,
+    ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosStall, ChaosWipe,
+    Extent,
 };
 pub use network::{
     Bandwidth, InFlightRule, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,

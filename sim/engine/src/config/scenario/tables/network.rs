@@ -2,14 +2,59 @@
 
 use crate::base::units::{Bytes, DataRate, NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::fault::{LinkEndpoints, Target};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Serialize};
+use std::borrow::Cow;
 use std::num::NonZeroU64;
 
-/// `[network]`: the behaviour of the links between nodes and clients.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Network {
+/// Defines [`Network`], and its file type with the keys that were added after its release.
+macro_rules! network_tables {
+    ($($(#[doc = $doc:literal])* $(#[serde $serde:tt])? pub $field:ident: $Field:ty,)+) => {
+        /// `[network]`: the behaviour of the links between nodes and clients.
+        ///
+        /// The key `idle_timeout` has no field, and is stored as a reserved last entry of `links`.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(try_from = "NetworkFile", into = "NetworkFile")]
+        pub struct Network {
+            $($(#[doc = $doc])* pub $field: $Field,)+
+        }
+
+        /// `[network]`: the behaviour of the links between nodes and clients.
+        #[derive(Default, Serialize, Deserialize, JsonSchema)]
+        #[serde(rename = "Network", expecting = "struct Network", deny_unknown_fields, default)]
+        struct NetworkFile {
+            $($(#[doc = $doc])* $(#[serde $serde])? $field: $Field,)+
+            /// After how long without a packet a connection is dropped silently, as by a NAT.
+            /// Default: never.
+            #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+            #[schemars(with = "Option<NonZeroSpan>")]
+            idle_timeout: Option<Span>,
+        }
+
+        impl From<Network> for NetworkFile {
+            fn from(mut network: Network) -> NetworkFile {
+                let idle_timeout = network.idle_timeout();
+                network.set_idle_timeout(None);
+                NetworkFile { $($field: network.$field,)+ idle_timeout }
+            }
+        }
+
+        impl TryFrom<NetworkFile> for Network {
+            type Error = &'static str;
+
+            fn try_from(file: NetworkFile) -> Result<Network, Self::Error> {
+                let mut network = Network { $($field: file.$field,)+ };
+                if network.idle_timeout().is_some() {
+                    return Err("a name must not begin with a NUL character");
+                }
+                network.set_idle_timeout(file.idle_timeout);
+                Ok(network)
+            }
+        }
+    };
+}
+
+network_tables! {
     /// The one-way latency of each link.
     pub latency: Latency,
     /// The fraction of messages that are lost.
@@ -39,6 +84,47 @@ pub struct Network {
     /// What a new partition does to the messages that are in flight on the links that it blocks.
     #[serde(skip_serializing_if = "InFlightRule::is_default")]
     pub in_flight: InFlightRule,
+}
+
+/// Precedes the nanoseconds of `idle_timeout` in the `from` of the reserved entry of `links`.
+const IDLE_TIMEOUT_PREFIX: &str = "\0idle_timeout ";
+
+impl Network {
+    /// Returns after how long without a packet a connection is dropped.
+    #[must_use]
+    pub fn idle_timeout(&self) -> Option<Span> {
+        let Target::One(entry) = self.links.last()?.from.as_ref()? else { return None };
+        entry.strip_prefix(IDLE_TIMEOUT_PREFIX)?.parse().ok().map(Span::nanos)
+    }
+
+    /// Sets or removes the key `idle_timeout`. Call this after any change to `links`.
+    pub fn set_idle_timeout(&mut self, timeout: Option<Span>) {
+        self.links.truncate(self.link_overrides().len());
+        self.links.extend(timeout.map(|timeout| {
+            let entry = format!("{IDLE_TIMEOUT_PREFIX}{}", timeout.as_nanos());
+            Link { from: Some(Target::One(entry)), ..Link::default() }
+        }));
+    }
+
+    /// Returns `links` without the reserved entry.
+    #[must_use]
+    pub fn link_overrides(&self) -> &[Link] {
+        &self.links[..self.links.len() - usize::from(self.idle_timeout().is_some())]
+    }
+}
+
+impl JsonSchema for Network {
+    fn schema_name() -> Cow<'static, str> {
+        NetworkFile::schema_name()
+    }
+
+    fn schema_id() -> Cow<'static, str> {
+        NetworkFile::schema_id()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        NetworkFile::json_schema(generator)
+    }
 }
 
 /// What a new partition does to messages in flight.

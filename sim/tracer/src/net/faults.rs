@@ -1,0 +1,91 @@
+//! The simulator's descriptions of network faults, and the events with which a node reports their
+//! effects.
+
+use serde::{Deserialize, Serialize};
+use std::net::Ipv4Addr;
+
+/// What a fault does to a TCP connection.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum ConnectionAction {
+    /// Both ends receive an RST.
+    #[default]
+    Reset,
+    /// The connection's segments are discarded from now on.
+    Drop {
+        /// Whether that applies to the segments for this node.
+        inbound: bool,
+        /// Whether that applies to the segments from this node.
+        outbound: bool,
+    },
+    /// This node's answer to data on an accepted connection is replaced by an RST to both ends.
+    CutResponse,
+}
+
+/// A fault of some of a node's TCP connections.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ConnectionFault {
+    /// Identifies the fault in [`NetworkEvent::Broken`].
+    pub id: u32,
+    /// What happens to the connections.
+    pub action: ConnectionAction,
+    /// The addresses that the other end may have.
+    pub peers: Vec<Ipv4Addr>,
+    /// The port on which the connection was accepted, or `None` for any.
+    pub port: Option<u16>,
+    /// The maximum number of connections.
+    pub count: u32,
+    /// The seed for choosing among the connections.
+    pub seed: u64,
+}
+
+/// A fault of a node's name server.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct DnsFault {
+    /// The probability that a query is answered with SERVFAIL, in parts per million.
+    pub fail_ppm: u32,
+    /// The shortest and the longest delay of an answer, in nanoseconds.
+    pub delay: (u64, u64),
+}
+
+/// The names that a node can look up, and its active network faults.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NetworkRules {
+    /// The name server's records, in the format of `/etc/hosts`.
+    pub hosts: String,
+    /// The faults of the name server.
+    pub dns: Vec<DnsFault>,
+    /// The faults that wait for a response to cut.
+    pub cuts: Vec<ConnectionFault>,
+}
+
+/// An effect of a network fault.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum NetworkEvent {
+    /// A connection was reset, dropped or cut.
+    Broken {
+        /// The id of the fault, or `None` for the idle timeout.
+        fault: Option<u32>,
+        /// What happened to the connection.
+        action: ConnectionAction,
+        /// The address of the other end.
+        peer: Ipv4Addr,
+        /// The port on which the connection was accepted.
+        port: u16,
+        /// Whether this node opened the connection.
+        outgoing: bool,
+    },
+    /// The name server received a query during one of its faults.
+    Lookup {
+        /// The name in the query.
+        name: String,
+        /// Whether the answer is SERVFAIL.
+        fails: bool,
+        /// How late the answer is, in nanoseconds.
+        delay: u64,
+    },
+}
