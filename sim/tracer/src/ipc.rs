@@ -7,11 +7,11 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
-pub use crate::disk::{FilesystemModel, Survival};
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
+pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
 pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 
 /// The settings of a whole run.
@@ -146,6 +146,11 @@ pub struct Request {
     pub paused: bool,
     /// The inputs to apply, in order. The list is empty if only time has passed.
     pub inputs: Vec<Input>,
+    /// Whether the request ends just before a thread changes a file; see [`Response::next_change`].
+    pub stops_before_changes: bool,
+    /// If set, the node is left as it is, and the response has only [`Response::crash_states`], with
+    /// at most this many power losses.
+    pub survey: Option<u32>,
 }
 
 /// An event that the simulator delivers to a node.
@@ -173,6 +178,8 @@ pub enum Input {
         /// The seed for choosing the changes that survive.
         seed: u64,
     },
+    /// Cuts the node's power, with the outcome that choices from [`CrashStates`] select.
+    PowerLossAs(Vec<u64>),
     /// Cuts the node's power, and replaces its disk with a new one or a backup.
     Wipe {
         /// The age in nanoseconds of the backup to restore, or `None` for a new disk.
@@ -470,6 +477,15 @@ pub struct Response {
     pub fault_notes: Vec<String>,
     /// After [`Input::Damage`] or [`Input::EndFault`]: whether that fault has changed anything.
     pub has_fault_had_effect: bool,
+    /// The details of `lost`, and the unsynced writes that survived.
+    pub losses: Losses,
+    /// Whether the node has written to its disk. It is false if the disk cannot lose power.
+    pub has_written: bool,
+    /// The syscall before which the request ended, such as `write on /srv/wal`. The next request
+    /// performs it.
+    pub next_change: Option<String>,
+    /// The answer to [`Request::survey`].
+    pub crash_states: CrashStates,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not

@@ -173,6 +173,17 @@ impl Write {
         page[start..start + self.bytes.len()].copy_from_slice(&self.bytes);
     }
 
+    /// Whether `page` already holds the write's data.
+    pub(super) fn is_in(&self, page: &Page) -> bool {
+        page[(self.offset % PAGE_SIZE) as usize..].starts_with(&self.bytes)
+    }
+
+    /// Returns the data at a range of file offsets, as a write that leaves the size to the caller.
+    pub(super) fn slice(&self, range: Range<u64>) -> Write {
+        let within = (range.start - self.offset) as usize..(range.end - self.offset) as usize;
+        Write { offset: range.start, bytes: self.bytes[within].to_vec(), new_size: None, ..*self }
+    }
+
     /// Truncates this write at the file offset `end`.
     pub(super) fn clip(&mut self, end: u64) {
         self.bytes.truncate(end.saturating_sub(self.offset).min(PAGE_SIZE) as usize);

@@ -12,6 +12,7 @@ use std::ops::Range;
 const TIMESTAMP_TICK: u64 = 10_000_000;
 
 /// The state of a file that exists only in the kernel's memory.
+#[derive(Clone)]
 pub(super) struct CachedFile {
     /// The size that programs see.
     size: u64,
@@ -114,6 +115,7 @@ impl Disk {
     }
 
     fn push_write(&mut self, id: InodeId, write: Write) {
+        self.has_written = true;
         let file = self.dirty.entry(id).or_default();
         if file.since.is_none() {
             file.since = Some(self.now);

@@ -10,7 +10,7 @@ use std::ops::Range;
 type Pages = BTreeMap<u64, Vec<Write>>;
 
 /// The unsynced and the failed writes of one file. No page has writes of both kinds.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct DirtyFile {
     /// The time at which the file became dirty, or `None` if it has no unsynced writes.
     pub(super) since: Option<u64>,

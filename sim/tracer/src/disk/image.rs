@@ -11,7 +11,7 @@ pub(crate) const PAGE_SIZE: u64 = 4096;
 pub(crate) type Page = [u8; PAGE_SIZE as usize];
 
 /// The inode number that programs see.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct InodeId(pub(crate) u64);
 
 impl InodeId {
@@ -146,6 +146,10 @@ pub(crate) struct Image {
 impl Image {
     pub(crate) fn get(&self, id: InodeId) -> Option<&Inode> {
         self.inodes.get(&id)
+    }
+
+    pub(super) fn inodes(&self) -> impl Iterator<Item = (&InodeId, &Inode)> {
+        self.inodes.iter()
     }
 
     pub(super) fn size(&self, id: InodeId) -> u64 {

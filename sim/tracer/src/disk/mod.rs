@@ -11,19 +11,24 @@
 mod change;
 mod commit;
 mod contents;
+mod crash_states;
 mod dirty;
 mod ext4;
 mod image;
+mod losses;
 mod outcome;
 mod page_set;
 mod posix;
 mod power_loss;
+mod tearing;
 #[cfg(test)]
 mod tests;
 
 pub(crate) use change::{Entry, Metadata, NameOperation};
 pub(crate) use commit::SyncScope;
+pub use crash_states::CrashStates;
 pub(crate) use image::{Attributes, Image, Inode, InodeId, Kind, PAGE_SIZE, Page, Times};
+pub use losses::{Losses, UnsyncedWrite};
 pub(crate) use page_set::{PageSet, contained_pages, overlapping_pages};
 
 use change::{Change, Commit};
@@ -63,6 +68,9 @@ pub enum Survival {
     /// Each page and each file's size is written back independently. On ext4, appended data still
     /// survives as a prefix, which zeros can follow.
     Reorder,
+    /// Any outcome of the other variants. In addition, each sector of a page that is overwritten can
+    /// survive independently.
+    Any,
 }
 
 /// The sequence number of a change: its position in the order of all changes to a disk.
@@ -90,7 +98,8 @@ pub(crate) struct Disk {
     /// An index of `journal`: the sequence numbers of the changes that involve each inode.
     involving: BTreeSet<(InodeId, Sequence)>,
     /// On ext4, the changes with lower sequence numbers have been committed unless a transaction
-    /// ended early. Only [`Survival::Reorder`] can lose those that are still in `journal`.
+    /// ended early. Only [`Survival::Reorder`] and [`Survival::Any`] can lose those that are still
+    /// in `journal`.
     expected: Sequence,
     cached: BTreeMap<InodeId, CachedFile>,
     /// The open files from `O_TMPFILE` that have no name yet.
@@ -101,6 +110,7 @@ pub(crate) struct Disk {
     /// Every commit and its time, from which backups are reconstructed. `None` if backups are
     /// disabled.
     history: Option<Vec<(u64, Commit)>>,
+    has_written: bool,
 }
 
 impl Disk {
@@ -121,7 +131,27 @@ impl Disk {
             dirty: BTreeMap::new(),
             dirty_since: BTreeSet::new(),
             history: has_backups.then(Vec::new),
+            has_written: false,
         }
+    }
+
+    /// Returns a copy that has no backups.
+    pub(crate) fn fork(&self) -> Disk {
+        Disk {
+            image: self.image.clone(),
+            journal: self.journal.clone(),
+            involving: self.involving.clone(),
+            cached: self.cached.clone(),
+            unnamed: self.unnamed.clone(),
+            dirty: self.dirty.clone(),
+            dirty_since: self.dirty_since.clone(),
+            history: None,
+            ..*self
+        }
+    }
+
+    pub(crate) fn has_written(&self) -> bool {
+        self.has_written
     }
 
     pub(crate) fn image(&self) -> &Image {

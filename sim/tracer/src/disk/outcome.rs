@@ -2,7 +2,8 @@
 //!
 //! First comes the choice among the uncommitted metadata changes: on ext4 the length of a prefix,
 //! and otherwise a yes or no for each. Given that, the files are independent of each other, and
-//! each has its [`FileChoices`]. Different choices can lead to equal states.
+//! each has its [`FileChoices`]. Different choices can lead to equal states. `tearing.rs` adds
+//! the choices that tear a write.
 
 use super::change::{Change, Commit, Metadata, Write};
 use super::page_set::ALL_PAGES;
@@ -17,6 +18,8 @@ pub(super) struct FileChoices {
     pub(super) sizes: Vec<u64>,
     /// Any prefix of each group can survive, independently of the size and the other groups.
     pub(super) groups: Vec<Vec<Write>>,
+    /// The writes from this page on form one group. Each earlier page has a group of its own.
+    pub(super) first_ordered_page: u64,
 }
 
 /// What survives of the unsynced writes of one file.
@@ -105,7 +108,7 @@ impl Disk {
             }
         }
         groups.iter_mut().for_each(|group| group.sort_by_key(|write| write.sequence));
-        FileChoices { sizes, groups }
+        FileChoices { sizes, groups, first_ordered_page: last_group }
     }
 
     /// Whether a write can land in a block that belongs to the file after the power loss. `limit`

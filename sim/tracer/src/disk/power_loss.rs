@@ -1,58 +1,62 @@
-//! Decides which unsynced changes survive a power loss, and describes those that are lost.
+//! Decides which unsynced changes survive a power loss.
 
-use super::change::{Metadata, NameOperation, Write};
+use super::change::Write;
 use super::image::InodeId;
+use super::losses::{Paths, describe, remove_duplicates};
 use super::outcome::{Choose, FileOutcome};
 use super::page_set::ALL_PAGES;
-use super::{Disk, Sequence, Survival};
+use super::tearing::SECTOR_SIZE;
+use super::{Disk, Losses, Sequence, Survival};
 use crate::random::Random;
-use std::collections::{BTreeMap, BTreeSet};
-
-const SECTOR_SIZE: u64 = 512;
-
-type Paths = BTreeMap<InodeId, String>;
 
 impl Disk {
     /// Simulates a power loss: commits the unsynced changes that survive, and discards the rest.
-    /// Returns descriptions of the lost or torn changes, without duplicates.
-    pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Vec<String> {
+    pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Losses {
         let mut random = Random::new(seed);
         self.lose_power_with(survival, &mut |count| random.below(count as u64) as usize)
     }
 
-    pub(super) fn lose_power_with(
-        &mut self,
-        survival: Survival,
-        choose: Choose<'_>,
-    ) -> Vec<String> {
+    /// Simulates the power loss that `choices` select. Shrinking applies them to other disks, so a
+    /// choice that is too large keeps the most, and a missing one the least.
+    pub(crate) fn lose_power_as(&mut self, choices: &[u64]) -> Losses {
+        let mut choices = choices.iter();
+        self.lose_power_with(Survival::Any, &mut |count| {
+            choices.next().map_or(0, |&choice| choice.min(count as u64 - 1) as usize)
+        })
+    }
+
+    pub(super) fn lose_power_with(&mut self, survival: Survival, choose: Choose<'_>) -> Losses {
         let (paths, expected) = (self.latest_paths(), self.expected);
-        if survival != Survival::Reorder {
+        if !matches!(survival, Survival::Reorder | Survival::Any) {
             self.commit_expected();
         }
         if survival != Survival::None {
             self.commit_chosen_metadata(choose);
         }
-        let mut lost = Vec::new();
+        let (mut losses, reachable) = (Losses::default(), self.reachable_dirty_files());
         for id in self.dirty.keys().copied().collect::<Vec<_>>() {
+            let is_reachable = reachable.binary_search(&id).is_ok();
             let outcome = match survival {
+                Survival::Any if is_reachable => self.select_with_tears(id, choose),
+                Survival::Any => FileOutcome { size: 0, writes: Vec::new() },
                 Survival::Reorder => self.file_choices(id).select(choose),
                 _ => self.select_in_order(id, survival, expected, choose),
             };
-            let file = &self.dirty[&id];
-            let unsynced = byte_count(file.unsynced_before(ALL_PAGES, self.next));
-            if (byte_count(outcome.writes.iter()) < unsynced || file.has_failed())
-                && let Some(path) = paths.get(&id)
-            {
-                lost.push(format!("write to {path}"));
+            if let Some(path) = paths.get(&id) {
+                let nothing = FileOutcome { size: 0, writes: Vec::new() };
+                let visible = if is_reachable { &outcome } else { &nothing };
+                losses.writes.extend(self.report_writes(id, path, visible));
+                if self.dirty[&id].has_failed() {
+                    losses.others.push(format!("write to {path}"));
+                }
             }
             self.commit_file_outcome(id, outcome);
         }
-        lost.extend(self.journal.values().filter_map(|it| describe(&it.metadata, &paths)));
+        losses.others.extend(self.journal.values().filter_map(|it| describe(&it.metadata, &paths)));
+        remove_duplicates(&mut losses.others);
         self.discard_unsynced();
         self.image.remove_unreachable();
-        let mut seen = BTreeSet::new();
-        lost.retain(|description| seen.insert(description.clone()));
-        lost
+        losses
     }
 
     /// Returns a path for each inode: its current path as programs see it, or its durable path if
@@ -104,10 +108,6 @@ impl Disk {
     }
 }
 
-fn byte_count<'a>(writes: impl Iterator<Item = &'a Write>) -> usize {
-    writes.filter(|write| write.has_data()).map(|write| write.bytes.len()).sum()
-}
-
 /// Groups per-page writes by the `write` call that they belong to.
 fn group_by_call(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
     writes.chunk_by(|a, b| a.sequence == b.sequence)
@@ -146,26 +146,4 @@ fn tear_first_write(writes: &mut Vec<Write>, choose: Choose<'_>) {
     if let Some((sequence, end)) = torn {
         truncate_writes(writes, sequence, end);
     }
-}
-
-fn describe(metadata: &Metadata, paths: &Paths) -> Option<String> {
-    let (what, id) = match metadata {
-        Metadata::Names(operation, entries) => {
-            let what = match operation {
-                NameOperation::Create => "creation",
-                NameOperation::Link => "link",
-                NameOperation::Remove => "removal",
-                NameOperation::Rename => "rename",
-            };
-            let entry = entries.last()?;
-            let name = String::from_utf8_lossy(&entry.name);
-            return Some(format!("{what} of {}/{name}", paths.get(&entry.directory)?));
-        }
-        Metadata::Attributes(id, _) => ("change to the attributes of", id),
-        Metadata::Extend { id, size: 0, .. } => ("preallocation of", id),
-        Metadata::Truncate(id, _) | Metadata::Extend { id, .. } => ("change to the size of", id),
-        Metadata::Hole(id, _) => ("hole in", id),
-        Metadata::Writeback(_) => return None,
-    };
-    Some(format!("{what} {}", paths.get(id)?))
 }

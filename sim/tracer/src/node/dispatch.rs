@@ -137,6 +137,9 @@ impl Node {
         if self.must_poll_kernel {
             self.poll_kernel();
         }
+        if self.stops_before_changes && self.stop_before_change(tid) {
+            return Ok(Flow::EndTurn);
+        }
         let thread = self.thread_mut(tid);
         let call = thread.call.take().expect("the thread is in a syscall");
         let (pid, tracee) = (thread.pid, thread.tracee.clone());

@@ -5,6 +5,7 @@ mod descriptors;
 mod dispatch;
 mod epoll;
 mod faults;
+mod file_changes;
 mod go_sweeper;
 mod host_locks;
 mod jobs;
@@ -114,6 +115,10 @@ pub(crate) struct Node {
     /// reset when the clock advances, or when it exceeds its limit and the running thread is put to
     /// sleep.
     pub(crate) work: u64,
+    /// The value of [`Request::stops_before_changes`].
+    stops_before_changes: bool,
+    /// The number of syscalls that were performed after a request had ended before them.
+    announced_changes: u64,
 
     response: Response,
     warnings: BTreeSet<Warning>,
@@ -163,6 +168,8 @@ impl Node {
             has_signal_driven_io: false,
             must_poll_kernel: false,
             work: 0,
+            stops_before_changes: false,
+            announced_changes: 0,
             response: Response::default(),
             warnings: BTreeSet::new(),
             shared,
@@ -170,6 +177,12 @@ impl Node {
     }
 
     pub(crate) fn handle(&mut self, request: Request) -> Result<Response, Error> {
+        if let Some(limit) = request.survey {
+            let (clock, changes) = (request.clock, self.announced_changes);
+            let crash_states = self.storage.crash_states(clock, limit, changes)?;
+            return Ok(Response { crash_states, ..Response::default() });
+        }
+        self.stops_before_changes = request.stops_before_changes;
         let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
         if clock.monotonic != self.clock.monotonic {
             self.work = 0;
@@ -209,8 +222,15 @@ impl Node {
             Input::Kill => self.kill(),
             Input::PowerLoss { survival, seed } => {
                 self.power_off()?;
-                self.response.lost = self.storage.lose_power(survival, seed)?;
+                self.response.losses = self.storage.lose_power(survival, seed)?;
                 if self.storage.take_missed_versions() && survival != Survival::None {
+                    self.warn(Warning::SampledStores);
+                }
+            }
+            Input::PowerLossAs(choices) => {
+                self.power_off()?;
+                self.response.losses = self.storage.lose_power_as(&choices)?;
+                if self.storage.take_missed_versions() {
                     self.warn(Warning::SampledStores);
                 }
             }
@@ -249,6 +269,8 @@ impl Node {
         response.connections = self.network.take_connections();
         response.has_unread_sdk = self.sdk_files.has_unread_sdk();
         response.syncs = self.storage.take_started_syncs();
+        response.lost = response.losses.summary();
+        response.has_written = self.storage.has_written();
         let timeouts =
             [self.scheduler.next_timeout(self.clock), self.timers.next_timeout(self.clock)];
         let deadlines = timeouts.into_iter().flatten().filter(|_| !paused);
@@ -257,6 +279,9 @@ impl Node {
         let deadlines = deadlines.filter(|nanos| *nanos < 1 << 60);
         let deadlines = deadlines.map(|nanos| self.clock.monotonic + nanos);
         response.wake = deadlines.chain(self.network.next_deadline()).min();
+        if response.next_change.is_some() {
+            response.wake = Some(self.clock.monotonic);
+        }
         response
     }
 

@@ -31,6 +31,9 @@ impl Node {
         loop {
             while let Some(tid) = self.scheduler.pick(shuffles.then_some(&mut self.random)) {
                 self.run_turn(tid)?;
+                if self.response.next_change.is_some() {
+                    return Ok(());
+                }
             }
             self.flush_stdin();
             self.poll_kernel();

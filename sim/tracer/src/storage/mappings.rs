@@ -12,7 +12,7 @@
 
 use super::file::read_data;
 use super::{FileKey, OpenFile, Storage};
-use crate::disk::{InodeId, PAGE_SIZE, Page, overlapping_pages};
+use crate::disk::{Disk, InodeId, PAGE_SIZE, Page, overlapping_pages};
 use crate::random::Random;
 use rustix::fs::OFlags;
 use rustix::io::Result;
@@ -50,6 +50,21 @@ struct MappedFile {
 }
 
 impl MappedFile {
+    /// Records the stores since the last scan in a copy of the disk model.
+    fn record_stores(&self, id: InodeId, copy: &mut Disk) {
+        let zeros: Page = [0; _];
+        let result = read_data(&self.fd, 0..u64::MAX, |offset, data| {
+            for (index, new) in (offset / PAGE_SIZE..).zip(data.chunks(PAGE_SIZE as usize)) {
+                let old = &self.pages.get(&index).map_or(&zeros, |page| &page.bytes)[..new.len()];
+                if old != new {
+                    let range = differing_range(old, new);
+                    copy.store(id, index * PAGE_SIZE + range.start as u64, &new[range]);
+                }
+            }
+        });
+        result.expect("tmpfs files are readable");
+    }
+
     fn copy_in(&mut self, mut offset: u64, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let page = self.pages.entry(offset / PAGE_SIZE).or_default();
@@ -77,6 +92,27 @@ impl Mappings {
         let (writable, read_only) = Default::default();
         let (budget, random) = (SCAN_BUDGET, Random::new(seed));
         Mappings { writable, read_only, budget, random, has_missed_versions: false }
+    }
+
+    /// Advances a copy of the disk model to the time `elapsed`, and records all stores in it, as
+    /// [`Storage::advance`] and a kill would in the model itself.
+    pub(super) fn advance_copy(&self, copy: &mut Disk, age: Option<u64>, elapsed: u64, wall: i128) {
+        let due = |(id, file): (&InodeId, &MappedFile)| {
+            Some((file.stale_since?.checked_add(age?).filter(|&at| at <= elapsed)?, *id))
+        };
+        let mut written_back: Vec<_> = self.writable.iter().filter_map(due).collect();
+        written_back.sort();
+        for &(at, id) in &written_back {
+            copy.advance(at, wall);
+            self.writable[&id].record_stores(id, copy);
+            copy.write_back(id);
+        }
+        copy.advance(elapsed, wall);
+        for (&id, file) in &self.writable {
+            if written_back.iter().all(|(_, other)| *other != id) {
+                file.record_stores(id, copy);
+            }
+        }
     }
 
     /// Records a syscall's write, so that the next scan does not take it for a store.

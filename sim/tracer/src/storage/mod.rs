@@ -13,6 +13,7 @@ mod import;
 mod mappings;
 mod rebuild;
 mod reservations;
+mod survey;
 mod syncs;
 #[cfg(test)]
 mod tests;
@@ -24,7 +25,7 @@ pub(crate) use import::Numbering;
 pub(crate) use reservations::BLOCK_SIZE;
 pub(crate) use syncs::SyncRequest;
 
-use crate::disk::{Disk, InodeId, Survival};
+use crate::disk::{Disk, InodeId, Losses, Survival};
 use crate::error::{During, Error};
 use crate::ipc::{Clock, DiskSettings};
 use aio::Aio;
@@ -128,16 +129,18 @@ impl Storage {
         self.reservations.retain(|_, reservation| reservation.file.is_some());
     }
 
-    /// Rebuilds the disk in its state after a power loss. Returns descriptions of the changes that
-    /// were lost or torn.
-    pub(crate) fn lose_power(
-        &mut self,
-        survival: Survival,
-        seed: u64,
-    ) -> Result<Vec<String>, Error> {
-        let lost = self.stop_for_rebuild()?.lose_power(survival, seed);
+    /// Rebuilds the disk in its state after a power loss.
+    pub(crate) fn lose_power(&mut self, survival: Survival, seed: u64) -> Result<Losses, Error> {
+        let losses = self.stop_for_rebuild()?.lose_power(survival, seed);
         self.rebuild()?;
-        Ok(lost)
+        Ok(losses)
+    }
+
+    /// Rebuilds the disk in its state after the power loss that `choices` select.
+    pub(crate) fn lose_power_as(&mut self, choices: &[u64]) -> Result<Losses, Error> {
+        let losses = self.stop_for_rebuild()?.lose_power_as(choices);
+        self.rebuild()?;
+        Ok(losses)
     }
 
     /// Rebuilds the disk from what was durable `age` nanoseconds ago.

@@ -64,7 +64,10 @@ fn power_loss_restores_links_mode_inode_number_and_times() {
     fixture.storage.record_write(key, 0, b"data");
     assert_eq!(fixture.storage.virtual_times(key, 99).modified, 7);
 
-    assert_eq!(fixture.storage.lose_power(Survival::None, 0).unwrap(), ["write to /srv/a"]);
+    assert_eq!(
+        fixture.storage.lose_power(Survival::None, 0).unwrap().summary(),
+        ["write to /srv/a"]
+    );
     assert_eq!(fixture.read("srv/soft"), "old!");
     let metadata = fs::metadata(fixture.root.join("srv/hard")).unwrap();
     assert_eq!((metadata.nlink(), metadata.mode() & 0o777), (2, 0o640));
@@ -80,7 +83,10 @@ fn sync_finds_stores_to_mapped_file() {
     let sync = fixture.begin_fsync("srv/a");
     fixture.overwrite("srv/a", b"late");
     fixture.storage.complete_sync(sync, true);
-    assert_eq!(fixture.storage.lose_power(Survival::None, 0).unwrap(), ["write to /srv/a"]);
+    assert_eq!(
+        fixture.storage.lose_power(Survival::None, 0).unwrap().summary(),
+        ["write to /srv/a"]
+    );
     assert_eq!(fixture.read("srv/a"), "data");
 }
 
@@ -105,7 +111,7 @@ fn adopted_files_survive_power_loss() {
     fs::remove_file(fixture.root.join("srv/soft")).unwrap();
     let paths = ["srv/new/b", "srv/a", "srv/soft"].map(PathBuf::from);
     fixture.storage.adopt(&paths, Numbering::Sequential).unwrap();
-    assert!(fixture.storage.lose_power(Survival::None, 0).unwrap().is_empty());
+    assert!(fixture.storage.lose_power(Survival::None, 0).unwrap().summary().is_empty());
     assert_eq!([fixture.read("srv/new/b"), fixture.read("srv/a")], ["added", "ok"]);
     assert!(!fixture.root.join("srv/soft").exists());
 }

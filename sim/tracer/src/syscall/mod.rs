@@ -95,6 +95,8 @@ pub(crate) fn fail<T>(errno: Errno) -> Result<T, Failure> {
 pub(crate) struct Progress {
     /// Whether the syscall has blocked before.
     pub(crate) has_blocked: bool,
+    /// Whether a request has ended just before the syscall.
+    pub(crate) is_announced: bool,
     /// The syscall's deadline: `None` until it has been computed, and `Some(None)` if there is no
     /// timeout.
     pub(crate) deadline: Option<Option<Deadline>>,

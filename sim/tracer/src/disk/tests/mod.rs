@@ -1,6 +1,7 @@
 //! Example tests of both file system models, and a property test against a reference implementation
 //! that stores every state. `recorded` compares the models with real ext4.
 
+mod crash_states;
 mod guarantees;
 mod interpreter;
 mod recorded;
@@ -11,7 +12,8 @@ use FilesystemModel::{Ext4, Posix};
 
 const SECOND: u64 = 1_000_000_000;
 const ROOT: InodeId = InodeId::ROOT;
-const LOSSES: [Survival; 4] = [Survival::None, Survival::Prefix, Survival::Tear, Survival::Reorder];
+const LOSSES: [Survival; 5] =
+    [Survival::None, Survival::Prefix, Survival::Tear, Survival::Reorder, Survival::Any];
 
 /// A disk with one directory, and the names that a program would see in it.
 struct Machine {
@@ -107,7 +109,7 @@ fn fdatasync_of_overwrite_leaves_journal_uncommitted() {
     machine.create(b'b', b"");
     machine.disk.write(id, 0, b"data");
     machine.sync(&fdatasync(id));
-    assert_eq!(machine.disk.lose_power(Survival::None, 0), ["creation of /b"]);
+    assert_eq!(machine.disk.lose_power(Survival::None, 0).summary(), ["creation of /b"]);
     assert_eq!(machine.durable(b'a').unwrap(), b"data");
 }
 
@@ -117,7 +119,7 @@ fn sync_does_not_cover_later_writes() {
     let before = machine.disk.next_sequence();
     machine.disk.write(id, 0, b"data");
     machine.disk.sync(&fsync(id), before);
-    assert_eq!(machine.disk.lose_power(Survival::None, 0), ["write to /a"]);
+    assert_eq!(machine.disk.lose_power(Survival::None, 0).summary(), ["write to /a"]);
     assert_eq!(machine.durable(b'a').unwrap(), b"old!");
 }
 
@@ -367,7 +369,7 @@ fn power_loss_keeps_synced_state_and_invents_nothing() {
                 keep_last(reference.contents.get_mut(id).unwrap());
             }
         }
-        machine.disk.lose_power(LOSSES[random.below(4) as usize], seed);
+        machine.disk.lose_power(LOSSES[random.below(5) as usize], seed);
         reference.check(&machine);
     }
 }

@@ -218,10 +218,11 @@ fn every_outcome_has_what_posix_guarantees() {
 #[test]
 fn seeded_power_losses_keep_what_posix_guarantees() {
     check_cases(|case| {
-        (0..16).all(|seed| {
-            let model = [Ext4, Posix][seed / 8];
+        (0..32).all(|seed| {
+            let model = [Ext4, Posix][seed / 16];
             let Interpreter { mut disk, guarantees, .. } = Interpreter::run(model, &case.sequence);
-            disk.lose_power(LOSSES[seed % 4], (case.sequence.len() * 16 + seed) as u64);
+            let survival = if seed % 16 < 8 { LOSSES[seed % 4] } else { Survival::Any };
+            disk.lose_power(survival, (case.sequence.len() * 32 + seed) as u64);
             let mut files = list(&disk.image, InodeId::ROOT, "").into_iter().filter_map(|it| it.1);
             guarantees.allows_names(&disk.image)
                 && files.all(|id| {
@@ -230,6 +231,31 @@ fn seeded_power_losses_keep_what_posix_guarantees() {
                 })
         })
     });
+}
+
+#[test]
+fn complete_list_of_crash_states_has_every_seeded_power_loss() {
+    let mut complete = 0;
+    for (index, Case { sequence, .. }) in cases().iter().enumerate() {
+        let disk = Interpreter::run([Ext4, Posix][index % 2], sequence).disk;
+        let states = disk.crash_states(12, 0);
+        for (digest, choices) in &states.power_losses {
+            let mut copy = disk.fork();
+            copy.lose_power_as(choices);
+            assert_eq!(copy.digest(), *digest, "{choices:?} after {sequence}");
+        }
+        if states.is_sampled {
+            continue;
+        }
+        complete += 1;
+        for seed in 0..20 {
+            let (mut copy, survival) = (disk.fork(), LOSSES[seed % 5]);
+            copy.lose_power(survival, seed as u64);
+            let is_listed = states.power_losses.iter().any(|(digest, _)| *digest == copy.digest());
+            assert!(is_listed, "{survival:?} after {sequence}: {}", format_state(&copy.image));
+        }
+    }
+    assert!(complete > 100, "only {complete} lists are complete");
 }
 
 /// `differences.txt` has the line number and the model's state for each case in which

@@ -1,0 +1,32 @@
+//! Finds the states that a crash would leave, on a copy of the disk model.
+
+use super::Storage;
+use crate::disk::CrashStates;
+use crate::error::{During, Error};
+use crate::ipc::Clock;
+
+impl Storage {
+    /// Lists at most `limit` states of a crash at the time `clock`. `changes` is the number of
+    /// changes to files so far, which tells apart the states of the volume that is not modelled.
+    pub(crate) fn crash_states(
+        &self,
+        clock: Clock,
+        limit: u32,
+        changes: u64,
+    ) -> Result<CrashStates, Error> {
+        let model = self.model.as_ref().ok_or("the settings exclude power loss");
+        let mut copy = model.during("list the crash states")?.fork();
+        // The copy goes through the steps of `Storage::advance` and `Storage::on_kill`.
+        let elapsed = self.elapsed + clock.monotonic.saturating_sub(self.clock.monotonic);
+        self.mappings.advance_copy(&mut copy, self.settings.writeback, elapsed, clock.wall.into());
+        let mut closed: Vec<_> = self.awaiting_close.values().copied().collect();
+        closed.sort();
+        closed.into_iter().for_each(|id| copy.close(id));
+        Ok(copy.crash_states(limit as usize, changes))
+    }
+
+    /// Whether a program has ever written to the disk. This is known only if the disk is modelled.
+    pub(crate) fn has_written(&self) -> bool {
+        self.model.as_ref().is_some_and(|model| model.has_written())
+    }
+}
