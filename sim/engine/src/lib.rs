@@ -38,10 +38,10 @@ pub mod trace;
 #[doc(hidden)]
 pub mod violation_class;
 
+#[doc(hidden)]
+pub use api::{crash_points, machine, processes};
 pub use api::{current, logs};
 pub use api::{decider, effect, event, fault_points, harness, host, monitor, node, protocol};
-#[doc(hidden)]
-pub use api::{machine, processes};
 #[doc(hidden)]
 pub use base::misuse;
 #[doc(hidden)]

@@ -86,7 +86,13 @@ impl<'a> Planner<'a> {
         let roster = Roster::new(&scenario.cluster, &self.facts.kinds);
         let name = self.document.name();
         let name = name.strip_suffix(".toml").unwrap_or(name);
-        let storm = blame_planner(name, seed, || chaos::generate_faults(&scenario, &roster, seed));
+        let mut storm =
+            blame_planner(name, seed, || chaos::generate_faults(&scenario, &roster, seed));
+        // Only real programs report readiness.
+        if self.facts.readiness {
+            let storm_end = scenario.scenario.duration.saturating_sub(scenario.scenario.calm);
+            chaos::aim_crashes_at_syncs(&mut storm, storm_end, seed);
+        }
         Ok(Plan::new(name, seed, scenario, config, storm, varied))
     }
 }

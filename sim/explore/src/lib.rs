@@ -22,6 +22,7 @@ pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, wor
 pub use results::bound_chart;
 pub use results::bounded::BoundedCoverage;
 pub use results::coverage::{Coverage, MissingCoverage};
+pub use results::crash_coverage::{CrashCounts, CrashCoverage};
 pub use results::symptom::Symptom;
 pub use results::tally::{Failures, Tally};
 pub use results::vacuity::Gap;

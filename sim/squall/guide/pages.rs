@@ -27,6 +27,7 @@ pages! {
         sweeping "sweeping": "run many seeds, group failures, accept known ones"
         strategies "strategies": "find rare bugs sooner"
         exhaustive "exhaustive": "try every run with a few lost messages, partitions or crashes"
+        crash_states "crash-states": "test a store against torn writes and every power loss"
         ci "ci": "tests, nightly sweeps and several machines"
     }
     "your protocol" {

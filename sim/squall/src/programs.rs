@@ -5,6 +5,7 @@ use std::io::Write;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::process::Command;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 /// How many failed runs the message of a failed test lists.
 const MAX_LISTED_RUNS: usize = 10;
@@ -20,7 +21,8 @@ const MAX_LISTED_RUNS: usize = 10;
 /// ```
 #[must_use = "nothing runs until `holds` or `finds` is called"]
 pub fn programs(scenario: impl Into<PathBuf>) -> Programs {
-    Programs { scenario: scenario.into(), seeds: 0..10, sets: Vec::new(), squall: "squall".into() }
+    let (scenario, squall) = (scenario.into(), "squall".into());
+    Programs { scenario, seeds: None, sets: Vec::new(), squall, bound: None, crash_states: None }
 }
 
 /// A builder for a test that runs a scenario of real programs. Created by [`programs`].
@@ -28,15 +30,32 @@ pub fn programs(scenario: impl Into<PathBuf>) -> Programs {
 #[must_use = "nothing runs until `holds` or `finds` is called"]
 pub struct Programs {
     scenario: PathBuf,
-    seeds: Range<u64>,
+    seeds: Option<Range<u64>>,
+    bound: Option<u32>,
+    crash_states: Option<u32>,
     sets: Vec<String>,
     squall: PathBuf,
 }
 
 impl Programs {
-    /// Sets the seeds to run. The default is `0..10`.
+    /// Sets the seeds to run. The default is `0..10`, or seed 0 for an exhaustive search.
     pub fn seeds(self, seeds: Range<u64>) -> Programs {
-        Programs { seeds, ..self }
+        Programs { seeds: Some(seeds), ..self }
+    }
+
+    /// Tests [every crash state](crate::guide::crash_states) of the run of each seed. With a
+    /// `bound` of 2, the programs crash again during their recovery.
+    ///
+    /// ```no_run
+    /// squall::programs("scenarios/three-commits.toml").exhaustive(1).holds();
+    /// ```
+    pub fn exhaustive(self, bound: u32) -> Programs {
+        Programs { bound: Some(bound), ..self }
+    }
+
+    /// Sets the most power losses that [`Programs::exhaustive`] tries at one crash point.
+    pub fn crash_states(self, limit: u32) -> Programs {
+        Programs { crash_states: Some(limit), ..self }
     }
 
     /// Overrides a scenario key, such as `cluster.nodes.server=5`.
@@ -63,6 +82,7 @@ impl Programs {
             let line = format!("squall: {scenario}: {gap}\n");
             let _ = std::io::stderr().write_all(line.as_bytes());
         }
+        results.remove_output();
     }
 
     /// Asserts that at least one seed violates `property`.
@@ -72,16 +92,32 @@ impl Programs {
     /// run.
     pub fn finds(&self, property: &str) {
         let (results, scenario) = (self.run_squall(), self.scenario.display());
-        let is_violated =
-            results.records.iter().any(|run| run["violation"]["property"] == property);
+        let is_violated = results.records.iter().any(|record| {
+            record["violation"]["property"] == property
+                || text(&record["signature"]).split('/').next() == Some(property)
+        });
         let is_found = results.code == Some(1) && is_violated;
         assert!(is_found, "{scenario}: {property} was not violated\n{}", results.describe());
+        results.remove_output();
     }
 
     fn run_squall(&self) -> Results {
         let mut command = Command::new(&self.squall);
-        command.arg("run").arg(&self.scenario).arg("--json");
-        command.args(["--seeds", &format!("{}..{}", self.seeds.start, self.seeds.end)]);
+        let mut out = None;
+        if let Some(bound) = self.bound {
+            command.args(["sweep", "--no-shrink", "--strategy", "exhaustive"]);
+            command
+                .args(["--bound", &bound.to_string(), "--out"])
+                .arg(out.insert(new_output_dir()));
+        } else {
+            command.arg("run");
+        }
+        command.arg(&self.scenario).arg("--json");
+        let seeds = self.seeds.clone().unwrap_or(if self.bound.is_some() { 0..1 } else { 0..10 });
+        command.args(["--seeds", &format!("{}..{}", seeds.start, seeds.end)]);
+        if let Some(limit) = self.crash_states {
+            command.args(["--crash-states", &limit.to_string()]);
+        }
         for set in &self.sets {
             command.args(["--set", set]);
         }
@@ -91,6 +127,7 @@ impl Programs {
         });
         let stdout = String::from_utf8_lossy(&output.stdout);
         Results {
+            out,
             code: output.status.code(),
             records: stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -98,8 +135,17 @@ impl Programs {
     }
 }
 
-/// The exit code and the output of `squall run --json`.
+/// Returns a path for the results of a sweep that no other test uses.
+fn new_output_dir() -> PathBuf {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+    let number = COUNT.fetch_add(1, Ordering::Relaxed);
+    std::env::temp_dir().join(format!("squall-out-{}-{number}", std::process::id()))
+}
+
+/// The exit code and the output of `squall run --json` or `squall sweep --json`.
 struct Results {
+    /// The output directory of a sweep. A failed test leaves it behind, for its repros.
+    out: Option<PathBuf>,
     code: Option<i32>,
     /// The runs, followed by their summary.
     records: Vec<Value>,
@@ -107,6 +153,12 @@ struct Results {
 }
 
 impl Results {
+    fn remove_output(&self) {
+        if let Some(out) = &self.out {
+            let _ = std::fs::remove_dir_all(out);
+        }
+    }
+
     /// Describes the warnings of the runs, and the gaps that make the runs vacuous.
     fn gaps(&self) -> Vec<String> {
         let describe = |gap: &Value| {
@@ -118,8 +170,12 @@ impl Results {
             }
             line
         };
-        let gaps = self.records.iter().filter_map(|summary| summary["gaps"].as_array());
-        gaps.flatten().map(describe).collect()
+        // A sweep has a list for each scenario.
+        let lists = self.records.iter().flat_map(|summary| match &summary["gaps"] {
+            Value::Object(by_scenario) => by_scenario.values().collect(),
+            list => vec![list],
+        });
+        lists.filter_map(Value::as_array).flatten().map(describe).collect()
     }
 
     fn describe(&self) -> String {
@@ -135,6 +191,10 @@ impl Results {
             };
             let (seed, again) = (text(&run["seed"]), text(&run["again"]));
             lines.push(format!("seed {seed}: {result}\n  again: {again}"));
+        }
+        for group in self.records.iter().filter(|record| record["kind"] == "group") {
+            let (signature, sentence) = (text(&group["signature"]), text(&group["sentence"]));
+            lines.push(format!("{signature}: {sentence}\n  again: {}", text(&group["again"])));
         }
         lines.extend(self.gaps());
         lines.join("\n")

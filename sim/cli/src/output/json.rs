@@ -9,7 +9,7 @@ use squall_engine::derived::Quantity;
 use squall_engine::measure::Distribution;
 use squall_engine::run::Ending;
 use squall_engine::scenario::bound::Unit;
-use squall_engine::sim::{BoundSeries, SeriesPoint};
+use squall_engine::sim::{BoundSeries, CrashLosses, SeriesPoint};
 use squall_engine::sim::{
     DerivedValue, MeasureSeries, MeasureStats, PhaseStats, Progress, PropertyStatus,
     ProtocolWarning, SampleSummary, Stats, Tally, TimeSeries,
@@ -31,12 +31,24 @@ pub(crate) fn run_with_time_series(
     value
 }
 
+/// Adds the field `crashes` to an object, if real programs that write were crashed.
+pub(crate) fn with_crashes(mut object: Value, losses: Option<CrashLosses>) -> Value {
+    if let Some(losses) = losses {
+        object["crashes"] = json!(losses);
+    }
+    object
+}
+
 pub(crate) fn run_to_json(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
+    with_crashes(run_fields(scenario, run, rerun_command), run.report.outcome.stats.crash_losses())
+}
+
+fn run_fields(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
     let outcome = &run.report.outcome;
     let stats = &outcome.stats;
     let heading = &run.plan.scenario;
     let measures: Map<String, Value> = stats
-        .measures
+        .declared_measures()
         .iter()
         .map(|measure| (measure.name.clone(), measure_to_json(measure)))
         .chain(stats.derived.iter().map(|value| (value.name.clone(), derived_to_json(value))))

@@ -3,9 +3,9 @@
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
 use crate::output::formatting::{format_count, format_duration, format_fault_count, format_number};
-use crate::output::json::{VERSION, distribution_to_json};
+use crate::output::json::{VERSION, distribution_to_json, with_crashes};
 use crate::output::verdict::{
-    format_event_count, format_operation_counts, format_paragraph, format_row,
+    crash_items, format_event_count, format_operation_counts, format_paragraph, format_row,
 };
 use serde_json::{Value, json};
 use squall_engine::scenario::Waiver;
@@ -118,6 +118,7 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
             },
         ),
         ("faults", injected.map(|(kind, injected)| format_fault_count(*injected, kind)).collect()),
+        ("crashes", crash_items(tally.crash_losses())),
         ("injected", taken.map(chance).collect()),
         ("reached", reached.map(point).collect()),
         ("never", coverage.uncovered().iter().map(MissingCoverage::to_string).collect()),
@@ -155,7 +156,7 @@ pub(crate) fn summary_json(tally: &Tally, scenario_name: &str, (first, last): (u
     let vacuous: Vec<&String> =
         gaps.iter().filter(|gap| gap.is_vacuous).map(|gap| &gap.label).collect();
     let [ok, unknown, failed] = tally.operations;
-    json!({
+    let summary = json!({
         "version": VERSION,
         "kind": "summary",
         "scenario": scenario_name,
@@ -178,5 +179,6 @@ pub(crate) fn summary_json(tally: &Tally, scenario_name: &str, (first, last): (u
         "events": tally.events,
         "wall_ns": tally.wall_ns,
         "exit": exit_code(tally).code(),
-    })
+    });
+    with_crashes(summary, tally.crash_losses())
 }

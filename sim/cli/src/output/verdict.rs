@@ -18,8 +18,8 @@ use squall_engine::scenario::Waiver;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
-    DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning, Stats, Tally,
-    Violation,
+    CrashLosses, DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning,
+    Stats, Tally, Violation,
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
@@ -225,6 +225,7 @@ fn format_violation(
 fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     let run = input.run;
     let mut rows = vec![("operations", operation_items(run)), ("faults", fault_items(run))];
+    rows.push(("crashes", crash_items(run.report.outcome.stats.crash_losses())));
     let format_varied = |(key, value): &(String, String)| format!("{key} = {value}");
     rows.push(("varied", run.plan.varied.iter().map(format_varied).collect()));
     rows.extend(property_rows(input));
@@ -406,9 +407,16 @@ fn history_properties(input: &VerdictInput<'_>) -> Vec<(&'static str, String)> {
     order.into_iter().chain(isolation).collect()
 }
 
+/// Says how many crashes of real programs lost data.
+pub(crate) fn crash_items(losses: Option<CrashLosses>) -> Vec<String> {
+    let Some(losses) = losses else { return Vec::new() };
+    let [total, lossy, torn] = [losses.total, losses.lossy, losses.torn].map(format_number);
+    vec![format!("{lossy} of {total} lost or tore unsynced data"), format!("{torn} tore a write")]
+}
+
 fn measure_items(run: &FinishedRun) -> Vec<String> {
     let stats = &run.report.outcome.stats;
-    let reported = stats.measures.iter();
+    let reported = stats.declared_measures().iter();
     let items = reported.map(|measure| {
         let spread = format_distribution(&measure.samples, measure.time);
         let spread = spread.unwrap_or_else(|| format_number(measure.count));

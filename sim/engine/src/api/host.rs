@@ -1,6 +1,7 @@
 //! Hosts, which store the nodes of a run and execute their handlers. The kernel passes inputs to a
 //! host and receives effects; time, messages, disks and faults remain in the kernel.
 
+use crate::api::crash_points::CrashStates;
 use crate::api::effect::StagedEffects;
 use crate::api::machine::{MachineClock, MachineInput, MachineOutput};
 use crate::api::monitor::{HistoryOf, Properties};
@@ -159,6 +160,14 @@ pub trait Host<P: Protocol> {
     fn machine_receives(&self, node: NodeId, message: &MessageOf<P>) -> bool {
         let _ = (node, message);
         false
+    }
+
+    /// Lists the states that a crash of a real program would leave now, with at most `limit` power
+    /// losses. This must not change the run.
+    #[doc(hidden)]
+    fn crash_states(&self, node: NodeId, clock: MachineClock, limit: u32) -> CrashStates {
+        let _ = (node, clock, limit);
+        CrashStates::default()
     }
 
     /// Runs the machine of a real program that is paused or down.

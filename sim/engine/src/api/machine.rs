@@ -54,6 +54,14 @@ pub enum MachineInput<M> {
         /// The seed for all random choices about the crash.
         seed: u64,
     },
+    /// The node crashed, and any outcome of its disk is possible. A `Crash` with
+    /// [`Unsynced::Random`] has only the outcomes of revision 0.
+    RandomCrash {
+        /// The choices that select a power loss, if the fault has them.
+        outcome: Option<Vec<u64>>,
+        /// The seed for all random choices about the crash.
+        seed: u64,
+    },
     /// The machine lost power, and its disk was replaced.
     Wipe {
         /// The age of the backup on the new disk, or `None` if the disk is empty.

@@ -5,6 +5,7 @@
 use super::Sim;
 use super::core::Core;
 use super::send_log::SentMessage;
+use crate::api::crash_points::CrashPoint;
 use crate::api::decider::Decider;
 use crate::api::host::Host;
 use crate::api::protocol::Protocol;
@@ -29,6 +30,8 @@ pub enum ChoicePoint {
     Datagram(SentMessage),
     /// A message of a stream is transmitted for the first time.
     Segment(SentMessage),
+    /// A real program can crash. Recorded only if the run's options have a crash survey.
+    Crash(Box<CrashPoint>),
 }
 
 impl Core {

@@ -14,6 +14,7 @@ use super::queue::Queue;
 use super::send_log::SendTracker;
 use super::stats::{Stamp, Stats, StatsAggregator};
 use super::{Overflow, Scheduled, Violation};
+use crate::api::crash_points::CrashSurvey;
 use crate::api::current::RunContext;
 use crate::api::decider::Decider;
 use crate::api::event::{Event, EventKind};
@@ -53,6 +54,7 @@ pub(super) struct Core {
     pub(super) sends: Option<Box<SendTracker>>,
     /// The choice points so far, if they are recorded.
     pub(super) choice_points: Option<Vec<ChoicePoint>>,
+    pub(super) crash_survey: Option<CrashSurvey>,
     pub(super) now: Time,
     /// Simulation time of the previous step.
     pub(super) previous_step_time: Time,
@@ -111,6 +113,7 @@ impl Core {
             network: Network::new(&plan.network, &roster),
             sends: SendTracker::from_plan(&plan, &roster).map(Box::new),
             choice_points: None,
+            crash_survey: None,
             now: Time::ZERO,
             previous_step_time: Time::ZERO,
             sequence: 0,

@@ -8,6 +8,7 @@ mod checks;
 mod choice_points;
 mod clients;
 mod core;
+mod crash_points;
 mod effects;
 mod extension;
 mod external;
@@ -41,7 +42,7 @@ pub use choice_points::ChoicePoint;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;
-pub use stats::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint};
+pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,

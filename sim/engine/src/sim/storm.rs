@@ -44,6 +44,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Starts the fault-free final phase and ends the active faults.
     pub(super) fn begin_calm(&mut self) {
+        self.record_last_crash_points();
         self.core.emit(None, EventKind::Calm, EventId::BEGINNING, (), None);
         self.with_storm(|storm, sim| storm.begin_calm(sim));
         self.poll_eventually_properties();

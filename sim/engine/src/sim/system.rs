@@ -5,7 +5,7 @@ use super::{Scheduled, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::fault_points::EnabledPoint;
-use crate::api::host::Host;
+use crate::api::host::{Host, MessageOf};
 use crate::api::machine::{FaultNotice, MachineInput};
 use crate::api::monitor::Moment;
 use crate::api::protocol::{Change, Protocol};
@@ -155,6 +155,25 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
 
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId) {
         self.crash_node(node, (unsynced, RenameOrder::Causal), rng, cause);
+    }
+
+    fn crash_randomly(
+        &mut self,
+        node: NodeId,
+        outcome: Option<Vec<u64>>,
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        if Self::HAS_MACHINES {
+            self.crash_machine(
+                node,
+                |seed| MachineInput::RandomCrash { outcome, seed },
+                rng,
+                cause,
+            );
+        } else {
+            self.crash(node, Unsynced::Random, rng, cause);
+        }
     }
 
     fn crash_revision_0(
@@ -329,7 +348,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         cause: EventId,
     ) {
         if Self::HAS_MACHINES {
-            return self.crash_machine(node, unsynced, rng, cause);
+            let input = |seed| MachineInput::Crash { unsynced, seed };
+            return self.crash_machine(node, input, rng, cause);
         }
         if unsynced == Unsynced::Keep {
             self.close_connections(node);
@@ -354,15 +374,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     fn crash_machine(
         &mut self,
         node: NodeId,
-        unsynced: Unsynced,
+        input: impl FnOnce(u64) -> MachineInput<MessageOf<P>>,
         rng: &mut Stream,
         cause: EventId,
     ) {
         let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
         // The simulated disk only decides how long syncs take and whether they fail.
         self.core.nodes[node.index()].env.disk.crash(Unsynced::Keep, rng);
-        let crash = MachineInput::Crash { unsynced, seed: rng.next_u64() };
-        self.run_machine(node, crash, event.unwrap_or(cause));
+        self.run_machine(node, input(rng.next_u64()), event.unwrap_or(cause));
         if let Some(event) = event {
             self.run_monitors(Moment::Down(node), event);
         }

@@ -69,6 +69,7 @@ impl<P: Protocol> ProtocolSubject<P> {
         }
         if options.choice_points {
             sim.record_choice_points();
+            sim.survey_crash_points(options.crash_survey);
         }
         let outcome = run_to_end(&mut sim, options.reader);
         let decisions = options

@@ -1,6 +1,7 @@
 //! The options and the output of [`Subject::run_with`](super::Subject::run_with).
 
 use super::Subject;
+use crate::api::crash_points::CrashSurvey;
 use crate::api::logs::LogFilter;
 use crate::base::handler_tracker::HandlerTracker;
 use crate::config::plan::{Plan, PlannedOperation};
@@ -92,6 +93,9 @@ pub struct RunOptions<'a> {
     pub decisions: bool,
     /// Whether to record the run's [`ChoicePoint`]s.
     pub choice_points: bool,
+    /// The crash points of real programs to record among the choice points.
+    #[doc(hidden)]
+    pub crash_survey: Option<CrashSurvey>,
     /// Selects the log records that the reader receives. `None` selects the protocol's
     /// [`LOG_FILTER`](crate::protocol::Protocol::LOG_FILTER).
     pub log_filter: Option<LogFilter>,
@@ -109,6 +113,7 @@ impl Default for RunOptions<'_> {
             history: true,
             decisions: false,
             choice_points: false,
+            crash_survey: None,
             log_filter: None,
             output_paths: OutputPaths::default(),
         }
@@ -126,6 +131,7 @@ impl RunOptions<'_> {
             history: self.history,
             decisions: self.decisions,
             choice_points: self.choice_points,
+            crash_survey: self.crash_survey,
             log_filter: self.log_filter,
             output_paths: self.output_paths,
         }

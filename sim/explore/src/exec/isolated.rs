@@ -11,6 +11,7 @@ use crate::exec::worker::{WorkerFailure, call_worker};
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use squall_engine::crash_points::CrashSurvey;
 use squall_engine::logs::LogFilter;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -54,6 +55,8 @@ pub struct RunRequest {
     history: bool,
     decisions: bool,
     choice_points: bool,
+    #[serde(default)]
+    crash_survey: Option<CrashSurvey>,
     #[serde(default)]
     output_paths: OutputPaths,
 }
@@ -126,6 +129,7 @@ fn run_requested_plan(
     options.history = request.history;
     options.decisions = request.decisions;
     options.choice_points = request.choice_points;
+    options.crash_survey = request.crash_survey;
     options.output_paths = request.output_paths;
     let (run, recording) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
@@ -178,6 +182,7 @@ impl Subject for Isolated {
             history: options.history,
             decisions: options.decisions,
             choice_points: options.choice_points,
+            crash_survey: options.crash_survey,
             output_paths: options.output_paths,
         };
         let incomplete_output = |run: FinishedRun| {

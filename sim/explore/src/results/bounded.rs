@@ -1,5 +1,6 @@
 //! What a bounded exhaustive search covered.
 
+use crate::CrashCoverage;
 use serde::{Deserialize, Serialize};
 use squall_check::markup::{format_count, format_number};
 use std::collections::BTreeMap;
@@ -26,6 +27,9 @@ pub struct BoundedCoverage {
     pub operations_in_calm: u64,
     /// Number of runs whose last deviation would have exceeded `[budget]`, keyed by the reason.
     pub excluded: BTreeMap<String, u64>,
+    /// The crash points, if crashes were the only deviations.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub crashes: Option<CrashCoverage>,
 }
 
 impl BoundedCoverage {
@@ -47,6 +51,9 @@ impl BoundedCoverage {
         self.complete_below = self.complete_below.min(other.complete_below);
         self.operations_in_calm = self.operations_in_calm.max(other.operations_in_calm);
         self.found_violation |= other.found_violation;
+        if let Some((own, more)) = self.crashes.as_mut().zip(other.crashes.as_ref()) {
+            own.merge(more);
+        }
         for (reason, count) in &other.excluded {
             *self.excluded.entry(reason.clone()).or_default() += count;
         }
@@ -62,7 +69,8 @@ impl BoundedCoverage {
     /// of only some shards.
     #[must_use]
     pub fn describe(&self, has_all_shards: bool) -> Vec<String> {
-        let deviations = |count: u32| format_count(count.into(), "deviation");
+        let noun = if self.crashes.is_some() { "added crash" } else { "deviation" };
+        let deviations = |count: u32| format_count(count.into(), noun);
         let sum = |counts: &[u64]| counts.iter().take(self.complete_below as usize).sum::<u64>();
         let mut lines = Vec::new();
         if let Some(largest) = self.complete_below.checked_sub(1) {
@@ -105,6 +113,7 @@ impl BoundedCoverage {
                 lines.push(format!("also tried {} with more", format_count(beyond, "run")));
             }
         }
+        lines.extend(self.crashes.iter().flat_map(CrashCoverage::describe));
         if self.operations_in_calm > 0 {
             let operations = format_count(self.operations_in_calm, "operation");
             lines.push(format!("not searched: {operations} that a base run begins in the calm"));

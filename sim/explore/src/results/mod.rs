@@ -5,6 +5,7 @@ pub mod bound_chart;
 pub(crate) mod bounded;
 pub mod causal_history;
 pub mod coverage;
+pub(crate) mod crash_coverage;
 pub mod fingerprint;
 pub mod story;
 pub mod symptom;

@@ -7,6 +7,7 @@ use crate::{BoundedCoverage, Coverage, FinishedRun, Gap, MissingCoverage, RunVer
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
 use squall_engine::plan::Intent;
+use squall_engine::sim::CrashLosses;
 use squall_engine::subject::Planner;
 use std::collections::BTreeMap;
 
@@ -124,6 +125,12 @@ impl Tally {
     #[must_use]
     pub fn bounded(&self) -> Option<&BoundedCoverage> {
         self.coverage.exercised.as_ref()?.bounded.as_ref()
+    }
+
+    /// Returns what the crashes lost, or `None` unless the runs crashed real programs that write.
+    #[must_use]
+    pub fn crash_losses(&self) -> Option<CrashLosses> {
+        self.coverage.exercised.as_ref()?.crash_losses
     }
 
     /// Returns true if a bounded exhaustive search was stopped before it reached its bound or a

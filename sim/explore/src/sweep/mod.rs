@@ -17,7 +17,10 @@ mod validate;
 mod workers;
 
 pub use baseline::{KnownFailures, KnownGroup};
-pub use exhaustive::{BOUND_MAX, estimate_exhaustive_runs, sweep_exhaustively};
+pub use exhaustive::{
+    BOUND_MAX, ExhaustiveOptions, estimate_exhaustive_runs, estimate_search_runs,
+    search_exhaustively, sweep_exhaustively,
+};
 pub use findings::{Finding, Findings, Sample, ShrinkSummary};
 pub use output_dir::{
     EARLIER_SUFFIX, OutputDir, OutputDirError, RecoveredSweep, StoredSweep, read_output_dir,

@@ -2,8 +2,13 @@
 
 use super::Run;
 use super::network_faults::NetworkFaults;
+use super::power_loss::describe_power_loss;
+use squall::engine::crash_points::CrashStates;
+use squall::engine::sim::CrashLosses;
 use squall::prelude::*;
-use squall_tracer::ipc::{Clock, Connection, Input, JobId, Packet, Request, Response, Survival};
+use squall_tracer::ipc::{
+    Clock, Connection, Input, JobId, Packet, Request, Response, UnsyncedWrite,
+};
 
 /// The value of `CLOCK_MONOTONIC` when the run begins, in nanoseconds. It is large because programs
 /// do not expect an uptime near zero.
@@ -11,8 +16,6 @@ const INITIAL_UPTIME: u64 = 100_000_000_000_000;
 /// The upper bound of a machine's random clock offset, in nanoseconds. Some runtimes, such as the
 /// JVM, seed random generators from the clock, so no two nodes should read the same time.
 const MAX_CLOCK_OFFSET: u64 = 10_000_000;
-/// The maximum number of lost writes that the trace note of a power loss lists.
-const MAX_LISTED_LOSSES: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
@@ -59,6 +62,12 @@ pub(crate) struct Machine {
     /// The faults that began or ended before the first boot. They follow it in the first request.
     early_faults: Vec<Input>,
     pub(crate) network: NetworkFaults,
+    pub(super) crash_losses: CrashLosses,
+    /// Whether the node has written to a disk that can lose power.
+    pub(super) has_written: bool,
+    ended_commands: u64,
+    /// The result of [`Machine::crash_states`] since the last tracer request, with its monotonic time.
+    surveyed: Option<(u64, CrashStates)>,
 }
 
 /// The packets and other effects that a machine's kernel produced while its program was paused or
@@ -94,6 +103,10 @@ impl Machine {
             program_job: None,
             early_faults: Vec::new(),
             network: NetworkFaults::default(),
+            crash_losses: CrashLosses::default(),
+            has_written: false,
+            ended_commands: 0,
+            surveyed: None,
         }
     }
 
@@ -221,17 +234,37 @@ impl Machine {
         KernelActivity { packets, wake, note, no_effect, ..KernelActivity::default() }
     }
 
-    /// Simulates a crash as either a SIGKILL or a power loss, depending on `unsynced` and `seed`.
-    pub(super) fn crash(&mut self, run: &Run, unsynced: Unsynced, seed: u64) -> KernelActivity {
-        match choose_survival(unsynced, seed) {
-            None => self.kill(run),
-            Some(survival) if self.has_power() => {
-                let lost = self.power_off(run, Input::PowerLoss { survival, seed }).lost;
-                let (note, writes_lost) = (Some(describe_power_loss(&lost)), lost.len() as u64);
-                KernelActivity { note, writes_lost, ..KernelActivity::default() }
-            }
-            Some(_) => KernelActivity::default(),
+    /// Simulates a power loss with the given tracer input, or a SIGKILL if there is none.
+    pub(super) fn crash(&mut self, run: &Run, power_loss: Option<Input>) -> KernelActivity {
+        let Some(input) = power_loss else {
+            self.crash_losses.total += u64::from(self.is_booted() && !self.has_halted);
+            return self.kill(run);
+        };
+        if !self.has_power() {
+            return KernelActivity::default();
         }
+        let Response { lost, losses, .. } = self.power_off(run, input);
+        self.crash_losses.total += 1;
+        self.crash_losses.lossy += u64::from(!lost.is_empty());
+        self.crash_losses.torn += u64::from(losses.writes.iter().any(UnsyncedWrite::is_torn));
+        let (note, writes_lost) = (Some(describe_power_loss(&losses)), lost.len() as u64);
+        KernelActivity { note, writes_lost, ..KernelActivity::default() }
+    }
+
+    /// Lists the states that a crash would leave now, with at most `limit` power losses.
+    pub(super) fn crash_states(&mut self, run: &Run, limit: u32) -> CrashStates {
+        let now = self.clock.monotonic;
+        if let Some((_, states)) = self.surveyed.as_ref().filter(|(at, _)| *at == now) {
+            return states.clone();
+        }
+        let mut request = self.new_request();
+        request.survey = Some(limit);
+        let found = run.survey(&request);
+        let mut states = CrashStates::default();
+        (states.kill, states.is_sampled) = (found.kill, found.is_sampled);
+        (states.power_losses, states.ended_commands) = (found.power_losses, self.ended_commands);
+        self.surveyed = Some((now, states.clone()));
+        states
     }
 
     pub(super) fn wipe(&mut self, run: &Run, backup: Option<Span>) -> KernelActivity {
@@ -260,19 +293,29 @@ impl Machine {
         self.request(run, vec![input], true)
     }
 
-    fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
+    fn new_request(&self) -> Request {
         let mut request = Request::default();
         request.node = self.id.index() as u32;
         request.clock.monotonic = self.clock.monotonic + self.monotonic_offset;
         request.clock.wall = self.clock.wall + self.wall_offset;
         request.run_time = self.clock.monotonic.saturating_sub(self.run_start);
         request.disk_full = self.is_disk_full;
+        request
+    }
+
+    fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
+        let mut request = self.new_request();
         request.paused = paused;
+        // `run_start` has its largest value only before time 0, when no fault can begin.
+        request.stops_before_changes = run.has_change_steps && self.run_start != u64::MAX;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
         request.inputs.append(&mut self.early_faults);
         self.network.add_rules(self.id, run, &mut request.inputs);
         let mut response = run.request(&request);
         self.network.observe(run, &response.network);
+        self.surveyed = None;
+        self.has_written |= response.has_written;
+        self.ended_commands += response.exits.len() as u64;
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
         response
     }
@@ -281,6 +324,7 @@ impl Machine {
         let Some(mut merged) = self.backlog.take() else { return later };
         merged.packets = later.packets;
         merged.wake = later.wake;
+        merged.next_change = later.next_change;
         merged.connections = later.connections.or(merged.connections);
         merged.clients.extend(later.clients);
         merged.output.extend(later.output);
@@ -289,52 +333,5 @@ impl Machine {
         merged.exits.extend(later.exits);
         merged.processes.extend(later.processes);
         merged
-    }
-}
-
-/// Chooses which unsynced writes survive a power loss. Returns `None` if the crash is a SIGKILL
-/// instead.
-fn choose_survival(unsynced: Unsynced, seed: u64) -> Option<Survival> {
-    match unsynced {
-        Unsynced::Keep => None,
-        Unsynced::Drop => Some(Survival::None),
-        Unsynced::Tear => Some(Survival::Tear),
-        Unsynced::Reorder => Some(Survival::Reorder),
-        Unsynced::Random => match seed % 6 {
-            0..3 => None,
-            3 => Some(Survival::None),
-            4 => Some(Survival::Prefix),
-            _ => Some(Survival::Reorder),
-        },
-    }
-}
-
-fn describe_power_loss(lost: &[String]) -> String {
-    if lost.is_empty() {
-        return "power loss; no writes are lost".to_string();
-    }
-    let (listed, unlisted) = lost.split_at(lost.len().min(MAX_LISTED_LOSSES));
-    let listed = listed.join(", ");
-    match unlisted.len() {
-        0 => format!("power loss; lost: {listed}"),
-        count => format!("power loss; lost: {listed} and {count} more"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn half_of_random_crashes_are_kills() {
-        let kills = (0..600).filter(|seed| choose_survival(Unsynced::Random, *seed).is_none());
-        assert_eq!(kills.count(), 300);
-    }
-
-    #[test]
-    fn note_of_a_power_loss_shortens_a_long_list() {
-        let lost: Vec<String> = (0..10).map(|index| index.to_string()).collect();
-        assert_eq!(describe_power_loss(&lost[..2]), "power loss; lost: 0, 1");
-        assert!(describe_power_loss(&lost).ends_with("6, 7 and 2 more"));
     }
 }

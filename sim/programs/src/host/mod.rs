@@ -5,6 +5,7 @@ mod faults;
 mod local_faults;
 mod machine;
 mod network_faults;
+mod power_loss;
 pub(crate) mod prelude;
 mod progress;
 mod protocol;
@@ -18,6 +19,7 @@ pub(crate) use run::Run;
 
 use crate::assertions;
 use crate::process::Timer;
+use squall::engine::crash_points::CrashStates;
 use squall::engine::effect::StagedEffects;
 use squall::engine::host::{Host, HostError, Input, MessageOf, NodeEnv};
 use squall::engine::machine::{MachineClock, MachineInput, MachineOutput};
@@ -132,6 +134,14 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         !P::packets(message).is_empty() && self.run.machine(node).has_power()
     }
 
+    fn crash_states(&self, node: NodeId, clock: MachineClock, limit: u32) -> CrashStates {
+        let mut machine = self.run.machine(node);
+        machine.set_clock(clock.now, clock.wall);
+        let mut states = machine.crash_states(&self.run, limit);
+        states.is_ready = self.run.cluster().readiness(node);
+        states
+    }
+
     fn run_machine(
         &mut self,
         node: NodeId,
@@ -141,11 +151,21 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
         let (run, mut machine) = (&*self.run, self.run.machine(node));
         machine.set_clock(clock.now, clock.wall);
         machine.program_job = self.nodes[node.index()].as_mut().and_then(|it| P::process(it).job());
-        if matches!(input, MachineInput::Crash { .. } | MachineInput::Wipe { .. }) {
+        if matches!(
+            input,
+            MachineInput::Crash { .. }
+                | MachineInput::RandomCrash { .. }
+                | MachineInput::Wipe { .. }
+        ) {
             run.cluster().record_crash(node);
         }
         let activity = match input {
-            MachineInput::Crash { unsynced, seed } => machine.crash(run, unsynced, seed),
+            MachineInput::Crash { unsynced, seed } => {
+                machine.crash(run, power_loss::for_setting(unsynced, seed))
+            }
+            MachineInput::RandomCrash { outcome, seed } => {
+                machine.crash(run, power_loss::for_any_outcome(outcome, seed))
+            }
             MachineInput::Wipe { backup } => machine.wipe(run, backup),
             MachineInput::Fault(notice) => faults::apply(&mut machine, run, &notice),
             MachineInput::Message(message) => {

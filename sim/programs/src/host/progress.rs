@@ -1,7 +1,7 @@
 //! Tracks which nodes are ready, and which setup commands, drivers and final checks have run. This
 //! state survives node reboots, and decides which command each node starts next.
 
-use crate::config::{Config, Driver, FinalCheck, Setup, initial_nodes_of, select_nodes};
+use crate::config::{Config, Driver, FinalCheck, Setup, initial_nodes_of, kind_of, select_nodes};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
@@ -25,6 +25,7 @@ struct NodeProgress {
     since: Span,
     has_been_ready: bool,
     has_started: bool,
+    has_ready_condition: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -105,6 +106,10 @@ impl ClusterProgress {
             status: if roster.is_spare(node) { Status::Absent } else { Status::Down },
             since: Span::ZERO,
             has_been_ready: false,
+            has_ready_condition: config
+                .programs
+                .get(kind_of(node, roster))
+                .is_some_and(|program| program.ready.is_some()),
             has_started: false,
         };
         let limits = config.programs.values().filter_map(|it| it.ready.as_ref()?.within);
@@ -149,6 +154,12 @@ impl ClusterProgress {
             self.record_progress();
         }
         self.update_is_set_up();
+    }
+
+    /// Returns whether a node is ready, or `None` if its program has no readiness condition.
+    pub(super) fn readiness(&self, node: NodeId) -> Option<bool> {
+        let member = &self.members[node.index()];
+        member.has_ready_condition.then_some(member.status == Status::Ready)
     }
 
     /// Records that all processes of a node have been killed.

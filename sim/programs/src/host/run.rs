@@ -14,11 +14,11 @@ use crate::transcript::Transcript;
 use squall::cleanup;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Roster, Waiver};
-use squall::engine::sim::ProtocolWarning;
+use squall::engine::sim::{CrashLosses, ProtocolWarning};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
-use squall_tracer::ipc::{JobId, Packet, Request, Response, Warning};
+use squall_tracer::ipc::{CrashStates, JobId, Packet, Request, Response, Warning};
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::path::{Path, PathBuf};
@@ -40,6 +40,8 @@ pub(crate) struct Run {
     pub(crate) assertions: Rc<Assertions>,
     pub(crate) log_patterns: Rc<LogPatterns>,
     pub(crate) has_prelude: bool,
+    /// Whether each change to a file is a step of its node, before which a fault can begin.
+    pub(crate) has_change_steps: bool,
     /// Whether the engine measures the time under faults. It does so only for
     /// `checks.wait_for_ready`.
     pub(crate) measures_fault_time: bool,
@@ -85,6 +87,7 @@ impl Run {
         plan: &Plan,
         config: &Config,
         syscall_log: Option<PathBuf>,
+        has_change_steps: bool,
         stdout: StdoutUse,
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
@@ -102,6 +105,7 @@ impl Run {
         let transcript = config.keep.as_ref().map(create_transcript).transpose()?;
         let mut settings = tracer_settings(plan, config, &roster);
         settings.syscall_log = syscall_log;
+        settings.disk.can_lose_power |= has_change_steps;
         let tracer = Tracer::start(&settings).map_err(|error| setup_error(&error))?;
         let handle = tracer.handle().map_err(|error| setup_error(&error))?;
         let writes_files = settings.keep.is_some() || settings.syscall_log.is_some();
@@ -118,6 +122,7 @@ impl Run {
             failed_commands: RefCell::default(),
             assertions: Rc::default(),
             log_patterns: Rc::default(),
+            has_change_steps,
             has_prelude: config.start == Start::Ready,
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
@@ -188,6 +193,26 @@ impl Run {
             transcript.borrow_mut().record(node, request.run_time, &response, &self.roster);
         }
         response
+    }
+
+    /// Sends a request for crash states, which nothing else in the run observes.
+    pub(super) fn survey(&self, request: &Request) -> CrashStates {
+        if self.error.get().is_some() {
+            return CrashStates::default();
+        }
+        let result = self.tracer.borrow_mut().request(request);
+        result.map(|response| response.crash_states).unwrap_or_else(|error| {
+            self.record_tracer_error(NodeId::node(request.node), &error);
+            CrashStates::default()
+        })
+    }
+
+    /// Returns what the crashes lost, or `None` if there was none or no node has written.
+    pub(crate) fn crash_losses(&self) -> Option<CrashLosses> {
+        let mut losses = CrashLosses::default();
+        self.machines.iter().for_each(|machine| losses.merge(machine.borrow().crash_losses));
+        let has_written = self.machines.iter().any(|machine| machine.borrow().has_written);
+        (has_written && losses.total > 0).then_some(losses)
     }
 
     /// Returns the node that `packets` are addressed to, or `None` if no node has that address.

@@ -37,6 +37,8 @@ const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
 /// The name of a file on the engine's simulated disk. The node appends a byte to this file to test
 /// whether a fault has filled the disk.
 const SPACE_PROBE: &str = "space-probe";
+/// The name of a file on the engine's simulated disk. Removing it is a step of the node.
+const STEP_MARKER: &str = "step-marker";
 
 /// A node's timers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -90,6 +92,12 @@ pub(crate) struct Process {
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
     syncs: VecMap<Ticket, SyncId>,
+}
+
+/// Adds a step to the handler's effects, so that a fault can begin at this point.
+fn mark_step<N: Node>(cx: &mut Context<'_, N>) {
+    // Unlike a write, a removal also succeeds on a full disk.
+    let _ = cx.disk().try_remove(STEP_MARKER);
 }
 
 impl Process {
@@ -187,6 +195,11 @@ impl Process {
             // Boot it again, and keep the output and failures that it has yet to report.
             self.supervisor.events = earlier.events;
         }
+        if self.run.has_change_steps && self.restarts > 0 {
+            // The first step after a crash has the number of the step that the crash prevented, so
+            // no other fault can name it.
+            mark_step(cx);
+        }
         self.run.machine(self.id).boot(cx.now(), cx.random());
         let now = self.read_clocks(cx);
         if let Some(timeout) = handshake_timeout {
@@ -273,6 +286,10 @@ impl Process {
             }
         }
         self.report_events(cx);
+        if let Some(change) = &response.next_change {
+            cx.note(format_args!("is about to call {change}"));
+            mark_step(cx);
+        }
         self.run.log_patterns.check_races(self.id, &self.name);
         health::check_panics(&self.run, self.id);
     }

@@ -112,12 +112,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.run_with(plan, options);
         }
         require_installed(self.needs(plan))?;
-        let SplitPlan { plan, strace, .. } = SplitPlan::new(plan)?;
+        let SplitPlan { plan, strace, has_change_steps, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
         let mut programs = P::programs(&config);
         programs.keep = options.output_paths.keep.clone().or(programs.keep);
         let strace = options.output_paths.strace.as_ref().map(Into::into).or(strace);
-        let run = Rc::new(Run::start(&plan, &programs, strace, P::STDOUT)?);
+        let run = Rc::new(Run::start(&plan, &programs, strace, has_change_steps, P::STDOUT)?);
         if let Some(tracker) = &options.tracker {
             tracker.set_diagnosis(run.diagnosis());
         }
@@ -152,6 +152,9 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             } else if let Some(title) = run.failed_commands.borrow().get(&*violation.property) {
                 outcome.cause = Some(title.clone());
             }
+        }
+        if let Some(losses) = run.crash_losses() {
+            outcome.stats.set_crash_losses(losses);
         }
         outcome.reproducible = run.is_repeatable();
         health::update_outcome(&run, &plan, &programs, P::STDOUT, outcome);

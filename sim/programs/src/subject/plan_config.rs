@@ -19,17 +19,21 @@ use std::path::{Path, PathBuf};
 
 pub(super) const CHECKSUMS_KEY: &str = "checksums";
 const STRACE_KEY: &str = "strace";
+/// The exhaustive search sets this key.
+const CHANGE_STEPS_KEY: &str = "change_steps";
 
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan whose `strace` and `checksums` keys have been moved from `plan.config` into separate
-/// fields. The rest of `plan.config` then parses as the protocol's configuration.
+/// A plan whose `strace`, `checksums` and `change_steps` keys have been moved from `plan.config` into
+/// separate fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     /// The file that receives the syscall log.
     pub(super) strace: Option<PathBuf>,
     pub(super) checksums: Checksums,
+    /// Whether each change to a file is a step of its node.
+    pub(super) has_change_steps: bool,
 }
 
 impl SplitPlan {
@@ -37,6 +41,7 @@ impl SplitPlan {
         let mut plan = plan.clone();
         let strace = take_key(&mut plan.config, STRACE_KEY)?;
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
+        let has_change_steps = take_key(&mut plan.config, CHANGE_STEPS_KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
         let needs = declared_needs(&plan.config);
@@ -45,7 +50,7 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, strace, checksums })
+        Ok(SplitPlan { plan, strace, checksums, has_change_steps })
     }
 }
 

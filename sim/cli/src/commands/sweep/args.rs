@@ -37,16 +37,24 @@ pub(crate) struct SweepArgs {
     #[arg(help_heading = heading::SEARCH)]
     pub(super) strategy: SweepStrategy,
     /// With --strategy exhaustive: the largest number of deviations in a run. A deviation is a
-    /// dropped, duplicated or delayed message, a partition or a crash.
-    #[arg(long, value_name = "K", conflicts_with = "crash_points")]
+    /// dropped, duplicated or delayed message, a partition or a crash; for real programs, a crash.
+    #[arg(long, value_name = "K")]
     #[arg(value_parser = clap::value_parser!(u32).range(..=i64::from(BOUND_MAX)))]
     #[arg(help_heading = heading::SEARCH)]
     pub(super) bound: Option<u32>,
-    /// Crash these nodes (n1,n3, a node kind, or all) before each disk operation and each send,
-    /// with one run per crash point.
-    #[arg(long, value_name = "NODES", conflicts_with_all = ["shard", "strategy", "time_limit"])]
+    /// An exhaustive search that only crashes these nodes (n1,n3, a node kind, or all), before each
+    /// disk operation and each send. Lists the result at each point.
+    #[arg(long, value_name = "NODES", conflicts_with = "strategy")]
     #[arg(help_heading = heading::SEARCH)]
     pub(super) crash_points: Option<String>,
+    /// In an exhaustive search of real programs: the most power losses to try at one crash point;
+    /// by default 64. With 0, only kills are tried.
+    #[arg(long, value_name = "N", help_heading = heading::SEARCH)]
+    pub(super) crash_states: Option<u32>,
+    /// In an exhaustive search of real programs: also try the crash states whose disk and
+    /// acknowledged operations equal those of an earlier one.
+    #[arg(long, help_heading = heading::SEARCH)]
+    pub(super) keep_duplicates: bool,
     /// A file of known failures, which are reported but do not fail the sweep.
     #[arg(long, value_name = "FILE", help_heading = heading::FAILURES)]
     pub(super) baseline: Option<String>,
@@ -182,6 +190,7 @@ impl SweepArgs {
         add("--strategy", non_default(&strategy, StrategyKind::Uniform.name()));
         add("--bound", self.bound.map(|bound| bound.to_string()));
         add("--crash-points", self.crash_points.clone());
+        add("--crash-states", self.crash_states.map(|limit| limit.to_string()));
         add("--baseline", self.baseline.clone());
         self.sets.iter().for_each(|set| add("--set", Some(set.clone())));
         add(
@@ -191,6 +200,7 @@ impl SweepArgs {
         add("--shrink-for", non_default(&self.shrinking.shrink_for, DEFAULT_SHRINK_TIME));
         let switches = [
             ("--grid", self.grid),
+            ("--keep-duplicates", self.keep_duplicates),
             ("--isolate", self.limit.isolation.isolate),
             ("--no-shrink", self.shrinking.no_shrink),
         ];

@@ -1,5 +1,4 @@
-//! Implements `--crash-points`, which crashes the selected nodes before each disk operation and
-//! each send, and prints a table of the results.
+//! The nodes that `--crash-points` selects for the exhaustive search, and its table of results.
 
 use super::SweepSettings;
 use super::args::SweepArgs;
@@ -9,20 +8,16 @@ use crate::output::formatting::{format_count, format_number};
 use crate::output::json::VERSION;
 use serde_json::{Value, json};
 use squall_engine::scenario::Roster;
-use squall_engine::units::Span;
 use squall_explore::RunVerdict;
-use squall_explore::sweep::{CrashPointResult, CrashPoints, OutputDir, Variant};
+use squall_explore::sweep::{CrashPointResult, OutputDir, Variant};
 use std::collections::BTreeSet;
 
-/// How long a crashed node stays down.
-const DOWNTIME: Span = Span::secs(1);
-
-/// Returns the crash points that `--crash-points` specifies, or `None` if the flag is absent.
-pub(super) fn parse_crash_points(
+/// Returns the nodes that `--crash-points` specifies, or `None` if the flag is absent.
+pub(super) fn parse_nodes(
     options: &SweepArgs,
     settings: &SweepSettings,
     variants: &[Variant<'_>],
-) -> Result<Option<CrashPoints>, CliError> {
+) -> Result<Option<Vec<String>>, CliError> {
     let Some(text) = &options.crash_points else { return Ok(None) };
     let invalid =
         |message: String| Err(CliError::Usage(format!("--crash-points {text}: {message}")));
@@ -51,7 +46,7 @@ pub(super) fn parse_crash_points(
         nodes.extend(members);
     }
     remove_duplicates(&mut nodes);
-    Ok(Some(CrashPoints::new(seed, nodes, DOWNTIME)))
+    Ok(Some(nodes))
 }
 
 /// Removes repeated node names, preserving the order of first mention.
@@ -104,8 +99,8 @@ fn point_to_json(point: &CrashPointResult) -> Value {
 /// Formats the result table, merging consecutive crash points with the same outcome into one row.
 fn format_table(points: &[CrashPointResult], paint: OutputStyle) -> Vec<String> {
     let same_outcome = |left: &CrashPointResult, right: &CrashPointResult| {
-        (&left.node, outcome_label(left), &left.signature)
-            == (&right.node, outcome_label(right), &right.signature)
+        (&left.node, outcome_label(left), &left.signature, &left.skipped)
+            == (&right.node, outcome_label(right), &right.signature, &right.skipped)
     };
     let mut lines = vec![String::new(), format_count(points.len() as u64, "crash point")];
     for row in points.chunk_by(same_outcome) {
@@ -114,9 +109,12 @@ fn format_table(points: &[CrashPointResult], paint: OutputStyle) -> Vec<String> 
             true => format_number(first.step),
             false => format!("{} to {}", format_number(first.step), format_number(last.step)),
         };
-        let result = match &first.signature {
-            None => paint.success(outcome_label(first)),
-            Some(signature) => paint.failure(&format!("{} {signature}", outcome_label(first))),
+        let result = match (&first.skipped, &first.signature) {
+            (Some(reason), _) => paint.dim(&format!("skipped: {reason}")),
+            (None, None) => paint.success(outcome_label(first)),
+            (None, Some(signature)) => {
+                paint.failure(&format!("{} {signature}", outcome_label(first)))
+            }
         };
         lines.push(format!("  {} before step {steps:<16}  {result}", first.node));
     }

@@ -35,9 +35,10 @@ use squall_engine::scenario::GridCell;
 use squall_engine::subject::Planner;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
-    EARLIER_SUFFIX, Finding, Findings, KnownFailures, OutputDir, OutputDirError, Progress,
-    RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy, StrategyKind, Sweep, SweepEnvironment,
-    SweepError, SweepParams, SweepStatus, Variant, sweep as run_all, sweep_exhaustively,
+    CrashPointResult, EARLIER_SUFFIX, ExhaustiveOptions, Finding, Findings, KnownFailures,
+    OutputDir, OutputDirError, Progress, RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy,
+    StrategyKind, Sweep, SweepEnvironment, SweepError, SweepParams, SweepStatus, Variant,
+    search_exhaustively, sweep as run_all,
 };
 use std::mem::take;
 use std::ops::RangeInclusive;
@@ -79,19 +80,16 @@ pub(crate) fn sweep(
     };
     let dir = OutputDir::open(Path::new(&options.out))?;
     let leftovers = dir.recover()?;
-    let mut points = crash_points::parse_crash_points(options, &settings, &variants)?;
-    let mut planned = match options.strategy {
-        SweepStrategy::Random(kind) => Some(build_strategy(kind, &variants, console)?),
-        SweepStrategy::Exhaustive => None,
-    };
-    let seeds = if options.crash_points.is_some() { 0..=u64::MAX } else { settings.seeds.clone() };
-    let space = RunSpace { lanes: variants.len(), seeds, shard };
+    let search_options = exhaustive::parse_options(options, &settings, &variants)?;
+    let space = RunSpace { lanes: variants.len(), seeds: settings.seeds.clone(), shard };
     let jobs = settings.jobs;
     let host = SweepHost::new(&dir, &settings, console);
-    let search = match (&mut points, &mut planned) {
-        (Some(points), _) => Search::Planned(points),
-        (None, Some(planned)) => Search::Planned(&mut **planned),
-        (None, None) => Search::exhaustive(&settings, (&variants, shard), &host)?,
+    let search = match (search_options, options.strategy) {
+        (Some(search), _) => Search::exhaustive(search, &settings, (&variants, shard), &host)?,
+        (None, SweepStrategy::Random(kind)) => {
+            Search::Planned(build_strategy(kind, &variants, console)?)
+        }
+        (None, SweepStrategy::Exhaustive) => unreachable!("an exhaustive search has a bound"),
     };
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
@@ -100,7 +98,8 @@ pub(crate) fn sweep(
     let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
-    let progress = run_with_progress(&sweep, search, &host, &summary_builder, &settings, console)?;
+    let (progress, points) =
+        run_with_progress(&sweep, search, &host, &summary_builder, &settings, console)?;
 
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
@@ -120,8 +119,8 @@ pub(crate) fn sweep(
     let report_options =
         ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults };
     print_sweep_report(&summary, &report_options, console)?;
-    if let Some(points) = &points {
-        crash_points::report_crash_points(points.points(), &dir, options.json, console)?;
+    if options.crash_points.is_some() {
+        crash_points::report_crash_points(&points, &dir, options.json, console)?;
     }
     output::warn_about_earlier_repros(&summary, &dir, out, console)?;
     github::report_to_github(&summary, &report_options, &paths, console)?;
@@ -157,44 +156,46 @@ fn build_strategy<'a>(
 
 /// How a sweep chooses its runs.
 enum Search<'a> {
-    Planned(&'a mut dyn Strategy),
-    Exhaustive { bound: u32, estimate: u64 },
+    Planned(Box<dyn Strategy + 'a>),
+    Exhaustive { options: ExhaustiveOptions, estimate: Option<u64> },
 }
 
 impl Search<'_> {
     fn exhaustive(
+        options: ExhaustiveOptions,
         settings: &SweepSettings,
         runs: (&[Variant<'_>], Shard),
         host: &SweepHost<'_>,
     ) -> Result<Self, CliError> {
-        let bound = settings.bound.expect("an exhaustive search has a bound");
-        let estimate = exhaustive::estimate_runs(settings, bound, runs, host)?;
-        Ok(Search::Exhaustive { bound, estimate })
+        let estimate = match options.crash_nodes {
+            Some(_) => None,
+            None => Some(exhaustive::estimate_runs(settings, &options, runs, host)?),
+        };
+        Ok(Search::Exhaustive { options, estimate })
     }
 
     fn print_estimate(&self, as_json: bool, console: &mut Console<'_>) -> Result<(), CliError> {
-        match *self {
-            Search::Planned(_) => Ok(()),
-            Search::Exhaustive { bound, estimate } => {
-                exhaustive::print_estimate(estimate, bound, as_json, console)
-            }
-        }
+        let Search::Exhaustive { options, estimate: Some(runs) } = self else { return Ok(()) };
+        exhaustive::print_estimate(*runs, options.bound, as_json, console)
     }
 }
 
 /// Returns the parameters that identify this sweep in its summary.
 fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
-    // Shards with different bounds must not be merged.
-    let bound = settings.bound.map(|bound| format!(" --bound {bound}")).unwrap_or_default();
+    let strategy = match settings.bound {
+        Some(bound) => exhaustive::describe_search(options, bound),
+        None => options.strategy.name().to_string(),
+    };
     SweepParams {
         first_seed: *settings.seeds.start(),
         last_seed: *settings.seeds.end(),
-        strategy: format!("{}{bound}", options.strategy.name()),
+        strategy,
         sets: options.sets.clone(),
     }
 }
 
-/// Runs all seeds, displaying progress and periodically saving the summary.
+/// Runs all seeds, displaying progress and periodically saving the summary. Also returns the
+/// results of `--crash-points`.
 fn run_with_progress(
     sweep: &Sweep<'_>,
     search: Search<'_>,
@@ -202,7 +203,7 @@ fn run_with_progress(
     summary_builder: &output::SummaryBuilder<'_>,
     settings: &SweepSettings,
     console: &mut Console<'_>,
-) -> Result<Progress, CliError> {
+) -> Result<(Progress, Vec<CrashPointResult>), CliError> {
     let save_summary = |progress: &Progress| {
         let found = FinalGroups {
             groups: progress.findings.sorted_by_severity(),
@@ -237,9 +238,11 @@ fn run_with_progress(
         }
     };
     let progress = match search {
-        Search::Planned(strategy) => run_all(sweep, strategy, host, &mut on_progress),
-        Search::Exhaustive { bound, .. } => {
-            sweep_exhaustively(sweep, settings.seeds.clone(), bound, host, &mut on_progress)
+        Search::Planned(mut strategy) => {
+            run_all(sweep, &mut *strategy, host, &mut on_progress).map(|done| (done, Vec::new()))
+        }
+        Search::Exhaustive { options, .. } => {
+            search_exhaustively(sweep, settings.seeds.clone(), &options, host, &mut on_progress)
         }
     };
     reporter.finish();

@@ -8,11 +8,12 @@ use crate::options::LimitArgs;
 use crate::output::formatting::{
     format_count, format_duration, format_number, shell_quote, shell_quote_path,
 };
-use crate::output::json::VERSION;
+use crate::output::json::{VERSION, with_crashes};
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::tally;
 use crate::output::verdict::format_row;
 use serde_json::{Value, json};
+use squall_engine::sim::CrashLosses;
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{Finding, ShrinkSummary, Summary, SweepStatus, VariantSummary};
 use squall_explore::{RunVerdict, Tally};
@@ -380,7 +381,11 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
     let gaps = summary.lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
     let gaps: serde_json::Map<String, Value> =
         gaps.map(|variant| (variant_name(variant), tally::gaps_json(&variant.tally))).collect();
-    json!({
+    let mut crashes: Option<CrashLosses> = None;
+    for losses in summary.lanes.iter().filter_map(|variant| variant.tally.crash_losses()) {
+        crashes.get_or_insert_default().merge(losses);
+    }
+    let fields = json!({
         "version": VERSION,
         "kind": "sweep",
         "gaps": gaps,
@@ -396,5 +401,6 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
         "simulated_ns": sum(|tally| tally.simulated_ns),
         "out": options.out,
         "exit": summary.exit,
-    })
+    });
+    with_crashes(fields, crashes)
 }

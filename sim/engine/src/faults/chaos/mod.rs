@@ -5,10 +5,12 @@
 //! kind does not change the others. By default, one kind of fault never crashes, pauses or isolates
 //! more than a minority of any kind of node at the same time.
 
+mod aim;
 mod arrivals;
 mod capacity;
 mod swarm;
 
+pub(crate) use aim::aim_crashes_at_syncs;
 pub(crate) use arrivals::Arrivals;
 pub(crate) use capacity::Capacity;
 pub(crate) use swarm::{Intensity, sample_swarm_table};
@@ -38,7 +40,14 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
     let end = heading.duration.saturating_sub(heading.calm);
     let context = ChaosContext { roster, budget: &scenario.budget, seed, end };
     let chaos = &scenario.chaos;
-    if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) }
+    let mut faults =
+        if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) };
+    if chaos.added_keys().revision == Some(0) {
+        for fault in faults.iter_mut().filter(|fault| fault.has_revisions()) {
+            fault.edit_added_keys(&mut |keys| keys.revision = Some(0));
+        }
+    }
+    faults
 }
 
 /// The inputs for generating chaos faults: the nodes, the budget, the seed and the end of the fault

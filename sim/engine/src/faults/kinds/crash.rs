@@ -45,6 +45,19 @@ pub enum Unsynced {
     Tear,
 }
 
+/// Delays a fault until one of its nodes is about to sync, when the written data is not yet durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BeforeSync {
+    /// Which sync to wait for. Default: the next one.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+    #[schemars(range(min = 1))]
+    pub nth: Option<u64>,
+    /// The longest delay, after which the fault begins anyway.
+    pub within: Span,
+}
+
 impl FaultBehaviour for Crash {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if self.for_good && self.down.is_some() {
@@ -86,6 +99,8 @@ impl FaultBehaviour for Crash {
             let (stream, cause) = (&mut *state.effect_stream, state.cause);
             if state.fault.revision() == 0 {
                 state.system.crash_revision_0(*node, self.unsynced, stream, cause);
+            } else if self.unsynced == Unsynced::Random {
+                state.system.crash_randomly(*node, state.fault.added_keys().outcome, stream, cause);
             } else {
                 state.system.crash(*node, self.unsynced, stream, cause);
             }

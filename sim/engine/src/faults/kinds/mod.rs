@@ -37,7 +37,7 @@ pub use chance::{Chance, ChaosChance};
 pub use clock::{ChaosClock, Clock, Strobe};
 pub use clog::{ChaosClog, Clog};
 pub use connection::{ChaosConnection, Connection, ConnectionAction, Direction};
-pub use crash::{ChaosCrash, Crash, Extent, Unsynced};
+pub use crash::{BeforeSync, ChaosCrash, Crash, Extent, Unsynced};
 pub use damage::{ChaosDamage, Damage, DamageAction};
 pub use degrade::{ChaosDegrade, Degrade};
 pub use disk::{ChaosDisk, Disk, Stall};
@@ -166,6 +166,11 @@ fault_kinds! {
         /// With `crash`, `restart` or `membership`: 0 selects the behaviour of the first releases,
         /// which their repros need. Default: 1.
         revision: u32,
+        /// With `crash`: delays the fault until one of its nodes is about to sync.
+        before_sync: BeforeSync,
+        /// With a `crash` of real programs: a power loss, and the choices that decide what survives
+        /// it. Used in repros of the exhaustive search.
+        outcome: Vec<u64>,
     }
     added kinds {
         /// Resets, drops or cuts single connections, while new ones work.
@@ -216,6 +221,9 @@ chaos_kinds! {
         membership: ChaosMembership,
     }
     added common {
+        /// The `revision` of the generated faults. 0 selects the defaults of the first releases.
+        /// Default: 1.
+        revision: u32,
     }
     added kinds {
         /// Single connections that are reset, dropped or cut.

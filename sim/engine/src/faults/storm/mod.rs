@@ -11,6 +11,7 @@ mod mock;
 mod no_effect;
 mod operator;
 mod pin;
+mod sync_wait;
 mod system;
 mod targeting;
 mod trigger;
@@ -49,6 +50,8 @@ pub struct Storm {
     faults: Vec<FaultState>,
     /// Start time of the fault-free final phase, if the run has one.
     calm_start: Option<Time>,
+    /// The duration of the run without its calm.
+    storm_length: Span,
     /// Time at which all remaining faults end, including those marked `through_calm`. Only set if
     /// the run is extended.
     last_end: Option<Time>,
@@ -94,6 +97,8 @@ struct FaultState {
     /// Sequence number of the queue entry that starts the fault, if the fault is scheduled by time.
     entry: u64,
     phase: FaultPhase,
+    /// Whether the fault has become due, and has applied its `before_sync` key.
+    has_waited_for_sync: bool,
     /// The event that started the fault.
     begin_event: EventId,
     /// Latest time at which the fault ends.
@@ -151,6 +156,7 @@ impl FaultState {
             start_point: StartPoint::Between,
             entry: 0,
             phase: FaultPhase::Planned,
+            has_waited_for_sync: false,
             begin_event: EventId::BEGINNING,
             until: Time::MAX,
             cut_short: false,
@@ -180,6 +186,7 @@ impl Storm {
         Storm {
             faults: plan.faults.iter().map(|fault| FaultState::new(fault, &mut stream)).collect(),
             calm_start: (heading.calm > Span::ZERO).then_some(calm),
+            storm_length: calm.since(Time::ZERO),
             last_end: plan.checks.may_extend_run().then_some(Time::ZERO + heading.duration),
             budget: plan.budget.clone(),
             armed: trigger::arm_triggers(plan),
@@ -362,7 +369,7 @@ impl Storm {
         if self.calm_start.is_some_and(|calm| system.now() >= calm) {
             return self.skip_fault(system, index, "the storm is over");
         }
-        if self.try_inject(system, index) {
+        if self.waits_for_sync_first(system, index) || self.try_inject(system, index) {
             return;
         }
         let fault = &self.faults[index as usize].fault;

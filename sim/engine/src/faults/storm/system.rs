@@ -129,6 +129,19 @@ pub trait System {
     fn leave(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId);
+    /// Like [`System::crash`] with [`Unsynced::Random`]. A real program's disk can have any outcome,
+    /// or the one that `outcome` selects.
+    #[doc(hidden)]
+    fn crash_randomly(
+        &mut self,
+        node: NodeId,
+        outcome: Option<Vec<u64>>,
+        rng: &mut Stream,
+        cause: EventId,
+    ) {
+        let _ = outcome;
+        self.crash(node, Unsynced::Random, rng, cause);
+    }
     /// Like [`System::crash`], for a fault of revision 0, in which a rename can overtake the changes
     /// that it depends on.
     #[doc(hidden)]

@@ -16,7 +16,7 @@ use crate::env::disk::{Ticket, matches_file_pattern};
 /// A trigger that has not fired.
 #[derive(Debug)]
 pub(super) struct ArmedTrigger {
-    fault: u32,
+    pub(super) fault: u32,
     trigger: Trigger,
     /// The nodes whose membership in `matching_nodes` no later handler can change.
     settled_nodes: VecSet<NodeId>,
@@ -37,16 +37,7 @@ pub(super) fn arm_triggers(plan: &Plan) -> Vec<ArmedTrigger> {
     let mut armed = Vec::new();
     for (index, fault) in plan.faults.iter().enumerate() {
         if let Some(trigger) = &fault.when {
-            armed.push(ArmedTrigger {
-                fault: index as u32,
-                trigger: trigger.clone(),
-                settled_nodes: VecSet::new(),
-                count: 0,
-                last_values: VecMap::new(),
-                matching_nodes: VecSet::new(),
-                sync_matches: false,
-                pending_syncs: VecSet::new(),
-            });
+            armed.push(ArmedTrigger::new(index as u32, trigger.clone()));
         }
     }
     armed
@@ -76,6 +67,19 @@ pub enum Step {
 }
 
 impl ArmedTrigger {
+    pub(super) fn new(fault: u32, trigger: Trigger) -> ArmedTrigger {
+        ArmedTrigger {
+            fault,
+            trigger,
+            settled_nodes: VecSet::new(),
+            count: 0,
+            last_values: VecMap::new(),
+            matching_nodes: VecSet::new(),
+            sync_matches: false,
+            pending_syncs: VecSet::new(),
+        }
+    }
+
     /// Returns true if a handler's input and marks and the node's view match the trigger.
     fn matches_handler(
         &mut self,
@@ -346,7 +350,7 @@ impl Storm {
             self.armed.retain(|armed| armed.fault != index);
             let state = &mut self.faults[index as usize];
             state.trigger_node = Some(trigger_node);
-            if let Some(delay) = state.fault.delay {
+            if let Some(delay) = state.fault.delay.filter(|_| !state.has_waited_for_sync) {
                 let at = system.now() + state.timing.span(delay);
                 self.schedule_fault(system, index, at);
             } else {

@@ -128,6 +128,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Continues a run past its planned end if any of its checks require that.
     #[cold]
     pub(crate) fn extend_run(&mut self, observe: StepObserver<'_, Self>) {
+        self.record_last_crash_points();
         let plan = &self.core.plan;
         if !plan.checks.may_extend_run() {
             return;

@@ -4,6 +4,7 @@
 
 mod bound_recorder;
 mod bound_series;
+mod crashes;
 mod ledger;
 mod phases;
 mod time_series;
@@ -12,6 +13,7 @@ mod windows;
 
 pub(crate) use bound_recorder::{BoundRecorder, Stamp, Track};
 pub use bound_series::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint};
+pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};

@@ -14,7 +14,7 @@ use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
 use squall_engine::scenario::tables::TimeLimit;
-use squall_engine::sim::{KindStats, Progress};
+use squall_engine::sim::{CrashLosses, KindStats, Progress};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
@@ -106,6 +106,9 @@ pub struct IntentCoverage {
     /// checked.
     #[serde(default, skip_serializing_if = "is_zero")]
     runs_without_packets: u64,
+    /// What the crashes of real programs lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) crash_losses: Option<CrashLosses>,
     /// What a bounded exhaustive search covered, if the runs come from one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bounded: Option<BoundedCoverage>,
@@ -147,6 +150,7 @@ impl IntentCoverage {
         }
         let stats = &outcome.stats;
         self.add_operations(&stats.kinds);
+        self.add_crash_losses(stats.crash_losses());
         let is_busy = |at| stats.last_operation_end >= at || stats.called > stats.operations();
         self.runs_busy_during_faults += u64::from(first_fault.is_some_and(is_busy));
         let is_served = stats.first_success.is_some() && stats.first_success <= faults_end;
@@ -161,6 +165,21 @@ impl IntentCoverage {
         for name in plan.checks.eventually.iter().flatten() {
             *self.due.entry(name.clone()).or_default() |= plan.scenario.calm > Span::ZERO;
         }
+    }
+
+    fn add_crash_losses(&mut self, more: Option<CrashLosses>) {
+        if let Some(more) = more {
+            self.crash_losses.get_or_insert_default().merge(more);
+        }
+    }
+
+    /// Warns if real programs write and were crashed, but recovery from a loss was never tested.
+    fn lossless_crashes_gap(&self) -> Option<Gap> {
+        self.crash_losses.filter(|crashes| crashes.lossy == 0)?;
+        let problem = "no crash lost or tore unsynced data, although the programs write";
+        let fix = "run more seeds, or `sweep --strategy exhaustive --bound 1`";
+        let gap = Gap::new(Waiver::UnusedFaults, false, "a crash lost data", problem.to_string());
+        Some(gap.with_fix(fix.to_string()))
     }
 
     fn add_operations(&mut self, more: &[KindStats]) {
@@ -191,6 +210,7 @@ impl IntentCoverage {
             (Some(_), None) => {}
         }
         self.add_operations(&other.operations);
+        self.add_crash_losses(other.crash_losses);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
         self.runs_served_before_faults_end += other.runs_served_before_faults_end;
         self.runs_without_packets += other.runs_without_packets;
@@ -404,6 +424,7 @@ impl Coverage {
         if applies_all_rules {
             gaps.extend(exercised.workload_gaps(self.answered));
             gaps.extend(exercised.unchecked_property_gaps());
+            gaps.extend(exercised.lossless_crashes_gap());
         }
         if self.runs > 0 && exercised.runs_without_packets == self.runs {
             let has_milestones = self.reached.values().any(|seen| seen.asked);

@@ -17,17 +17,17 @@ use squall_engine::units::{Span, SpanRange};
 /// The largest cluster whose partitions are enumerated. It has 511 of them.
 pub(super) const NODES_MAX: u32 = 10;
 /// How long a node that restarts promptly is down.
-const PROMPT_DOWNTIME: Span = Span::millis(1);
+pub(super) const PROMPT_DOWNTIME: Span = Span::millis(1);
 
 /// The first deviation that may still be added to a run.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Position {
     /// The index of the choice point.
-    point: usize,
+    pub(super) point: usize,
     /// The number of partitions to leave out at that point.
     partitions: usize,
     /// The earliest time of a choice point.
-    at: Time,
+    pub(super) at: Time,
     /// The earliest late arrival. The index of the message's choice point breaks ties.
     arrival: (Time, usize),
 }
@@ -46,7 +46,7 @@ pub(super) struct Choice {
 }
 
 impl Choice {
-    fn new(deviation: Deviation, point: usize, at: Time) -> Choice {
+    pub(super) fn new(deviation: Deviation, point: usize, at: Time) -> Choice {
         let arrival = (at + Span::nanos(1), 0);
         let next = Position { point: point + 1, partitions: 0, at, arrival };
         Choice { deviation, point, next, weight: 1 }

@@ -3,7 +3,7 @@
 use squall_engine::ids::Time;
 use squall_engine::plan::{Override, Plan};
 use squall_engine::scenario::fault::{Crash, Fault, Partition, Target};
-use squall_engine::units::Span;
+use squall_engine::units::{Span, SpanRange};
 
 /// One difference from a base run.
 #[derive(Clone, Debug)]
@@ -18,9 +18,28 @@ pub(in crate::sweep) enum Deviation {
     Partition { node: String, step: u64, side: Vec<String> },
     /// `node` crashes just before one of its steps.
     Crash { node: String, step: u64, crash: Crash },
+    /// A real program crashes just before a step, or at the time `at`, which is between that step
+    /// and the previous one. `outcome` selects a power loss.
+    ProgramCrash {
+        node: String,
+        step: u64,
+        at: Option<Time>,
+        crash: Crash,
+        outcome: Option<Vec<u64>>,
+    },
 }
 
 impl Deviation {
+    /// Returns the node and the step of a crash.
+    pub(super) fn crash_point(&self) -> Option<(&str, u64)> {
+        match self {
+            Deviation::Crash { node, step, .. } | Deviation::ProgramCrash { node, step, .. } => {
+                Some((node, *step))
+            }
+            _ => None,
+        }
+    }
+
     /// Adds the deviation to `plan`. If it is a fault, it gets `name` and is the plan's last fault.
     pub(in crate::sweep) fn apply(self, plan: &mut Plan, name: &str) {
         let at_step = |step| Fault { name: name.to_string(), step: Some(step), ..Fault::default() };
@@ -39,6 +58,15 @@ impl Deviation {
             Deviation::Crash { node, step, crash } => {
                 let nodes = Some(Target::One(node));
                 plan.faults.push(Fault { nodes, crash: Some(crash), ..at_step(step) });
+            }
+            Deviation::ProgramCrash { node, step, at, crash, mut outcome } => {
+                let nodes = Some(Target::One(node));
+                let mut fault = Fault { nodes, crash: Some(crash), ..at_step(step) };
+                if let Some(at) = at {
+                    (fault.step, fault.at) = (None, Some(SpanRange::exactly(at.since(Time::ZERO))));
+                }
+                fault.edit_added_keys(&mut |keys| keys.outcome = outcome.take());
+                plan.faults.push(fault);
             }
         }
     }

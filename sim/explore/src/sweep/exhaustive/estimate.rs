@@ -1,6 +1,7 @@
 //! Estimates the size of an exhaustive search from random paths through its tree (Knuth,
 //! "Estimating the efficiency of backtrack programs", 1975).
 
+use super::ExhaustiveOptions;
 use super::tree::{Node, Tree};
 use crate::Executor;
 use crate::sweep::{SweepEnvironment, SweepError, Variant};
@@ -24,8 +25,25 @@ pub fn estimate_exhaustive_runs(
     bound: u32,
     host: &dyn SweepEnvironment,
 ) -> Result<u64, SweepError> {
+    estimate_search_runs(variant, seed, &ExhaustiveOptions::new(bound), host)
+}
+
+/// Like [`estimate_exhaustive_runs`], for [`search_exhaustively`](super::search_exhaustively).
+///
+/// # Errors
+/// Returns an error if the scenario cannot be searched exhaustively.
+pub fn estimate_search_runs(
+    variant: &Variant<'_>,
+    seed: u64,
+    options: &ExhaustiveOptions,
+    host: &dyn SweepEnvironment,
+) -> Result<u64, SweepError> {
+    let bound = options.bound;
     let mut executor = Executor::untimed(variant.planner.subject(), host.watchdog(0));
-    let tree = Tree::new(variant, seed, &mut executor)?;
+    let tree = Tree::new((variant, seed), (options, bound), &mut executor)?;
+    if let Some(crashes) = tree.crashes_after(&tree.root).filter(|_| bound == 1) {
+        return Ok(1 + crashes.choices.len() as u64);
+    }
     let paths = (EVENTS_MAX / tree.root.run.report.outcome.events.max(1)).clamp(8, PATHS_MAX);
     let random = Stream::named(seed, StreamKind::Chaos, "exhaustive");
     let mut sampler = Sampler { tree: &tree, executor, random, bound };
@@ -55,7 +73,7 @@ impl Sampler<'_, '_> {
             return Ok(own);
         }
         let choice = &choices[self.random.below(choices.len() as u64) as usize];
-        let child = Tree::child(&mut self.executor, node, choice, self.bound)?;
+        let child = self.tree.child(&mut self.executor, node, choice, self.bound)?;
         Ok(self.count_from(&child)?.saturating_mul(choices.len() as u64).saturating_add(own))
     }
 }

@@ -2,23 +2,26 @@
 //! number of deviations, fewest first.
 //!
 //! The runs with one number of deviations are a level. Each level is a depth-first walk, which is
-//! divided among shards and threads by the first deviation. No run is pruned.
+//! divided among shards and threads by the first deviation. No run is pruned, except that
+//! `crashes.rs` skips the duplicate crash states of real programs.
 //!
 //! Invariant: results are added in the order of the walk, whichever thread finishes first.
 
 mod choices;
+mod crashes;
 mod deviation;
 mod estimate;
 mod results;
 mod tree;
 
+pub(super) use crashes::{FAULT_NAME, first_attempts};
 pub(super) use deviation::Deviation;
-pub use estimate::estimate_exhaustive_runs;
+pub use estimate::{estimate_exhaustive_runs, estimate_search_runs};
 
-use super::{Progress, Sweep, SweepEnvironment, SweepError, Task};
-use crate::Executor;
+use super::{CrashPointResult, Progress, Sweep, SweepEnvironment, SweepError, Task};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
+use crate::{CrashCounts, Executor};
 use choices::Choice;
 use results::{Batch, Results};
 use squall_engine::stream::philox_hash;
@@ -28,6 +31,29 @@ use tree::{Node, Tree, Walker};
 
 /// The largest bound of an exhaustive search.
 pub const BOUND_MAX: u32 = 16;
+
+/// The settings of an exhaustive search.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ExhaustiveOptions {
+    /// The largest number of deviations in a run.
+    pub bound: u32,
+    /// If set, the only deviations are crashes of these nodes.
+    pub crash_nodes: Option<Vec<String>>,
+    /// The largest number of power losses to try at one crash point of a real program.
+    pub crash_states: u32,
+    /// Whether to try a crash state although an earlier one has the same disk and the same
+    /// acknowledged operations.
+    pub keeps_duplicates: bool,
+}
+
+impl ExhaustiveOptions {
+    /// Returns the default settings for a bound.
+    #[must_use]
+    pub fn new(bound: u32) -> ExhaustiveOptions {
+        ExhaustiveOptions { bound, crash_nodes: None, crash_states: 64, keeps_duplicates: false }
+    }
+}
 
 /// Searches around the base run of each seed in `seeds`, which replaces the seeds of `sweep`. The
 /// search of a variant ends after the first level with a violation that is not in the baseline.
@@ -43,21 +69,40 @@ pub fn sweep_exhaustively(
     host: &dyn SweepEnvironment,
     on_progress: &mut dyn FnMut(&dyn Fn() -> Progress),
 ) -> Result<Progress, SweepError> {
+    let options = ExhaustiveOptions::new(bound);
+    Ok(search_exhaustively(sweep, seeds, &options, host, on_progress)?.0)
+}
+
+/// Like [`sweep_exhaustively`], with more settings. If they select nodes, this also returns the
+/// worst result at each crash point of a base run, even if that run fails.
+///
+/// # Errors
+/// See [`sweep_exhaustively`].
+pub fn search_exhaustively(
+    sweep: &Sweep<'_>,
+    seeds: impl Iterator<Item = u64> + Clone,
+    options: &ExhaustiveOptions,
+    host: &dyn SweepEnvironment,
+    on_progress: &mut dyn FnMut(&dyn Fn() -> Progress),
+) -> Result<(Progress, Vec<CrashPointResult>), SweepError> {
+    let bound = options.bound;
     if bound > BOUND_MAX {
         return Err(SweepError::Words(format!("the bound must be at most {BOUND_MAX}")));
     }
     let watchdogs = (0..sweep.jobs.max(1)).map(|thread| Mutex::new(host.watchdog(thread)));
     let search = Search {
         sweep,
+        options,
         host,
         watchdogs: watchdogs.collect(),
-        results: Mutex::new(Results::new(sweep, bound)),
+        results: Mutex::new(Results::new(sweep, options)),
         runs: AtomicU64::new(0),
         stop: AtomicBool::new(false),
     };
     'search: for level in 0..=bound {
         for lane in 0..sweep.lanes.len() {
-            if lock(&search.results).coverage(lane).found_violation {
+            let lists_points = search.lists_points(level);
+            if lock(&search.results).coverage(lane).found_violation && !lists_points {
                 continue;
             }
             for seed in seeds.clone() {
@@ -68,7 +113,10 @@ pub fn sweep_exhaustively(
             lock(&search.results).coverage(lane).complete_below = level + 1;
         }
     }
-    Ok(lock(&search.results).progress())
+    let mut results = lock(&search.results);
+    let mut points = std::mem::take(&mut results.points);
+    crashes::merge_by_step(&mut points, options.crash_nodes.as_deref().unwrap_or_default());
+    Ok((results.progress(), points))
 }
 
 /// The runs with one number of deviations from one base run.
@@ -81,6 +129,7 @@ struct Level {
 
 struct Search<'a> {
     sweep: &'a Sweep<'a>,
+    options: &'a ExhaustiveOptions,
     host: &'a dyn SweepEnvironment,
     watchdogs: Vec<Mutex<Watchdog>>,
     results: Mutex<Results>,
@@ -94,6 +143,11 @@ impl Search<'_> {
         self.stop.load(Ordering::Relaxed) || self.host.enough()
     }
 
+    /// Returns true if the runs with this number of deviations are listed by crash point.
+    fn lists_points(&self, deviations: u32) -> bool {
+        deviations == 1 && self.options.crash_nodes.is_some()
+    }
+
     /// Runs this shard's part of a level. Returns false if that was stopped early.
     fn search_level(
         &self,
@@ -104,7 +158,8 @@ impl Search<'_> {
             return Ok(false);
         }
         let variant = &self.sweep.lanes[level.lane];
-        let tree = self.with_executor(level, 0, |it| Tree::new(variant, level.seed, it))?;
+        let (base, settings) = ((variant, level.seed), (self.options, level.deviations));
+        let tree = self.with_executor(level, 0, |it| Tree::new(base, settings, it))?;
         // `None` stands for the base run.
         let mut parts: Vec<Option<Choice>> = match level.deviations {
             0 => vec![None],
@@ -144,8 +199,12 @@ impl Search<'_> {
     fn run_part(&self, level: Level, tree: &Tree, first: Option<&Choice>, thread: usize) -> Batch {
         let variant = &self.sweep.lanes[level.lane];
         let mut batch = Batch::new(level, variant);
+        let mut crash_counts = CrashCounts::default();
         let mut visit = |node: &Node| {
             batch.add(node, variant);
+            if self.lists_points(level.deviations) {
+                batch.point = first.and_then(|choice| results::crash_point_result(choice, node));
+            }
             if node.excluded.is_none() {
                 let number = self.runs.fetch_add(1, Ordering::Relaxed);
                 self.host.ended(Task { number, lane: level.lane, seed: level.seed }, &node.run);
@@ -158,11 +217,14 @@ impl Search<'_> {
             }
             Some(first) => self.with_executor(level, thread, |executor| {
                 let (level, should_stop) = (level.deviations, &|| self.should_stop());
-                let mut walker = Walker { executor, level, should_stop, visit: &mut visit };
-                tree.walk(&mut walker, &tree.root, first)
+                let mut walker =
+                    Walker { executor, level, should_stop, visit: &mut visit, crash_counts };
+                let is_complete = tree.walk(&mut walker, &tree.root, first);
+                crash_counts = walker.crash_counts;
+                is_complete
             }),
         };
-        batch.is_complete = is_complete;
+        (batch.is_complete, batch.recovery) = (is_complete, crash_counts);
         batch
     }
 

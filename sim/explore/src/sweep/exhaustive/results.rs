@@ -1,10 +1,13 @@
 //! Collects the results of an exhaustive search, in the order of its walk.
 
-use super::Level;
+use super::choices::Choice;
 use super::tree::{Node, Tree};
+use super::{ExhaustiveOptions, Level};
 use crate::store::repro::Repro;
-use crate::sweep::{Finding, Findings, Progress, Sweep, SweepEnvironment, SweepError, Variant};
-use crate::{BoundedCoverage, RunVerdict, Tally};
+use crate::sweep::{
+    CrashPointResult, Finding, Findings, Progress, Sweep, SweepEnvironment, SweepError, Variant,
+};
+use crate::{BoundedCoverage, CrashCounts, CrashCoverage, RunVerdict, Tally};
 use squall_engine::plan::Plan;
 use std::collections::BTreeMap;
 
@@ -15,6 +18,9 @@ pub(super) struct Batch {
     excluded: BTreeMap<String, u64>,
     /// The first failure of each group and length. Its `runs` counts the others too.
     failures: BTreeMap<(String, u64), (Finding, Plan)>,
+    /// The result of the only run, if it is listed by its crash point.
+    pub(super) point: Option<CrashPointResult>,
+    pub(super) recovery: CrashCounts,
     /// Whether all of the runs were tried.
     pub(super) is_complete: Result<bool, SweepError>,
 }
@@ -26,6 +32,8 @@ impl Batch {
             tally: Tally::for_planner(&variant.planner),
             excluded: BTreeMap::new(),
             failures: BTreeMap::new(),
+            point: None,
+            recovery: CrashCounts::default(),
             is_complete: Ok(false),
         }
     }
@@ -49,6 +57,8 @@ impl Batch {
 pub(super) struct Results {
     tallies: Vec<Tally>,
     findings: Findings,
+    /// The results at the crash points of the base runs, in no particular order.
+    pub(super) points: Vec<CrashPointResult>,
     /// The batches of this level that wait for an earlier one, by index.
     waiting: BTreeMap<usize, Batch>,
     /// Number of batches of this level that were added, and number of those that are complete.
@@ -58,17 +68,24 @@ pub(super) struct Results {
 }
 
 impl Results {
-    pub(super) fn new(sweep: &Sweep<'_>, bound: u32) -> Results {
+    pub(super) fn new(sweep: &Sweep<'_>, options: &ExhaustiveOptions) -> Results {
         let tally = |variant: &Variant<'_>| {
             let mut tally = Tally::for_planner(&variant.planner);
             if let Some(exercised) = &mut tally.coverage.exercised {
-                exercised.bounded = Some(BoundedCoverage::new(bound));
+                let coverage = exercised.bounded.insert(BoundedCoverage::new(options.bound));
+                let has_programs = variant.planner.subject().capabilities().external_processes;
+                if has_programs || options.crash_nodes.is_some() {
+                    let nodes = options.crash_nodes.clone();
+                    let limit = has_programs.then_some(options.crash_states);
+                    coverage.crashes = Some(CrashCoverage { nodes, limit, ..Default::default() });
+                }
             }
             tally
         };
         Results {
             tallies: sweep.lanes.iter().map(tally).collect(),
             findings: sweep.findings.clone(),
+            points: Vec::new(),
             waiting: BTreeMap::new(),
             added: 0,
             complete: 0,
@@ -90,6 +107,17 @@ impl Results {
         let most = &mut self.coverage(level.lane).operations_in_calm;
         *most = tree.operations_in_calm().max(*most);
         (self.added, self.complete) = (0, 0);
+        if level.deviations == 1
+            && let Some(list) = tree.crashes_after(&tree.root)
+            && let Some(crashes) = &mut self.coverage(level.lane).crashes
+        {
+            crashes.first.add(&list.counts);
+            crashes.skips_startup |=
+                crashes.limit.is_some() && tree.root.run.plan.config["start"] == "ready";
+            if crashes.nodes.is_some() {
+                self.points.extend(list.skipped);
+            }
+        }
     }
 
     /// Returns the number of complete batches in the level, or its first error.
@@ -125,7 +153,11 @@ impl Results {
     ) -> Result<(), SweepError> {
         let Level { lane, seed, deviations } = batch.level;
         self.tallies[lane].merge(&batch.tally);
+        self.points.extend(batch.point);
         let coverage = self.coverage(lane);
+        if let Some(crashes) = &mut coverage.crashes {
+            crashes.recovery.add(&batch.recovery);
+        }
         coverage.runs[deviations as usize] += batch.tally.runs;
         for failures in batch.tally.failures.values() {
             let is_decided = is_decided(failures.judgement);
@@ -148,6 +180,19 @@ impl Results {
         self.complete += usize::from(batch.is_complete?);
         Ok(())
     }
+}
+
+/// Returns the result of the run `node`, whose only deviation is `choice`, if that is a crash.
+pub(super) fn crash_point_result(choice: &Choice, node: &Node) -> Option<CrashPointResult> {
+    let (name, step) = choice.deviation.crash_point()?;
+    Some(CrashPointResult {
+        node: name.to_string(),
+        step,
+        at_ns: choice.next.at.as_nanos(),
+        skipped: node.excluded.clone(),
+        judgement: node.run.judgement,
+        signature: node.run.signature(),
+    })
 }
 
 fn is_decided(verdict: RunVerdict) -> bool {

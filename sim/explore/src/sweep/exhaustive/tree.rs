@@ -1,10 +1,12 @@
 //! The tree of runs around one base run. A child is its parent with one more deviation, or with
 //! a delay in place of a drop.
 
-use super::Deviation;
 use super::choices::{Choice, Choices, Course, Dropped, NODES_MAX, Position};
+use super::crashes::{CrashChoices, CrashList, FAULT_NAME};
+use super::{Deviation, ExhaustiveOptions};
 use crate::sweep::{SweepError, Variant};
-use crate::{Executor, FinishedRun};
+use crate::{CrashCounts, Executor, FinishedRun};
+use squall_engine::crash_points::CrashSurvey;
 use squall_engine::event::{Event, EventKind};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -27,48 +29,60 @@ pub(super) struct Node {
 /// A base run and the rules for deviating from it.
 pub(super) struct Tree {
     pub(super) root: Node,
-    choices: Choices,
+    rules: Rules,
+}
+
+enum Rules {
+    All(Choices),
+    Crashes(CrashChoices),
 }
 
 impl Tree {
-    /// Runs the base run of a seed.
+    /// Runs the base run of a seed. The tree of real programs has no other run if `bound` is 0.
     pub(super) fn new(
-        variant: &Variant<'_>,
-        seed: u64,
+        (variant, seed): (&Variant<'_>, u64),
+        (options, bound): (&ExhaustiveOptions, u32),
         executor: &mut Executor<'_>,
     ) -> Result<Tree, SweepError> {
         let refuse = |reason: String| {
             SweepError::Words(format!("{}: an exhaustive search {reason}", variant.called))
         };
         let subject = variant.planner.subject();
-        if subject.capabilities().external_processes {
-            return Err(refuse("needs a Rust protocol, but this one runs programs".to_string()));
-        }
+        let (has_programs, kinds) =
+            (subject.capabilities().external_processes, subject.facts().kinds);
         let mut plan = variant.planner.plan(seed).map_err(SweepError::Scenario)?;
         plan.varied.splice(0..0, variant.cell.iter().cloned());
-        // `progress_within` postpones each client's last operation to the calm, where the search
-        // injects no deviations. Those operations would go unexplored although the bound is met.
-        if plan.checks.progress_within.is_some() && plan.workload.operations.is_some() {
-            return Err(refuse(
-                "cannot combine `workload.operations` with `checks.progress_within`, which keeps \
-                 each client's last operation for the calm; remove one of them"
-                    .to_string(),
-            ));
+        if has_programs {
+            // Otherwise only the syncs and sends of a program are steps.
+            plan.config["change_steps"] = true.into();
         }
-        let choices = Choices::new(&plan, &subject.facts().kinds)
-            .ok_or_else(|| refuse(format!("needs a cluster of at most {NODES_MAX} nodes")))?;
-        let (run, course) = execute(executor, plan, true)?;
+        let rules = if has_programs || options.crash_nodes.is_some() {
+            Rules::Crashes(CrashChoices::new(&plan, &kinds, options, has_programs).map_err(refuse)?)
+        } else {
+            Rules::All(all_choices(&plan, &kinds).map_err(refuse)?)
+        };
+        let survey = if bound > 0 { rules.survey(None) } else { None };
+        let (run, course) = execute(executor, plan, true, survey)?;
         let course = course.unwrap_or_default();
         let (dropped, next) = (Vec::new(), Position::default());
         let root = Node { run, course, deviations: 0, excluded: None, dropped, next };
-        let tree = Tree { root, choices };
-        if tree.root.run.report.outcome.ending == Ending::Passed
+        let tree = Tree { root, rules };
+        let needs_choices = if has_programs { bound > 0 } else { options.crash_nodes.is_none() };
+        if needs_choices
+            && tree.root.run.report.outcome.ending == Ending::Passed
             && tree.choices_after(&tree.root, 1).is_empty()
         {
             let reason = "needs a message or a disk effect before the calm";
             return Err(refuse(format!("{reason}, but seed {seed} has none")));
         }
         Ok(tree)
+    }
+
+    /// Lists the crashes that can be added to `node`, if crashes are the only deviations.
+    pub(super) fn crashes_after(&self, node: &Node) -> Option<CrashList> {
+        let Rules::Crashes(crashes) = &self.rules else { return None };
+        let is_possible = node.excluded.is_none();
+        is_possible.then(|| crashes.list(&node.course, node.next, node.deviations > 0))
     }
 
     /// Returns the number of operations that the base run begins in the calm.
@@ -85,20 +99,25 @@ impl Tree {
         if node.excluded.is_some() || node.course.points.is_empty() {
             return choices;
         }
+        let Rules::All(all) = &self.rules else {
+            let crashes = if node.deviations < bound { self.crashes_after(node) } else { None };
+            return crashes.unwrap_or_default().choices;
+        };
         if node.deviations < bound {
-            choices = self.choices.list(&node.course, node.next);
+            choices = all.list(&node.course, node.next);
         }
         for dropped in &node.dropped {
-            choices.extend(self.choices.delays(&node.course, *dropped, node.next));
+            choices.extend(all.delays(&node.course, *dropped, node.next));
         }
         if node.deviations + 1 < bound {
-            choices.extend(self.choices.late_copies(&node.run.plan, &node.course, node.next));
+            choices.extend(all.late_copies(&node.run.plan, &node.course, node.next));
         }
         choices
     }
 
     /// Runs `parent` with one more choice. The run is recorded if [`Tree::choices_after`] needs it.
     pub(super) fn child(
+        &self,
         executor: &mut Executor<'_>,
         parent: &Node,
         choice: &Choice,
@@ -107,14 +126,16 @@ impl Tree {
         let deviations = parent.deviations + choice.weight;
         let mut plan = parent.run.plan.clone();
         let fault_index = plan.faults.len();
-        let name = unused_fault_name(&plan);
+        let only_crashes = matches!(self.rules, Rules::Crashes(_));
+        let name = unused_fault_name(&plan, only_crashes);
         choice.deviation.clone().apply(&mut plan, &name);
         let mut dropped = parent.dropped.clone();
         dropped.retain(|message| message.point != choice.point);
         if choice.is_drop() {
             dropped.push(parent.course.dropped(choice.point));
         }
-        let (run, course) = execute(executor, plan, deviations < bound || !dropped.is_empty())?;
+        let records = deviations < bound || !dropped.is_empty();
+        let (run, course) = execute(executor, plan, records, self.rules.survey(Some(choice)))?;
 
         let mut injections = run.report.outcome.strikes.iter();
         let injection = injections.find(|it| it.number as usize == fault_index);
@@ -126,8 +147,11 @@ impl Tree {
         };
         // A run whose process died has no events, and is a violation.
         let has_events = run.report.outcome.events > 0;
-        let has_deviated =
-            (is_message || injection.is_some()) && course.as_ref().is_none_or(is_same_point);
+        let has_deviated = if only_crashes {
+            injection.is_some_and(|injection| injection.at == choice.next.at)
+        } else {
+            (is_message || injection.is_some()) && course.as_ref().is_none_or(is_same_point)
+        };
         if has_events && !has_deviated {
             let Plan { name, seed, .. } = &run.plan;
             return Err(SweepError::Words(format!(
@@ -157,9 +181,13 @@ impl Tree {
         if (walker.should_stop)() {
             return Ok(false);
         }
-        let child = Tree::child(walker.executor, parent, choice, walker.level)?;
+        let child = self.child(walker.executor, parent, choice, walker.level)?;
         if child.deviations == walker.level {
             (walker.visit)(&child);
+        } else if child.deviations + 1 == walker.level
+            && let Some(crashes) = self.crashes_after(&child)
+        {
+            walker.crash_counts.add(&crashes.counts);
         }
         for next in self.choices_after(&child, walker.level) {
             if !self.walk(walker, &child, &next)? {
@@ -176,10 +204,34 @@ pub(super) struct Walker<'a, 'e> {
     pub(super) level: u32,
     pub(super) should_stop: &'a dyn Fn() -> bool,
     pub(super) visit: &'a mut dyn FnMut(&Node),
+    /// The points of the last crashes in the visited runs, if those have earlier crashes.
+    pub(super) crash_counts: CrashCounts,
 }
 
-fn unused_fault_name(plan: &Plan) -> String {
-    let mut names = (1..).map(|number| format!("deviation-{number}"));
+impl Rules {
+    fn survey(&self, last: Option<&Choice>) -> Option<CrashSurvey> {
+        match self {
+            Rules::All(_) => None,
+            Rules::Crashes(crashes) => crashes.survey(last),
+        }
+    }
+}
+
+/// Returns the rules for all kinds of deviation, or the reason why `plan` does not allow them.
+fn all_choices(plan: &Plan, kinds: &[&str]) -> Result<Choices, String> {
+    // `progress_within` postpones each client's last operation to the calm, where the search
+    // injects no deviations. Those operations would go unexplored although the bound is met.
+    if plan.checks.progress_within.is_some() && plan.workload.operations.is_some() {
+        let reason = "cannot combine `workload.operations` with `checks.progress_within`, which \
+                      keeps each client's last operation for the calm; remove one of them";
+        return Err(reason.to_string());
+    }
+    Choices::new(plan, kinds).ok_or_else(|| format!("needs a cluster of at most {NODES_MAX} nodes"))
+}
+
+fn unused_fault_name(plan: &Plan, only_crashes: bool) -> String {
+    let numbered = (1..).map(|number| format!("deviation-{number}"));
+    let mut names = only_crashes.then(|| FAULT_NAME.to_string()).into_iter().chain(numbered);
     let is_unused = |name: &String| plan.faults.iter().all(|fault| fault.name != *name);
     names.find(is_unused).expect("a plan has finitely many faults")
 }
@@ -201,11 +253,12 @@ fn execute(
     executor: &mut Executor<'_>,
     plan: Plan,
     records: bool,
+    survey: Option<CrashSurvey>,
 ) -> Result<(FinishedRun, Option<Course>), SweepError> {
     let mut log = EventLog(Vec::new());
     let reader = records.then_some(&mut log as &mut dyn Reader);
     let mut options = RunOptions::default().without_history().with_reader(reader);
-    options.choice_points = records;
+    (options.choice_points, options.crash_survey) = (records, survey);
     let result = executor.run_with(plan, options);
     let (run, recording) = result.map_err(|error| SweepError::Words(error.to_string()))?;
     Ok((run, recording.choice_points.map(|points| Course { points, events: log.0 })))

@@ -1,31 +1,29 @@
-//! Crash-point enumeration: one run for each disk effect and send of a node, with a crash just
-//! before that step.
-//!
-//! Invariant: a run is identical to the crash-free run until the crash. So if a crash is never
-//! injected, its step number must be beyond the node's last step.
+//! The crash points of the exhaustive search as a [`Strategy`], with one random outcome at each.
 
 use super::{RunFeedback, Strategy, Task};
+use crate::exec::panics;
 use crate::sweep::Variant;
-use crate::sweep::exhaustive::Deviation;
+use crate::sweep::exhaustive::{Deviation, FAULT_NAME, first_attempts};
 use crate::{FinishedRun, RunVerdict};
 use squall_engine::plan::Plan;
-use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::fault::Crash;
+use squall_engine::scenario::{Roster, ScenarioError};
+use squall_engine::subject::{RunOptions, Subject};
 use squall_engine::units::{Span, SpanRange};
+use std::sync::OnceLock;
 
-/// Name of the crash fault in generated plans.
-const FAULT_NAME: &str = "crash-point";
 /// Number of steps tried per generation.
 const STEPS_PER_GENERATION: u64 = 64;
 
 /// A strategy that crashes each of the given nodes at every step, one node after another.
+/// [`search_exhaustively`](crate::sweep::search_exhaustively) also tries every outcome of a real
+/// program's disk.
 pub struct CrashPoints {
     seed: u64,
     nodes: Vec<String>,
     down: Span,
-    /// Index of the node whose steps are currently being tried.
-    node: usize,
-    node_first_run: u64,
+    /// The node and the step of each task.
+    steps: OnceLock<Vec<(String, u64)>>,
     points: Vec<CrashPointResult>,
 }
 
@@ -51,7 +49,7 @@ impl CrashPoints {
     /// down for `down`.
     #[must_use]
     pub fn new(seed: u64, nodes: Vec<String>, down: Span) -> CrashPoints {
-        CrashPoints { seed, nodes, down, node: 0, node_first_run: 0, points: Vec::new() }
+        CrashPoints { seed, nodes, down, steps: OnceLock::new(), points: Vec::new() }
     }
 
     /// Returns the results so far, ordered by node and step.
@@ -60,17 +58,36 @@ impl CrashPoints {
         &self.points
     }
 
-    fn step_for_task(&self, task: Task) -> u64 {
-        task.number - self.node_first_run + 1
+    /// Runs `base`, and lists the steps of the nodes. Each node also gets a step that it never
+    /// reaches, so that the sweep reports an unknown node, or an error or failure of the base run.
+    fn list_steps(&self, subject: &dyn Subject, base: &Plan) -> Vec<(String, u64)> {
+        let mut options = RunOptions::default().without_history();
+        options.choice_points = true;
+        let guarded = panics::guard_run(base, || subject.run_with(base, options));
+        let (output, _) = guarded.unwrap_or_else(|error| error.raise());
+        let points = output.and_then(|output| output.ok()?.choice_points).unwrap_or_default();
+        let (attempts, roster) =
+            (first_attempts(&points), Roster::new(&base.cluster, &subject.facts().kinds));
+        let mut steps = Vec::new();
+        for name in &self.nodes {
+            let own = attempts.iter().filter(|attempt| roster.find(name) == Some(attempt.node));
+            let mut last = 0;
+            for attempt in own {
+                steps.push((name.clone(), attempt.step));
+                last = attempt.step;
+            }
+            steps.push((name.clone(), last + 1));
+        }
+        steps
     }
 }
 
 impl Strategy for CrashPoints {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let Some(node) = self.nodes.get(self.node) else { return Ok(None) };
         let mut plan = variant.planner.plan(self.seed)?;
+        let steps = self.steps.get_or_init(|| self.list_steps(variant.planner.subject(), &plan));
+        let Some((node, step)) = steps.get(task.number as usize).cloned() else { return Ok(None) };
         let down = Some(SpanRange::exactly(self.down));
-        let (node, step) = (node.clone(), self.step_for_task(task));
         let crash = Crash { down, ..Crash::default() };
         Deviation::Crash { node, step, crash }.apply(&mut plan, FAULT_NAME);
         variant.planner.subject().check(&plan.name, &plan)?;
@@ -84,9 +101,10 @@ impl Strategy for CrashPoints {
     fn lesson(&self, task: Task, run: &FinishedRun, states: Vec<u64>) -> RunFeedback {
         let injections = &run.report.outcome.strikes;
         let injection = injections.iter().find(|injection| injection.fault == FAULT_NAME);
-        let point = injection.map(|injection| CrashPointResult {
-            node: self.nodes[self.node].clone(),
-            step: self.step_for_task(task),
+        let step = self.steps.get().and_then(|steps| steps.get(task.number as usize)).cloned();
+        let point = injection.zip(step).map(|(injection, (node, step))| CrashPointResult {
+            node,
+            step,
             at_ns: injection.at.as_nanos(),
             skipped: injection.skipped.clone(),
             judgement: run.judgement,
@@ -96,13 +114,8 @@ impl Strategy for CrashPoints {
     }
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
-        let tried = feedback.len() as u64;
-        let next = feedback.last().map_or(self.node_first_run, |entry| entry.task.number + 1);
-        let before = self.points.len() as u64;
+        let next = feedback.last().map_or(usize::MAX, |entry| entry.task.number as usize + 1);
         self.points.extend(feedback.into_iter().filter_map(|entry| entry.point));
-        if self.points.len() as u64 - before < tried {
-            (self.node, self.node_first_run) = (self.node + 1, next);
-        }
-        self.node < self.nodes.len()
+        self.steps.get().is_some_and(|steps| next < steps.len())
     }
 }

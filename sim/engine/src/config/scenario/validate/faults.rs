@@ -4,7 +4,7 @@
 use super::{TableValidator, Validator};
 use crate::config::scenario::budget::CHAOS_PREFIX;
 use crate::config::scenario::error::{ScenarioError, format_alternatives};
-use crate::config::scenario::fault::Fault;
+use crate::config::scenario::fault::{Fault, Unsynced};
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::steps;
 use crate::faults::kinds::{TargetSpec, revision};
@@ -20,11 +20,16 @@ fn node_after_step(fault: &Fault) -> Option<u64> {
 
 impl Validator<'_> {
     pub(super) fn validate_faults(&self) -> Result<(), ScenarioError> {
+        if self.scenario.chaos.added_keys().revision > Some(revision::CURRENT) {
+            let message = format!("`revision` must be at most {}", revision::CURRENT);
+            return self.value_error(&steps!["chaos", "revision"], message);
+        }
         for (index, fault) in self.scenario.faults.iter().enumerate() {
             self.validate_fault_kind(index, fault)?;
             self.validate_fault_name(index, fault)?;
             self.validate_fault_start(index, fault)?;
             self.validate_fault_revision(index, fault)?;
+            self.validate_crash_keys(index, fault)?;
             if let Some(target) = &fault.nodes {
                 // A fault with `bind` must not target clients. A later fault may refer to its
                 // targets by that name, and may accept only nodes.
@@ -91,6 +96,23 @@ impl Validator<'_> {
             }
             _ => Ok(()),
         }
+    }
+
+    fn validate_crash_keys(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+        let keys = fault.added_keys();
+        if keys.before_sync.is_some() && fault.crash.is_none() {
+            let at = steps!["faults", index, "before_sync"];
+            return self.key_error(&at, "`before_sync` needs `crash`");
+        }
+        if keys.outcome.is_none() {
+            return Ok(());
+        }
+        let is_random = fault.crash.as_ref().is_some_and(|it| it.unsynced == Unsynced::Random);
+        if !is_random || fault.revision() == 0 {
+            let message = "`outcome` needs a `crash` without `unsynced` and `revision`";
+            return self.key_error(&steps!["faults", index, "outcome"], message);
+        }
+        TableValidator::for_fault(self, index, "outcome").require_programs("outcome")
     }
 
     fn validate_fault_name(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {

@@ -1,0 +1,66 @@
+//! The points at which a real program can crash, and the states that a crash there can leave.
+
+use crate::base::ids::{NodeId, Time};
+use serde::{Deserialize, Serialize};
+
+/// Selects the crash points that a run records.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CrashSurvey {
+    /// The nodes whose crash points are recorded.
+    pub nodes: Vec<NodeId>,
+    /// Earlier points are left out, and so are those in the calm.
+    pub from: Time,
+    /// The largest number of power losses to list at one point.
+    pub limit: u32,
+}
+
+/// What a crash prevents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum CrashSite {
+    /// A change to a file or a directory.
+    Change,
+    /// A sync.
+    Sync,
+    /// A packet, or a response to a client.
+    Send,
+    /// Nothing: the crash comes after the node's last step before the calm.
+    End,
+}
+
+/// A point at which a real program can crash.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CrashPoint {
+    /// The node.
+    pub node: NodeId,
+    /// The number of the node's next step.
+    pub step: u64,
+    /// The time.
+    pub at: Time,
+    /// What the crash prevents.
+    pub site: CrashSite,
+    /// The number of messages that the node has sent.
+    pub sent: u64,
+    /// The number of operations whose success a client has seen.
+    pub acknowledged: u64,
+    /// The states that the crash can leave.
+    pub states: CrashStates,
+}
+
+/// The states in which a crash can leave a node. Equal digests stand for equal files.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct CrashStates {
+    /// The digest of the state after a kill.
+    pub kill: u64,
+    /// The digest of each state after a power loss, with the fault's `outcome` that leads to it.
+    pub power_losses: Vec<(u64, Vec<u64>)>,
+    /// Whether `power_losses` is only a sample.
+    pub is_sampled: bool,
+    /// The number of the node's commands that have ended. A crash does not repeat those.
+    pub ended_commands: u64,
+    /// Whether the program is ready, or `None` if it has no readiness condition.
+    pub is_ready: Option<bool>,
+}
