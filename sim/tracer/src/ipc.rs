@@ -148,8 +148,8 @@ pub struct Request {
     pub inputs: Vec<Input>,
     /// Whether the request ends just before a thread changes a file; see [`Response::next_change`].
     pub stops_before_changes: bool,
-    /// If set, the node is left as it is, and the response has only [`Response::crash_states`], with
-    /// at most this many power losses.
+    /// If set, the node is left as it is, and the response has only [`Response::crash_states`],
+    /// with at most this many power losses.
     pub survey: Option<u32>,
 }
 

@@ -31,7 +31,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.record_crash_point(NodeId::node(node as u32), site, self.core.now);
     }
 
-    /// Records a crash point for each node at the last instant before the calm, and ends the survey.
+    /// Records a crash point for each node at the last instant before the calm, and ends the
+    /// survey.
     pub(super) fn record_last_crash_points(&mut self) {
         if !Self::HAS_MACHINES || self.core.crash_survey.is_none() {
             return;

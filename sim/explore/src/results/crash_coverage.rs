@@ -122,9 +122,13 @@ impl CrashCoverage {
         if self.skips_startup {
             lines.push("not searched: the startup before time 0".to_string());
         }
-        if self.first.in_calm > 0 {
-            let steps = format_count(self.first.in_calm, "step");
-            lines.push(format!("not searched: {steps} in the calm, where no fault begins"));
+        for (prefix, counts) in [("", &self.first), ("in recovery: ", &self.recovery)] {
+            if counts.in_calm > 0 {
+                let steps = format_count(counts.in_calm, "step");
+                lines.push(format!(
+                    "{prefix}not searched: {steps} in the calm, where no fault begins"
+                ));
+            }
         }
         lines
     }

@@ -66,7 +66,8 @@ pub(crate) struct Machine {
     /// Whether the node has written to a disk that can lose power.
     pub(super) has_written: bool,
     ended_commands: u64,
-    /// The result of [`Machine::crash_states`] since the last tracer request, with its monotonic time.
+    /// The result of [`Machine::crash_states`] since the last tracer request, with its monotonic
+    /// time.
     surveyed: Option<(u64, CrashStates)>,
 }
 

@@ -25,8 +25,8 @@ const CHANGE_STEPS_KEY: &str = "change_steps";
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan whose `strace`, `checksums` and `change_steps` keys have been moved from `plan.config` into
-/// separate fields. The rest of `plan.config` then parses as the protocol's configuration.
+/// A plan whose `strace`, `checksums` and `change_steps` keys have been moved from `plan.config`
+/// into separate fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
     /// The file that receives the syscall log.

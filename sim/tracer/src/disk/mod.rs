@@ -68,8 +68,8 @@ pub enum Survival {
     /// Each page and each file's size is written back independently. On ext4, appended data still
     /// survives as a prefix, which zeros can follow.
     Reorder,
-    /// Any outcome of the other variants. In addition, each sector of a page that is overwritten can
-    /// survive independently.
+    /// Any outcome of the other variants. In addition, each sector of a page that is overwritten
+    /// can survive independently.
     Any,
 }
 

@@ -1,8 +1,9 @@
 //! Refines the choices of a power loss to sectors, the unit that a disk writes atomically.
 //!
 //! Each sector of a torn page holds one of the versions that it has had since its last sync,
-//! independently of the other sectors. Data that ext4 appends still survives as a prefix. A file can
-//! end at a sector boundary within an append, which POSIX allows; ext4 itself leaves zeros there.
+//! independently of the other sectors. Data that ext4 appends still survives as a prefix. A file
+//! can end at a sector boundary within an append, which POSIX allows; ext4 itself leaves zeros
+//! there.
 //!
 //! In every choice, 0 keeps the least and the last alternative keeps the most. If a tear is
 //! possible, it is alternative 1, and the next choice selects its shape.

@@ -66,8 +66,8 @@ fn target_of(call: Call) -> Option<Target> {
 }
 
 impl Node {
-    /// Returns true if the request must end before a thread's pending syscall is handled. The thread
-    /// then runs first in the next request.
+    /// Returns true if the request must end before a thread's pending syscall is handled. The
+    /// thread then runs first in the next request.
     pub(super) fn stop_before_change(&mut self, tid: Tid) -> bool {
         let progress = &mut self.thread_mut(tid).progress;
         if std::mem::take(&mut progress.is_announced) {

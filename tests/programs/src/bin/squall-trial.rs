@@ -10,6 +10,7 @@ use squall::engine::event::Event;
 use squall::engine::scenario::Document;
 use squall::engine::subject::Planner;
 use squall::engine::trace::{Reader, RunState};
+use squall_cli::Catalogue;
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
@@ -28,6 +29,9 @@ fn main() -> ExitCode {
     match arguments.as_slice() {
         ["run", file, seed] => run(file, seed, None),
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
+        ["run" | "sweep" | "merge", ..] => {
+            squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()]))
+        }
         ["sleep"] => sleep(),
         ["tick", _] => loop {
             thread::sleep(Duration::from_millis(10));

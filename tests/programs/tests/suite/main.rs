@@ -15,6 +15,7 @@ mod assertions;
 mod basics;
 mod clients;
 mod commands;
+mod crash_states;
 mod differential;
 mod disk;
 mod exits;
@@ -48,6 +49,7 @@ const MODULES: &[&[Test]] = &[
     basics::TESTS,
     clients::TESTS,
     commands::TESTS,
+    crash_states::TESTS,
     differential::TESTS,
     disk::TESTS,
     exits::TESTS,

@@ -45,7 +45,8 @@ pub enum Unsynced {
     Tear,
 }
 
-/// Delays a fault until one of its nodes is about to sync, when the written data is not yet durable.
+/// Delays a fault until one of its nodes is about to sync, when the written data is not yet
+/// durable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[non_exhaustive]

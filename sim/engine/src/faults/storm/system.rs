@@ -129,8 +129,8 @@ pub trait System {
     fn leave(&mut self, node: NodeId, cause: EventId);
     /// Crashes the node if it is running. `rng` decides which unsynced writes survive.
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId);
-    /// Like [`System::crash`] with [`Unsynced::Random`]. A real program's disk can have any outcome,
-    /// or the one that `outcome` selects.
+    /// Like [`System::crash`] with [`Unsynced::Random`]. A real program's disk can have any
+    /// outcome, or the one that `outcome` selects.
     #[doc(hidden)]
     fn crash_randomly(
         &mut self,

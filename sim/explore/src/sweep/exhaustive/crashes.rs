@@ -3,7 +3,7 @@
 
 use super::ExhaustiveOptions;
 use super::choices::{Choice, Course, PROMPT_DOWNTIME, Position};
-use super::deviation::Deviation;
+use super::deviation::{Deviation, postpone_phases};
 use crate::sweep::CrashPointResult;
 use crate::{CrashCounts, RunVerdict};
 use squall_engine::crash_points::{CrashPoint, CrashSite, CrashSurvey};
@@ -26,7 +26,8 @@ const DUPLICATE: &str = "same disk and acknowledged operations as at an earlier 
 pub(super) struct CrashChoices {
     roster: Roster,
     nodes: Vec<NodeId>,
-    calm_start: Time,
+    /// The time before the calm of the base run.
+    storm: Span,
     /// For real programs, the largest number of power losses at one point.
     limit: Option<u32>,
     keeps_duplicates: bool,
@@ -80,7 +81,7 @@ impl CrashChoices {
         Ok(CrashChoices {
             roster,
             nodes,
-            calm_start: Time::ZERO + base.scenario.duration.saturating_sub(base.scenario.calm),
+            storm: base.scenario.duration.saturating_sub(base.scenario.calm),
             limit: has_programs.then_some(options.crash_states),
             keeps_duplicates: options.keeps_duplicates,
             has_clients: base.cluster.clients > 0,
@@ -100,16 +101,36 @@ impl CrashChoices {
         Some(survey)
     }
 
+    /// Postpones the calm of a plan whose last crash of a real program is at `at`, so that the
+    /// recovery has half as long as the base run's storm in which to crash again.
+    pub(super) fn leave_time_for_recovery(&self, plan: &mut Plan, at: Time) {
+        let (at, scenario) = (at.since(Time::ZERO), &mut plan.scenario);
+        let storm = scenario.duration.saturating_sub(scenario.calm);
+        let extra = (at + self.storm / 2).saturating_sub(storm);
+        if self.limit.is_some() {
+            scenario.duration += extra;
+            postpone_phases(plan, at, extra);
+        }
+    }
+
     /// Lists the crashes of a run from `first` on. After an earlier crash of a real program, these
     /// are the crashes during its recovery.
-    pub(super) fn list(&self, course: &Course, first: Position, has_crashed: bool) -> CrashList {
+    pub(super) fn list(
+        &self,
+        (plan, course): (&Plan, &Course),
+        first: Position,
+        has_crashed: bool,
+    ) -> CrashList {
         let mut list = CrashList::default();
+        // After the planned end, only the final checks are active.
+        let end = Time::ZERO + plan.scenario.duration;
+        let calm_start = Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm);
         for FirstAttempt { index, node, step, at } in first_attempts(&course.points) {
             if !self.nodes.contains(&node) {
                 continue;
             }
-            if at >= self.calm_start {
-                list.counts.in_calm += u64::from(!has_crashed);
+            if at >= calm_start {
+                list.counts.in_calm += u64::from(at < end);
                 list.skipped.push(self.skipped(node, step, at, IN_CALM));
             } else if self.limit.is_none() && index >= first.point {
                 let crash = Crash { down: Some(SpanRange::exactly(DOWNTIME)), ..Crash::default() };
@@ -123,6 +144,7 @@ impl CrashChoices {
             self.add_states(index, point, &mut seen, &mut list);
             let before = *acknowledged_at_restart.get_or_insert(point.acknowledged);
             if has_crashed && self.has_recovered(point, before) {
+                list.counts.in_calm = 0;
                 break;
             }
         }

@@ -85,6 +85,11 @@ fn extend_calm(plan: &mut Plan, at: Span, calm: Span) {
     if let Some(within) = &mut plan.checks.progress_within {
         *within += extra;
     }
+    postpone_phases(plan, at, extra);
+}
+
+/// Adapts the workload's phases to `extra` time that is inserted at `at`.
+pub(super) fn postpone_phases(plan: &mut Plan, at: Span, extra: Span) {
     for phase in &mut plan.workload.phases {
         if phase.at >= at {
             phase.at += extra;

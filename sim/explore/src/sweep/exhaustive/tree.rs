@@ -8,6 +8,7 @@ use crate::sweep::{SweepError, Variant};
 use crate::{CrashCounts, Executor, FinishedRun};
 use squall_engine::crash_points::CrashSurvey;
 use squall_engine::event::{Event, EventKind};
+use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::sim::ChoicePoint;
@@ -82,12 +83,16 @@ impl Tree {
     pub(super) fn crashes_after(&self, node: &Node) -> Option<CrashList> {
         let Rules::Crashes(crashes) = &self.rules else { return None };
         let is_possible = node.excluded.is_none();
-        is_possible.then(|| crashes.list(&node.course, node.next, node.deviations > 0))
+        is_possible
+            .then(|| crashes.list((&node.run.plan, &node.course), node.next, node.deviations > 0))
     }
 
     /// Returns the number of operations that the base run begins in the calm.
     pub(super) fn operations_in_calm(&self) -> u64 {
-        let kinds = self.root.course.events.iter().map(|event| event.kind);
+        // The final reads come after the planned end.
+        let end = Time::ZERO + self.root.run.plan.scenario.duration;
+        let events = self.root.course.events.iter().take_while(|event| event.at < end);
+        let kinds = events.map(|event| event.kind);
         let in_calm = kinds.skip_while(|kind| *kind != EventKind::Calm);
         in_calm.filter(|kind| *kind == EventKind::Invoke).count() as u64
     }
@@ -129,6 +134,11 @@ impl Tree {
         let only_crashes = matches!(self.rules, Rules::Crashes(_));
         let name = unused_fault_name(&plan, only_crashes);
         choice.deviation.clone().apply(&mut plan, &name);
+        if let Rules::Crashes(crashes) = &self.rules
+            && deviations < bound
+        {
+            crashes.leave_time_for_recovery(&mut plan, choice.next.at);
+        }
         let mut dropped = parent.dropped.clone();
         dropped.retain(|message| message.point != choice.point);
         if choice.is_drop() {
