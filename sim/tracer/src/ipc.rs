@@ -7,11 +7,11 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
+pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
+pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
-pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
-pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 
 /// The settings of a whole run.
