@@ -240,6 +240,7 @@ scenarios! {
     "programs/redis-cluster-short-cut"
     "programs/redis-fsync-always"
     "programs/redis-fsync-everysec"
+    "programs/redis-zeroed-log"
     "programs/zookeeper-empty-snapshot"
     "programs/zookeeper-stale-reads"
     "programs/zookeeper-sync"
