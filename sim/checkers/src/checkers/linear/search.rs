@@ -192,7 +192,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
             top.untried = UntriedChoices::Others;
             let due = self.partition.returns[config.due as usize].step;
             if let Some(state) = self.states.next_state(config.state, due)
-                && !self.should_prune_write(&config, due)
+                && !self.should_prune_write(&config, due, &mut None)
             {
                 return Some((Choice { step: due, state }, config));
             }
@@ -299,6 +299,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         let open = partition.open_at(config.due);
         let pending = &partition.pending[..due.pending as usize];
         let first = self.choices.len();
+        let mut readers = None;
         for index in (1..open.len() + pending.len()).rev() {
             let (id, applied) = match open.get(index) {
                 Some(&id) => (id, &config.applied_open),
@@ -311,7 +312,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
             let Some(state) = self.states.next_state(config.state, id) else { continue };
             let is_no_op = step.returned == NEVER && state == config.state;
             if !is_no_op
-                && !self.should_prune_write(config, id)
+                && !self.should_prune_write(config, id, &mut readers)
                 && !self.has_earlier_equivalent(config, index, state)
             {
                 self.choices.push(Choice { step: id, state });
@@ -330,8 +331,14 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
     }
 
     /// Returns true if applying `step` now would overwrite a unique value that other steps still
-    /// have to read, or if `step` is a pending write whose value is never read.
-    fn should_prune_write(&self, config: &Configuration<B>, step: u32) -> bool {
+    /// have to read, or if `step` is a pending write whose value is never read. `readers` caches up
+    /// to two unapplied readers of the current value, so that `config` is scanned only once.
+    fn should_prune_write(
+        &self,
+        config: &Configuration<B>,
+        step: u32,
+        readers: &mut Option<[Option<u32>; 2]>,
+    ) -> bool {
         let Some(values) = self.values else { return false };
         let written = values.written[step as usize];
         if written == NO_VALUE {
@@ -345,12 +352,14 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         if value == written || !values.is_unique(value) {
             return false;
         }
-        let mut open = self.partition.open_at(config.due).iter().copied();
-        let has_open_reader = open.any(|other| {
-            other != step
-                && values.read[other as usize] == value
-                && !config.applied_open.contains(steps[other as usize].bit)
+        let readers = readers.get_or_insert_with(|| {
+            let mut open = self.partition.open_at(config.due).iter().copied().filter(|&other| {
+                values.read[other as usize] == value
+                    && !config.applied_open.contains(steps[other as usize].bit)
+            });
+            [open.next(), open.next()]
         });
+        let has_open_reader = readers.iter().flatten().any(|&other| other != step);
         has_open_reader || values.is_read_later(value, config.due)
     }
 
