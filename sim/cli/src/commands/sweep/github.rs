@@ -1,7 +1,7 @@
 //! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
 use super::exhaustive::describe_coverage;
-use super::report::{ReportOptions, format_rerun_command, plan_file_path};
+use super::report::{ReportOptions, baseline_warnings, format_rerun_command, plan_file_path};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::host::paths::HostPaths;
@@ -43,6 +43,10 @@ pub(super) fn report_to_github(
         let message =
             escape_data(&paths.redact(&format!("{}: {}", variant.scenario, gap.message())));
         console.eprint_line(&format!("::{level} title={title}::{message}"));
+    }
+    for warning in baseline_warnings(summary) {
+        let message = escape_data(&paths.redact(&warning));
+        console.eprint_line(&format!("::warning title=baseline::{message}"));
     }
     let Some(path) = (console.environment)("GITHUB_STEP_SUMMARY") else { return Ok(()) };
     let text = format_step_summary(summary, options, paths, &console.program);

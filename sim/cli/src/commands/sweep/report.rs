@@ -45,6 +45,9 @@ pub(super) fn print_sweep_report(
     options: &ReportOptions<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
+    for warning in baseline_warnings(summary) {
+        console.eprint_line(&format!("squall: warning: {warning}"));
+    }
     if options.json {
         for group in &summary.groups {
             console.print_line(&group_json(summary, group, options, console).to_string())?;
@@ -136,6 +139,27 @@ fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> Stri
     }
 }
 
+/// Returns true if the group matches the baseline only by its signature.
+fn is_known_by_signature(group: &Finding) -> bool {
+    group.known && group.cause.is_none() && group.fingerprint().is_none()
+}
+
+/// Returns a warning for each violation that the baseline may hide although it is a new bug.
+pub(super) fn baseline_warnings(summary: &Summary) -> Vec<String> {
+    let is_unsure = |group: &&Finding| {
+        matches!(group.judgement, RunVerdict::Violated | RunVerdict::Otherwise)
+            && is_known_by_signature(group)
+    };
+    let format_warning = |group: &Finding| {
+        format!(
+            "{}: `{}` counts as known, but may be a new bug: it was not shrunk to the end, so only \
+             its signature was compared with the baseline",
+            group.scenario, group.signature
+        )
+    };
+    summary.groups.iter().filter(is_unsure).map(format_warning).collect()
+}
+
 /// Formats a failure group: its signature, scenario, run count, message and shortest run.
 fn format_group(
     index: usize,
@@ -144,10 +168,7 @@ fn format_group(
     paint: OutputStyle,
 ) -> Vec<String> {
     let note = match group.judgement {
-        // This group matches the baseline only by its signature, which a different bug could share.
-        _ if group.known && group.cause.is_none() && group.fingerprint().is_none() => {
-            ", known by its signature"
-        }
+        _ if is_known_by_signature(group) => ", known by its signature",
         _ if group.known => ", known",
         RunVerdict::AsExpected => ", as expected",
         RunVerdict::Otherwise => ", but another violation was expected",
