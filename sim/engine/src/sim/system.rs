@@ -99,7 +99,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn warn(&mut self, reason: &str, message: String) {
-        self.core.warn(reason, message);
+        if !self.core.plan.checks.allow.iter().any(|rule| rule.name() == reason) {
+            self.core.warn(reason, message);
+        }
     }
 
     fn fault_ended(&mut self, name: &str) {

@@ -25,7 +25,7 @@ pub struct Budget {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down: Option<Nodes>,
     /// Maximum number of nodes, over the whole run, that crash permanently, have their disk erased
-    /// or lose durable data.
+    /// or lose durable data. A node that has left the cluster no longer counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub wiped: Option<Nodes>,
     /// Maximum number of nodes that are cut off from the best-connected node, in either direction.

@@ -47,6 +47,8 @@ pub enum Waiver {
     UnreadAssertions,
     /// A real program uses a version of an Antithesis SDK that can drop assertions.
     OutdatedSdk,
+    /// A fault selects a role that several nodes have, and any of them will do.
+    AmbiguousRole,
 }
 
 impl Waiver {
@@ -69,6 +71,7 @@ impl Waiver {
         Waiver::ThreadPanic,
         Waiver::UnreadAssertions,
         Waiver::OutdatedSdk,
+        Waiver::AmbiguousRole,
     ];
 
     /// Returns the rule's name as written in `checks.allow`.
@@ -92,6 +95,7 @@ impl Waiver {
             Waiver::ThreadPanic => "thread-panic",
             Waiver::UnreadAssertions => "unread-assertions",
             Waiver::OutdatedSdk => "outdated-sdk",
+            Waiver::AmbiguousRole => "ambiguous-role",
         }
     }
 

@@ -142,8 +142,8 @@ fault_kinds! {
         lag: Lag,
         /// Prevents messages from being sent until the fault ends.
         clog: Clog,
-        /// Holds messages at the receiving end of their link, and delivers them in one burst when the
-        /// fault ends.
+        /// Holds messages at the receiving end of their link, and delivers them in one burst when
+        /// the fault ends.
         hold: Hold,
         /// Crashes nodes and erases their disks.
         wipe: Wipe,

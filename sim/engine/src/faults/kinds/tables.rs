@@ -190,7 +190,8 @@ macro_rules! fault_kinds {
             #[must_use]
             pub fn kinds(&self) -> Vec<FaultKind<'_>> {
                 let kinds = [$(self.$key.as_ref().map(FaultKind::$Kind)),+].into_iter().flatten();
-                kinds.filter(|it| !matches!(it, FaultKind::Chance(it) if it.has_no_kind())).collect()
+                kinds.filter(|it| !matches!(it, FaultKind::Chance(it) if it.has_no_kind()))
+                    .collect()
             }
 
             fn behaviour_mut(&mut self) -> Option<&mut dyn FaultBehaviour> {
@@ -238,14 +239,17 @@ macro_rules! chaos_kinds {
                 let (chance, keys) = added::raise(chaos.chance.take());
                 let AddedChaosKeys { $($new_field,)* $($new_key,)* } = keys;
                 chaos.chance = chance;
-                ChaosFile { swarm: chaos.swarm, $($key: chaos.$key,)+ $($new_field,)* $($new_key,)* }
+                let swarm = chaos.swarm;
+                ChaosFile { swarm, $($key: chaos.$key,)+ $($new_field,)* $($new_key,)* }
             }
         }
 
         impl ChaosFile {
             fn into_released(self) -> Chaos {
-                let keys =
-                    AddedChaosKeys { $($new_field: self.$new_field,)* $($new_key: self.$new_key,)* };
+                let keys = AddedChaosKeys {
+                    $($new_field: self.$new_field,)*
+                    $($new_key: self.$new_key,)*
+                };
                 let mut chaos = Chaos { swarm: self.swarm, $($key: self.$key,)+ };
                 chaos.chance = added::lower(chaos.chance.take(), "", &keys);
                 chaos

@@ -142,8 +142,8 @@ pub trait System {
         let _ = outcome;
         self.crash(node, Unsynced::Random, rng, cause);
     }
-    /// Like [`System::crash`], for a fault of revision 0, in which a rename can overtake the changes
-    /// that it depends on.
+    /// Like [`System::crash`], for a fault of revision 0, in which a rename can overtake the
+    /// changes that it depends on.
     #[doc(hidden)]
     fn crash_revision_0(
         &mut self,
