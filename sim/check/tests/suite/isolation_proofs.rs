@@ -4,7 +4,7 @@ use squall_check::Budget;
 use squall_check::format::{Format, read};
 use squall_check::txn::{
     Assumptions, Level, LevelVerdict, OrderFlaw, Report, Transactions, TxnOrder, analyze,
-    pair_leniently, transactions, verify_level,
+    pair_leniently, transactions, verify_anomaly, verify_level,
 };
 
 /// Verifies the commit orders in `report`. A satisfied isolation level must have an order that the
@@ -96,6 +96,23 @@ fn assert_snapshot_order_result(
         want,
         "{lines}"
     );
+}
+
+#[test]
+fn anomalies_verify_if_a_transaction_misses_its_own_write() {
+    for lines in [
+        "1 2 w.x.1,r.x.4,w.x.2\n3 4 w.x.3,w.x.4,w.x.5\n5 6 r.x.5",
+        "1 2 r.x,w.x.1\n3 4 r.x.1,w.x.2\n5 6 w.x.3,r.x.3,r.x.1",
+        "1 2 w.x.1,r.x.2\n3 4 r.x,r.x\n5 6 r.x.1,w.x.2",
+        "1 2 w.x.1,r.x.2,r.x\n3 4 r.x\n5 6 w.x.2",
+    ] {
+        let (history, assume) = (parse_transactions(lines), Assumptions::default());
+        let report = analyze(&history, assume, Budget::default());
+        assert!(report.anomalies.len() > 1, "{lines}");
+        for anomaly in &report.anomalies {
+            assert_eq!(verify_anomaly(&history, assume, anomaly), Ok(()), "{lines}: {anomaly:?}");
+        }
+    }
 }
 
 #[test]

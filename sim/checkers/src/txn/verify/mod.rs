@@ -112,7 +112,9 @@ fn external_reads(txn: &Txn) -> Vec<ExternalRead> {
             let last = values.iter().rev().find(|&&value| !own(*key, value));
             Some((index, *key, last.copied()))
         }
-        TxnOp::Read { key, value: Some(value) } if fresh(index, *key) => {
+        TxnOp::Read { key, value: Some(value) }
+            if fresh(index, *key) || !value.is_some_and(|value| own(*key, value)) =>
+        {
             Some((index, *key, *value))
         }
         _ => None,
@@ -236,8 +238,11 @@ impl<'t> AnomalyVerifier<'t> {
         let replaced = |txn: &Txn| {
             let last = txn_writes(txn).filter(|write| write.1 == key).last();
             self.assume.writes_follow_reads
-                && last.is_some_and(|write| write.2 == after)
-                && external_reads(txn).iter().any(|read| (read.1, read.2) == (key, before))
+                && last.is_some_and(|write| {
+                    let precedes =
+                        |read: &ExternalRead| read.0 < write.0 && (read.1, read.2) == (key, before);
+                    write.2 == after && external_reads(txn).iter().any(precedes)
+                })
         };
         before.is_none()
             || self.committed_txns().any(|(_, txn)| list_reads(txn, key).any(grew) || replaced(txn))
