@@ -73,6 +73,15 @@ fn role_that_cannot_be_ranked_gets_a_warning() {
 }
 
 #[test]
+fn ambiguous_role_can_be_allowed() {
+    let script = "set checks.allow=['ambiguous-role']
+        n1 start: role leader 0
+        n3 start: role leader 0
+        fault { at = '5ms', nodes = 'leader', crash = {} }";
+    assert_eq!(run(script).outcome.oversights, []);
+}
+
+#[test]
 fn fault_is_skipped_if_no_node_has_role() {
     assert_fault_transcript(
         r#"fault { name = "die", at = "5ms", nodes = "leader", crash = {} }

@@ -205,6 +205,19 @@ fn failures_in_baseline_do_not_fail_sweep() {
 }
 
 #[test]
+fn baseline_warns_of_a_failure_that_was_not_shrunk() {
+    let dir = TempDir::new("unshrunk");
+    let baseline = dir.path().join("known.json").display().to_string();
+    let arguments =
+        format!("office/panics --set config.bug=stale --seeds 20 --baseline {baseline}");
+    assert_eq!(run_sweep(&dir, &format!("{arguments} --write-baseline")).exit, 1);
+    let warning = "counts as known, but may be a new bug";
+    assert!(!run_sweep(&dir, &arguments).err.contains(warning));
+    let output = run_sweep(&dir, &format!("{arguments} --no-shrink --json"));
+    assert!(output.exit == 0 && output.err.contains(warning), "{}", output.err);
+}
+
+#[test]
 fn grid_runs_every_combination() {
     let want = expect_file!["snapshots/sweep-office-varied-grid.txt"];
     let dir = assert_sweep_snapshot("grid", "sweep office/varied --seeds 3 --grid", want);
