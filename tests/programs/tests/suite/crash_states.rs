@@ -11,6 +11,7 @@ use std::sync::LazyLock;
 tests![
     correct_store_passes_every_crash_state,
     search_finds_each_planted_bug,
+    search_finds_response_to_built_in_client_before_write,
     second_crash_finds_bug_in_recovery,
     deduplicated_search_has_the_results_of_the_full_one,
     merged_shards_cover_the_whole_search,
@@ -106,6 +107,27 @@ fn search_finds_each_planted_bug() {
         let kills = store.squall(&format!("{SEARCH} --crash-states 0"));
         assert_eq!(kills.covered()["failed"][0], 0, "{bug}");
         assert_eq!(kills.0 == 1, is_found_by_kill, "{bug}");
+    }
+}
+
+fn search_finds_response_to_built_in_client_before_write() {
+    let program = compiled("programs/early_ack.c");
+    for (order, code) in [("late", 0), ("early", 1)] {
+        let dir = create_empty_dir(&format!("crash-states-response-{order}"));
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '1500ms', calm = '1s' }}
+            cluster = {{ nodes = 1, clients = 1 }}
+            workload = {{ operations = 1, keys = 1, timeout = '500ms', mix = {{ write = 1 }} }}
+            [config]
+            start = 'ready'
+            client = 'redis'
+            programs.node = {{ command = ['{program}', '{order}'], ready = {{ port = 6379 }} }}"
+        );
+        fs::write(dir.join("store.toml"), scenario).expect("the directory is writable");
+        let output = Store(dir).squall(SEARCH);
+        assert_eq!(output.0, code, "{order}: {:?}", output.1);
+        assert!(output.signatures().iter().all(|it| it.contains("linearizable")), "{order}");
     }
 }
 

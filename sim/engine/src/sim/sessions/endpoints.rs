@@ -5,6 +5,7 @@
 //! prefix of those sent.
 
 use super::faults::ResponseCut;
+use super::orphans::Orphan;
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::slab::Slab;
 use crate::base::sorted::VecMap;
@@ -27,6 +28,7 @@ pub(in crate::sim) struct Sessions<M> {
     pub(super) backpressured: VecMap<NodeId, VecDeque<u32>>,
     pub(super) idle_timeout: Option<Span>,
     pub(super) cuts: Vec<ResponseCut>,
+    pub(super) orphans: Vec<Orphan<M>>,
 }
 
 /// One participant's side of the connection to a peer.
@@ -130,6 +132,7 @@ impl<M> Sessions<M> {
             backpressured: VecMap::new(),
             idle_timeout,
             cuts: Vec::new(),
+            orphans: Vec::new(),
         }
     }
 

@@ -2,12 +2,13 @@
 //!
 //! Invariant: within a session, each message is delivered at most once, and only after all earlier
 //! messages. A message is never delivered in a later session, or after its destination has left the
-//! session. After its sender has left, only `closing` delivers it.
+//! session. After its sender has left, only `closing` and `orphans` deliver it.
 
 mod closing;
 mod endpoints;
 mod faults;
 mod flow_control;
+mod orphans;
 
 pub(super) use endpoints::Sessions;
 
@@ -162,6 +163,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 let up = state.owner.is_client() || self.core.nodes[state.owner.index()].up;
                 if P::CLOSES_CONNECTIONS && !up {
                     self.refuse_connection(endpoint, session, random);
+                } else if Self::HAS_MACHINES && up && sender.session != session {
+                    self.receive_orphan((endpoint, session, number), replaced);
                 } else if sender.session == session
                     && up
                     && self.accept_session(endpoint, session, random)
@@ -457,8 +460,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Discards all sessions of a crashed node.
     pub(super) fn discard_sessions(&mut self, node: NodeId) {
         for endpoint in self.sessions.endpoints_of(node) {
+            self.core.stats.lost += self.sessions.endpoints[endpoint as usize].undelivered_count();
+            if Self::HAS_MACHINES {
+                self.keep_orphans(endpoint);
+            }
             let state = &mut self.sessions.endpoints[endpoint as usize];
-            self.core.stats.lost += state.undelivered_count();
             state.leave_session();
             (state.unreported_closes, state.writable_request) = (0, None);
             self.update_send_buffer(endpoint);

@@ -1,0 +1,72 @@
+//! Delivers the segments that were on the wire when a real program crashed.
+//!
+//! A packet only refers to its sender's buffer, which a crash discards. Without this module, no
+//! crash could come between a response and the write that the response acknowledges.
+
+use super::endpoints::Segment;
+use crate::api::decider::Decider;
+use crate::api::host::{Host, MessageOf};
+use crate::api::protocol::Protocol;
+use crate::sim::{InFlight, Sim};
+
+/// An undelivered segment whose sender has crashed. Nothing retransmits it.
+#[derive(Debug)]
+pub(super) struct Orphan<M> {
+    /// The destination endpoint, the session and the sequence number.
+    key: (u32, u64, u64),
+    segment: Segment<M>,
+}
+
+impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Takes the undelivered segments out of the send buffer of a node that is crashing.
+    pub(super) fn keep_orphans(&mut self, endpoint: u32) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let (to, session) = (state.peer_endpoint, state.session);
+        for (number, segment) in (state.first_unacknowledged..).zip(state.unacknowledged.drain(..))
+        {
+            if segment.message.is_some() {
+                self.sessions.orphans.push(Orphan { key: (to, session, number), segment });
+            }
+        }
+    }
+
+    /// Handles a segment whose sender has left `session`. It is lost unless it is an orphan.
+    pub(super) fn receive_orphan(
+        &mut self,
+        (endpoint, session, number): (u32, u64, u64),
+        replaced: Option<MessageOf<P>>,
+    ) {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let is_orphan =
+            self.sessions.orphans.iter().any(|it| it.key == (endpoint, session, number));
+        if !is_orphan || state.session != session {
+            return;
+        }
+        state.arrived.entry(number).or_insert(replaced);
+        self.mark_established(endpoint);
+        while let Some(message) = self.take_next_orphan(endpoint, session) {
+            let to = message.to;
+            let envelope = self.messages.insert(|| message);
+            // The crash counted the message as lost.
+            self.core.stats.lost = self.core.stats.lost.saturating_sub(1);
+            self.on_message_arrival(envelope, to);
+        }
+    }
+
+    /// Returns the next message of the session, if it has arrived.
+    fn take_next_orphan(&mut self, endpoint: u32, session: u64) -> Option<InFlight<MessageOf<P>>> {
+        let state = &mut self.sessions.endpoints[endpoint as usize];
+        // Delivering a message may end the session.
+        if state.session != session {
+            return None;
+        }
+        let key = (endpoint, session, state.expected);
+        let index = self.sessions.orphans.iter().position(|orphan| orphan.key == key)?;
+        let replaced = state.arrived.remove(&state.expected)?;
+        state.expected += 1;
+        let Segment { message, sent_by, sent_at, .. } =
+            self.sessions.orphans.swap_remove(index).segment;
+        let message = replaced.or(message)?;
+        Some(InFlight { from: state.peer, to: state.owner, sent_by, sent_at, message })
+    }
+}
