@@ -29,7 +29,7 @@ fn no_protocol_depends_on_the_command_line() {
     let mut users: Vec<&str> = printed.lines().filter_map(|line| line.split(' ').next()).collect();
     users.sort_unstable();
     users.dedup();
-    assert_eq!(users, ["squall-cli", "squall-scenarios", "squall-tests"]);
+    assert_eq!(users, ["squall-cli", "squall-program-tests", "squall-scenarios", "squall-tests"]);
 }
 
 #[test]

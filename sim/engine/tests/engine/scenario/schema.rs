@@ -146,6 +146,7 @@ fn every_common_fault_key_is_documented() {
           after: a string
           after_step: an integer, at least 1
           at: a duration or a range such as "150ms..300ms"
+          before_sync: a table
           bind: a string
           delay: a duration or a range such as "150ms..300ms"
           for: a duration or a range such as "150ms..300ms"
@@ -153,6 +154,7 @@ fn every_common_fault_key_is_documented() {
           name: a string
           nodes: a string or a list of strings
           of: a string
+          outcome: a list of integers
           past: an integer
           revision: an integer
           step: an integer, at least 1
@@ -166,7 +168,7 @@ fn every_common_fault_key_is_documented() {
 /// The expected list of tables and their keys.
 const TABLES: Expect = expect![[r#"
     budget: at_least cut down wiped
-    chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart slow stall swarm wipe
+    chaos: address chance clock clog connection crash damage degrade disk dns exhaust hold lag membership partition pause restart revision slow stall swarm wipe
     chaos.address: dns_delay down every whom
     chaos.chance: enabled every for points taken
     chaos.clock: drift every for jump offset strobe
@@ -199,8 +201,9 @@ const TABLES: Expect = expect![[r#"
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: address after after_step at bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of partition past pause restart revision slow stall step through_calm when wipe within
+    faults: address after after_step at before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of outcome partition past pause restart revision slow stall step through_calm when wipe within
     faults.address: dns_delay down
+    faults.before_sync: nth within
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
     faults.clock.strobe: by period
