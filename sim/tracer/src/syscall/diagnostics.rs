@@ -18,7 +18,7 @@ const WRITE_SIZE_MAX: usize = 1 << 14;
 #[derive(Debug, Default)]
 pub(crate) struct ReportFiles {
     files: BTreeSet<FileKey>,
-    /// The commands in which a sanitizer has been told to use standard output.
+    /// The commands in which a sanitizer is configured to use standard output.
     stdout_jobs: BTreeSet<JobId>,
 }
 

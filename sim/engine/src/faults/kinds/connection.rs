@@ -48,7 +48,7 @@ pub struct Connection {
 pub enum ConnectionAction {
     /// Both ends get a reset.
     Reset,
-    /// The connection's packets are lost from now on. Neither end is told.
+    /// The connection's packets are lost from now on. Neither end is notified.
     Drop,
     /// A request arrives, but a reset replaces the node's response.
     CutResponse,
