@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
+pub use crate::frame::{Frame, SourceLine};
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };

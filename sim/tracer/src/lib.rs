@@ -32,6 +32,7 @@ mod cpus;
 mod disk;
 mod error;
 mod fault;
+mod frame;
 pub mod ipc;
 mod net;
 mod random;
@@ -51,6 +52,8 @@ mod ptrace;
 mod sandbox;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod server;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod stack;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod storage;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

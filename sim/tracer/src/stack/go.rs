@@ -1,0 +1,151 @@
+//! Go's function table (`pclntab`), which even a stripped Go program has. The layout follows
+//! `pcHeader`, `functab` and `_func` in Go's runtime, from Go 1.18.
+
+use super::binary::{Elf, section};
+use crate::frame::SourceLine;
+use crate::node::sdk_detection::find;
+
+/// The table's magic bytes on 64-bit systems, and the offset of the flags in a function's entry.
+/// The first format is that of Go 1.20 and later, the second that of Go 1.18 and 1.19.
+const FORMATS: [([u8; 8], usize); 2] =
+    [([0xf1, 0xff, 0xff, 0xff, 0, 0, 1, 8], 41), ([0xf0, 0xff, 0xff, 0xff, 0, 0, 1, 8], 37)];
+/// The sections that can contain the table, depending on the linker and the build mode.
+const SECTIONS: [&str; 3] = [".gopclntab", ".data.rel.ro.gopclntab", ".data.rel.ro"];
+/// The machine code of `runtime.osyield`. Searching for it locates the start of the Go code, which
+/// an external linker puts after C code.
+const OSYIELD: [u8; 8] = [0xb8, 0x18, 0, 0, 0, 0x0f, 0x05, 0xc3];
+
+// The offsets of the header's fields. All but the first hold the offset of a part of the table.
+const COUNT: usize = 8;
+const NAMES: usize = 32;
+const UNITS: usize = 40;
+const FILES: usize = 48;
+const PC_VALUES: usize = 56;
+const FUNCTIONS: usize = 64;
+
+// The offsets of the fields of a function's entry.
+const NAME: usize = 4;
+const PC_TO_SP: usize = 16;
+const PC_TO_FILE: usize = 20;
+const PC_TO_LINE: usize = 24;
+const UNIT: usize = 32;
+
+// The flags of a function.
+const TOP_FRAME: u8 = 1;
+const WRITES_SP: u8 = 2;
+const ASSEMBLY: u8 = 4;
+
+pub(super) struct GoTable {
+    data: &'static [u8],
+    flags_offset: usize,
+    /// The address of the first Go function.
+    text: u64,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct GoFunction<'t> {
+    table: &'t GoTable,
+    /// The offset of the function's entry in the table.
+    at: usize,
+}
+
+impl GoTable {
+    pub(super) fn find(elf: &Elf) -> Option<GoTable> {
+        section(elf, ".go.buildinfo")?;
+        let (_, data) = SECTIONS.into_iter().find_map(|name| section(elf, name))?;
+        let locate = |(magic, flags): ([u8; 8], usize)| Some((&data[find(data, &magic)?..], flags));
+        let (data, flags_offset) = FORMATS.into_iter().find_map(locate)?;
+        let mut table = GoTable { data, flags_offset, text: 0 };
+        let osyield = table.entry_of("runtime.osyield")? as usize;
+        let (address, code) = section(elf, ".text")?;
+        table.text = address.checked_add(find(code.get(osyield..)?, &OSYIELD)? as u64)?;
+        Some(table)
+    }
+
+    fn word(&self, at: usize) -> Option<usize> {
+        Some(u32::from_le_bytes(*self.data.get(at..)?.first_chunk()?) as usize)
+    }
+
+    fn string(&self, part: usize, offset: usize) -> Option<&'static str> {
+        let bytes = self.data.get(self.word(part)? + offset..)?;
+        std::ffi::CStr::from_bytes_until_nul(bytes).ok()?.to_str().ok()
+    }
+
+    fn function(&self, index: usize) -> Option<GoFunction<'_>> {
+        let functions = self.word(FUNCTIONS)?;
+        Some(GoFunction { table: self, at: functions + self.word(functions + 8 * index + 4)? })
+    }
+
+    /// Returns the address of a function. An assembly function is preferred to its wrapper, which
+    /// has the same name.
+    pub(super) fn entry_of(&self, name: &str) -> Option<u64> {
+        let functions = (0..self.word(COUNT)?).map_while(|index| self.function(index));
+        let named = functions.filter(|function| function.name() == Some(name));
+        named.min_by_key(|function| !function.has_flag(ASSEMBLY))?.entry()
+    }
+
+    pub(super) fn function_at(&self, address: u64) -> Option<GoFunction<'_>> {
+        let offset = address.checked_sub(self.text)? as usize;
+        let (functions, count) = (self.word(FUNCTIONS)?, self.word(COUNT)?);
+        // The list has one more element, for the end of the last function.
+        let (list, _) = self.data.get(functions..)?.as_chunks::<4>().0.as_chunks::<2>();
+        let list = list.get(..=count)?;
+        let next = list.partition_point(|[start, _]| u32::from_le_bytes(*start) as usize <= offset);
+        if next > count { None } else { self.function(next.checked_sub(1)?) }
+    }
+}
+
+impl GoFunction<'_> {
+    fn field(self, offset: usize) -> Option<usize> {
+        self.table.word(self.at + offset)
+    }
+
+    fn entry(self) -> Option<u64> {
+        self.table.text.checked_add(self.field(0)? as u64)
+    }
+
+    fn has_flag(self, flag: u8) -> bool {
+        self.table.data.get(self.at + self.table.flags_offset).is_some_and(|it| it & flag != 0)
+    }
+
+    pub(super) fn name(self) -> Option<&'static str> {
+        self.table.string(NAMES, self.field(NAME)?)
+    }
+
+    /// Whether the function begins a stack. `runtime.mcall` leaves its caller's goroutine, which
+    /// may then continue on another thread.
+    pub(super) fn is_outermost(self) -> bool {
+        self.has_flag(TOP_FRAME) || self.name() == Some("runtime.mcall")
+    }
+
+    /// Returns the distance from the stack pointer to the return address, unless the function
+    /// switches stacks.
+    pub(super) fn frame_size(self, address: u64) -> Option<u64> {
+        if self.has_flag(WRITES_SP) { None } else { self.value(PC_TO_SP, address).map(u64::from) }
+    }
+
+    pub(super) fn source_line(self, address: u64) -> Option<SourceLine> {
+        let index = self.field(UNIT)? + self.value(PC_TO_FILE, address)? as usize;
+        let file = self.table.word(self.table.word(UNITS)? + 4 * index)?;
+        let path = self.table.string(FILES, file)?.to_string();
+        Some(SourceLine { path, line: self.value(PC_TO_LINE, address)? })
+    }
+
+    /// Looks up an address in one of the function's tables. A table is a list of varint pairs: a
+    /// zigzag-encoded change of the value, and the number of bytes for which the new value holds.
+    fn value(self, field: usize, address: u64) -> Option<u32> {
+        let offset = self.field(field).filter(|offset| *offset != 0)?;
+        let mut bytes = self.table.data.get(self.table.word(PC_VALUES)? + offset..)?;
+        let (mut value, mut end) = (-1_i64, self.entry()?);
+        while end <= address {
+            let (change, length): (u32, u32);
+            ((change, length), bytes) = postcard::take_from_bytes(bytes).ok()?;
+            if change == 0 && end != self.entry()? {
+                return None;
+            }
+            value += i64::from(change >> 1) ^ -i64::from(change & 1);
+            end = end.checked_add(length.into())?;
+        }
+        u32::try_from(value).ok()
+    }
+}

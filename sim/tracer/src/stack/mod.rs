@@ -1,0 +1,115 @@
+//! Unwinds and symbolises the stacks of stopped threads, and finds functions by name. Nothing here
+//! changes a tracee.
+
+mod binary;
+mod go;
+mod maps;
+mod unwind;
+
+#[cfg(test)]
+mod tests;
+
+pub(crate) use maps::{Mapping, read_mappings};
+
+use crate::arch::Registers;
+use crate::frame::Frame;
+use crate::ptrace::Tracee;
+use binary::Binary;
+use std::rc::Rc;
+
+/// The maximum number of frames that are unwound, not counting inlined calls.
+const DEPTH_MAX: usize = 128;
+
+/// Returns the stack of a thread that is in a ptrace-stop, innermost frame first. The stack is
+/// empty if the thread is running or has exited.
+pub(crate) fn stack_of(tracee: &Tracee) -> Vec<Frame> {
+    ProcessCode::read(tracee.host_tid).stack_of(tracee)
+}
+
+/// The first instruction of a function.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct CodeLocation {
+    /// The path of the executable or library on the node.
+    pub(crate) file: String,
+    /// The offset in `file`.
+    pub(crate) offset: u64,
+    /// The address in the process.
+    pub(crate) address: u64,
+}
+
+/// The executable mappings that a process had when they were read.
+pub(crate) struct ProcessCode {
+    host_pid: i32,
+    mappings: Vec<Mapping>,
+}
+
+impl ProcessCode {
+    /// Reads the mappings of a process. `host_pid` may be the id of any of its live threads.
+    pub(crate) fn read(host_pid: i32) -> ProcessCode {
+        let mut mappings = read_mappings(host_pid);
+        mappings.retain(|mapping| mapping.is_executable);
+        ProcessCode { host_pid, mappings }
+    }
+
+    /// See [`stack_of`].
+    pub(crate) fn stack_of(&self, tracee: &Tracee) -> Vec<Frame> {
+        tracee.registers().map(|registers| self.stack_at(tracee, &registers)).unwrap_or_default()
+    }
+
+    /// Returns the stack that begins at `registers`, in the memory of `tracee`.
+    pub(crate) fn stack_at(&self, tracee: &Tracee, registers: &Registers) -> Vec<Frame> {
+        let mut cursor = unwind::Cursor::new(registers);
+        let mut frames = self.symbolise(cursor.pc(), false);
+        for _ in 1..DEPTH_MAX {
+            match cursor.caller(self, tracee) {
+                Some(caller) if self.mapping_at(caller.pc()).is_some() => cursor = caller,
+                _ => break,
+            }
+            frames.extend(self.symbolise(cursor.pc(), cursor.is_after_call));
+        }
+        frames
+    }
+
+    /// Returns every function of this name in the mapped files. `name` is a linker symbol, or a
+    /// demangled name with or without its parameters, such as `main.(*Store).Put` or `db::flush`.
+    pub(crate) fn find_function(&self, name: &str) -> Vec<CodeLocation> {
+        let mut found = Vec::new();
+        for mapping in &self.mappings {
+            let Some(binary) = Binary::load(self.host_pid, mapping) else { continue };
+            for offset in binary.find_function(name) {
+                let location =
+                    |address| CodeLocation { file: mapping.path.clone(), offset, address };
+                found.extend(mapping.address_of(offset).map(location));
+            }
+        }
+        found
+    }
+
+    /// Returns the frames for one address: the inlined calls, and then the function itself.
+    pub(crate) fn symbolise(&self, address: u64, is_after_call: bool) -> Vec<Frame> {
+        let mut frame = Frame { offset: address, ..Frame::default() };
+        if let Some(mapping) = self.mapping_at(address).filter(|it| !it.path.is_empty()) {
+            (frame.file, frame.offset) = (mapping.path.clone(), mapping.offset_of(address));
+            if mapping.is_clock() {
+                frame.function = Some("[reading the clock]".to_string());
+            }
+        }
+        // A return address can belong to the next line, or to the next function.
+        match self.binary_at(address.wrapping_sub(is_after_call.into())) {
+            Some((binary, address)) => binary.symbolise(address, &frame),
+            None => vec![frame],
+        }
+    }
+
+    fn mapping_at(&self, address: u64) -> Option<&Mapping> {
+        self.mappings.iter().find(|mapping| mapping.range.contains(&address))
+    }
+
+    /// Returns the file that is mapped at an address, and the address within that file.
+    fn binary_at(&self, address: u64) -> Option<(Rc<Binary>, u64)> {
+        let mapping = self.mapping_at(address)?;
+        let binary = Binary::load(self.host_pid, mapping)?;
+        let address = binary.address_of(mapping.offset_of(address))?;
+        Some((binary, address))
+    }
+}
