@@ -34,8 +34,8 @@ mod validate_commands;
 mod workloads;
 
 pub use config::{
-    Client, Config, Driver, Filesystem, FinalCheck, Limits, Program as ProgramConfig, Ready,
-    Restart, Role, Setup, Start, Threads,
+    Client, CodePoints, Config, Driver, Filesystem, FinalCheck, Limits, Program as ProgramConfig,
+    Ready, Restart, Role, Setup, Start, Threads,
 };
 pub use needs::Need;
 pub use process::Timer;

@@ -4,8 +4,8 @@ use crate::config::{Config, ROLES};
 use squall::sorted::VecSet;
 use std::sync::{Mutex, PoisonError};
 
-/// Interns a role name, because the engine stores roles as `&'static str`. Each distinct name is
-/// leaked once.
+/// Interns a text, such as a role name, which the engine stores as `&'static str`. Each distinct
+/// text is leaked once.
 pub(crate) fn intern(name: &str) -> &'static str {
     static NAMES: Mutex<VecSet<&str>> = Mutex::new(VecSet::new());
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);

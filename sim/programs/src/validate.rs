@@ -1,6 +1,6 @@
 //! Checks that a scenario can be run with its programs.
 
-use crate::config::{Client, Config, Program};
+use crate::config::{Client, Config, Limits, Program};
 use crate::{client, placeholders, validate_commands};
 use squall::engine::scenario::fault::{Disk, Fault};
 use squall::engine::scenario::{Roster, Scenario};
@@ -91,6 +91,12 @@ fn validate_program(
     }
     if program.limits.stack.is_some_and(|limit| limit.count() < 128_000) {
         return invalid(&["limits", "stack"], "`limits.stack` must be at least 128kB".into());
+    }
+    let Limits { preempt, stall, preempt_at, .. } = program.limits;
+    let has_delays = preempt.into_iter().chain(stall).any(|ratio| ratio != Ratio::ZERO);
+    if preempt_at.texts().next().is_some() && !has_delays {
+        let message = "`limits.preempt_at` needs `limits.preempt` or `limits.stall` above 0%";
+        return invalid(&["limits", "preempt_at"], message.into());
     }
     Ok(())
 }

@@ -44,6 +44,7 @@ pages! {
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"
         program_faults "program-faults": "damaged files, exhausted resources and stalled threads"
+        threads "threads": "find races between threads, and run threads that spin"
         maelstrom "maelstrom": "programs written for Maelstrom"
     }
     "recorded histories" {

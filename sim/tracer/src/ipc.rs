@@ -10,6 +10,7 @@ use std::path::PathBuf;
 pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::frame::{Frame, SourceLine};
+pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, ThreadDelay};
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
@@ -236,15 +237,35 @@ pub struct Boot {
     pub limits: Limits,
     /// How often the node's threads are preempted or stalled.
     pub preemption: Preemption,
+    /// The places at which a thread yields as if it had polled in vain.
+    pub yield_at: Vec<CodePoint>,
+    /// The places at which `preemption` applies, besides syscalls.
+    pub preempt_at: Vec<CodePoint>,
+    /// The table in which the user can set `limits.yield_at`, if any, for the diagnosis of a hang.
+    pub settings_table: Option<String>,
+    /// If set, the node reports its delays in [`Response::delays`].
+    pub delay_script: Option<DelayScript>,
 }
 
 impl Boot {
     /// Creates a boot configuration with no files and the default user and limits.
     #[must_use]
     pub fn new(name: String, address: Ipv4Addr, seed: u64) -> Boot {
-        let (files, executables, referenced) = Default::default();
-        let (limits, preemption) = Default::default();
-        Boot { name, address, seed, files, executables, user: None, referenced, limits, preemption }
+        Boot {
+            name,
+            address,
+            seed,
+            files: Vec::new(),
+            executables: Vec::new(),
+            user: None,
+            referenced: Vec::new(),
+            limits: Limits::default(),
+            preemption: Preemption::default(),
+            yield_at: Vec::new(),
+            preempt_at: Vec::new(),
+            settings_table: None,
+            delay_script: None,
+        }
     }
 }
 
@@ -487,6 +508,12 @@ pub struct Response {
     pub next_change: Option<String>,
     /// The answer to [`Request::survey`].
     pub crash_states: CrashStates,
+    /// The points of the node's boot that have matched loaded code for the first time.
+    pub found_points: Vec<CodePoint>,
+    /// The points of [`Boot::preempt_at`] that a thread has reached for the first time.
+    pub reached_points: Vec<CodePoint>,
+    /// The preemptions and stalls that have begun, if the node has a [`DelayScript`].
+    pub delays: Vec<ThreadDelay>,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not

@@ -33,6 +33,7 @@ mod disk;
 mod error;
 mod fault;
 mod frame;
+mod interleaving;
 pub mod ipc;
 mod net;
 mod random;

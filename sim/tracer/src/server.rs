@@ -8,7 +8,6 @@ use crate::node::{HandleListener, Node, Shared};
 use crate::ptrace::interrupts;
 use crate::sandbox;
 use crate::syscall::log::SyscallLog;
-use crate::syscall::seccomp;
 use procfs_core::FromRead;
 use procfs_core::process::Status;
 use std::cell::RefCell;
@@ -72,7 +71,6 @@ impl Server {
         let log = settings.syscall_log.as_deref().map(SyscallLog::create).transpose()?;
         let status = Status::from_file("/proc/self/status").during("read /proc")?;
         let shared = Shared {
-            filter: seccomp::filter(log.is_some(), settings.can_exhaust),
             log: log.map(RefCell::new),
             vdso: Vdso::read()?,
             handles: HandleListener::bind(&host.scratch().join("handles"))?,

@@ -21,6 +21,15 @@ func TestCheckThenActRaceIsFoundReproducibly(t *testing.T) {
 	squalltest.Holds(t, "booking.toml", "--seeds", "20")
 }
 
+func TestPreemptionPointExposesARaceWithoutASyscall(t *testing.T) {
+	squalltest.Build(t, "bin/booking", "-ldflags=-s -w")
+	point := set("limits.preempt_at", `["main.(*flight).takeSeat"]`)
+	racy := []string{"booking.toml", "--seeds", "10", set("environment.MODE", "memory")}
+	squalltest.Holds(t, racy...)
+	squalltest.Fails(t, "runs", "node ended with status 1: overbooked", append(racy, point)...)
+	squalltest.Holds(t, "booking.toml", "--seeds", "10", set("environment.MODE", "memory-locked"), point)
+}
+
 func TestRaceDetectorReportFailsTheRun(t *testing.T) {
 	squalltest.Build(t, "bin/booking", "-race")
 	const cause = "data race in main.(*flight).visit"

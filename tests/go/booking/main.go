@@ -29,6 +29,24 @@ func (f *flight) book() {
 	}
 }
 
+// bookInMemory has the same race, without a syscall between the two steps.
+func (f *flight) bookInMemory() {
+	if f.seats.Load() > 0 {
+		f.takeSeat()
+	}
+}
+
+//go:noinline
+func (f *flight) takeSeat() {
+	f.seats.Add(-1)
+}
+
+func (f *flight) bookInMemoryLocked() {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	f.bookInMemory()
+}
+
 // visit has a data race, which does no visible harm.
 func (f *flight) visit() {
 	f.visits++
@@ -48,6 +66,7 @@ func main() {
 	}
 	f := &flight{journal: journal}
 	modes := map[string]func(){"book": f.book, "visit": f.visit, "locked": f.visitAndBookLocked}
+	modes["memory"], modes["memory-locked"] = f.bookInMemory, f.bookInMemoryLocked
 	for round := range rounds {
 		f.seats.Store(1)
 		var group sync.WaitGroup

@@ -1,12 +1,14 @@
 //! `squall explain`: shows the events that led to a violation and the faults and operations that
 //! the violation depends on. It also shows when the violation became inevitable, and the most
-//! similar passing run. `--json` prints the [`Explanation`] with three extra keys: `kind`,
-//! `changed` (the settings that shrinking modified) and `complete`.
+//! similar passing run. `--json` prints the [`Explanation`] with extra keys: `kind`, `changed`
+//! (the settings that shrinking modified), `complete` and, if threads were delayed, `threads`.
 
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::explanation::{chart_violated_bound, explain_with_progress};
+use crate::ops::explanation::{
+    chart_violated_bound, explain_with_progress, find_delays_with_progress,
+};
 use crate::ops::failing_run::{FailingRun, load_failing_run};
 use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::repro_file::planner_from_origin;
@@ -17,10 +19,12 @@ use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name}
 use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
 use crate::output::verdict::{EXCERPT_LEGEND, format_heading};
+use squall_engine::subject::ThreadDelay;
+use squall_engine::units::Span;
 use squall_explore::causal_history::Step;
 use squall_explore::explain::{
-    Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, RemovalResult,
-    Scope,
+    Explanation, FailureRateSample, Ingredient, IngredientKind, NearestPassingRun, NeededDelays,
+    RemovalResult, Scope,
 };
 use squall_explore::text::wrap_words;
 
@@ -64,6 +68,7 @@ pub(crate) fn explain(
         (plan, changed) = (shrunk.result.plan, shrunk.result.changed);
     }
     let planner = planner_from_origin(subject, &origin);
+    let delays = find_delays_with_progress(subject, &plan, console, limits);
     let input = (subject, &plan, planner.as_ref());
     let explanation = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
     let timed_out = limits.stop_condition(console)();
@@ -73,12 +78,16 @@ pub(crate) fn explain(
         object["kind"] = "explain".into();
         object["changed"] = serde_json::json!(changed);
         object["complete"] = (!timed_out).into();
+        if let Some(delays) = &delays {
+            object["threads"] = serde_json::json!(delays);
+        }
         console.print_line(&object.to_string())?;
     } else {
         let chart = chart_violated_bound(subject, &plan, &explanation, console, limits)?;
         let opaque_messages = subject.capabilities().opaque_messages;
+        let (delays, paint) = (delays.as_ref(), console.paint);
         for line in
-            format_explanation(&explanation, chart, timed_out, opaque_messages, console.paint)
+            format_explanation(&explanation, delays, chart, timed_out, opaque_messages, paint)
         {
             console.print_line(&line)?;
         }
@@ -90,6 +99,7 @@ pub(crate) fn explain(
 /// Formats the full explanation. `timed_out` is true if the analysis was cut short by the deadline.
 fn format_explanation(
     explanation: &Explanation,
+    delays: Option<&NeededDelays>,
     chart: Vec<String>,
     timed_out: bool,
     opaque_messages: bool,
@@ -107,7 +117,9 @@ fn format_explanation(
     lines.extend(render_diagram(explanation, opaque_messages, paint));
     push_section_title(&mut lines, "story", paint);
     lines.extend(format_story(explanation, opaque_messages, paint));
-    push_section_title(&mut lines, "needs", paint);
+    if !explanation.ingredients.is_empty() || delays.is_none() {
+        push_section_title(&mut lines, "needs", paint);
+    }
     let (untried, tried): (Vec<&Ingredient>, Vec<&Ingredient>) = explanation
         .ingredients
         .iter()
@@ -117,6 +129,10 @@ fn format_explanation(
         let reason = if timed_out { "time ran out" } else { "the run is invalid without them" };
         lines.push(format!("  {} not tried: {reason}", format_count(untried.len() as u64, "part")));
     }
+    if let Some(delays) = delays {
+        push_section_title(&mut lines, "threads", paint);
+        lines.extend(format_needed_delays(delays, paint));
+    }
     if !explanation.moments.is_empty() {
         push_section_title(&mut lines, "inevitable", paint);
         lines.extend(format_inevitability(explanation, paint));
@@ -125,6 +141,9 @@ fn format_explanation(
     match &explanation.nearest {
         Some(nearest) => lines.extend(format_side_by_side(nearest, paint)),
         None if timed_out => lines.push("  none found before time ran out".to_string()),
+        None if delays.is_some_and(|it| it.remaining > 0) => {
+            lines.push("  no single change makes it pass, except to the threads above".to_string());
+        }
         None => lines.push("  no single change makes it pass".to_string()),
     }
     lines
@@ -246,6 +265,45 @@ fn format_removal_results(
             .push(format!("  operations {unneeded} more, not needed (each may affect the timing)"));
     }
     lines
+}
+
+/// The maximum number of frames that are printed for a delayed thread.
+const MAX_FRAMES_LISTED: usize = 12;
+
+/// Formats the preemptions and stalls that the violation needs, each with its thread's stack.
+fn format_needed_delays(needed: &NeededDelays, paint: OutputStyle) -> Vec<String> {
+    let NeededDelays { injected, remaining, delays, is_minimal, .. } = needed;
+    let all = format!("the run's preemptions and stalls ({injected})");
+    let mut summary = match (remaining, is_minimal) {
+        (0, _) => format!("the violation needs none of {all}"),
+        (_, true) => format!("the violation needs {remaining} of {all}"),
+        (_, false) => format!("{remaining} of {all} suffice, but the search ended early"),
+    };
+    if !delays.is_empty() && remaining < injected {
+        summary += "; the times and threads are those of a run without the others";
+    }
+    let mut lines = paint.wrap_message(&summary, 2);
+    for delay in delays {
+        lines.push(format!("  {}", describe_delay(delay)));
+        let frames = delay.stack.iter().take(MAX_FRAMES_LISTED);
+        lines.extend(frames.map(|it| truncate_middle(&format!("      {it}"), paint.max_width())));
+        if delay.stack.len() > MAX_FRAMES_LISTED {
+            let more = format_count((delay.stack.len() - MAX_FRAMES_LISTED) as u64, "more frame");
+            lines.push(paint.dim(&format!("      ({more})")));
+        }
+    }
+    lines
+}
+
+fn describe_delay(delay: &ThreadDelay) -> String {
+    let ThreadDelay { node, thread, thread_name, place, .. } = delay;
+    let time = delay.at.map_or_else(|| "before time 0".to_string(), |at| format!("{at} ms"));
+    let cause = if delay.fault.is_some() { " by a fault" } else { "" };
+    let action = match delay.stall_ns {
+        Some(nanos) => format!("stalled{cause} for {}", Span::nanos(nanos).to_rounded_string()),
+        None => "preempted".to_string(),
+    };
+    format!("{time}  {node}, thread {thread} ({thread_name}): {action} {place}")
 }
 
 /// Formats, for each sampled event, the fraction of runs that still fail when reseeded from that

@@ -3,10 +3,13 @@
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::limits::SearchLimits;
+use crate::output::formatting::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Planner, Subject};
 use squall_explore::bound_chart::format_bound_chart;
-use squall_explore::explain::{Explanation, Options, Scope, explain_with};
+use squall_explore::explain::{
+    Explanation, NeededDelays, Options, Scope, explain_with, find_needed_delays,
+};
 use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 
@@ -40,6 +43,26 @@ pub(crate) fn explain_with_progress(
             "{name}: nothing to explain: no property was violated ({ending})"
         )),
     })
+}
+
+/// Finds the preemptions and stalls that a failure needs, using half of the remaining time.
+pub(crate) fn find_delays_with_progress(
+    subject: &dyn Subject,
+    plan: &Plan,
+    console: &mut Console<'_>,
+    limits: SearchLimits,
+) -> Option<NeededDelays> {
+    let stop = limits.with_half_remaining_time(console).stop_condition(console);
+    let mut options = Options::from(Scope::Whole);
+    options.stop = &stop;
+    let mut executor = limits.executor(subject, console);
+    let mut run = executor.runner();
+    let mut progress = |stage: &str, runs: u64, _| {
+        console.show_progress(&format!("{stage} · {}", format_count(runs, "run")));
+    };
+    let needed = find_needed_delays(subject, plan, options, &mut run, &mut progress);
+    console.show_progress("");
+    needed
 }
 
 /// Reruns the plan to chart the measure whose bound it violates. Returns no lines for any other

@@ -92,6 +92,7 @@ impl<P: Protocol> ProtocolSubject<P> {
             report: Report { outcome, history, faults, unapplied },
             decisions,
             choice_points,
+            thread_delays: Vec::new(),
         })
     }
 }

@@ -4,12 +4,14 @@
 mod adapter;
 mod capabilities;
 mod options;
+mod thread_delays;
 mod validate;
 
 pub use crate::planner::Planner;
 pub use adapter::ProtocolSubject;
 pub use capabilities::Capabilities;
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
+pub use thread_delays::{DelayScript, ThreadDelay};
 
 #[doc(hidden)]
 pub use crate::compat::subject::*;

@@ -1,6 +1,6 @@
 //! The options and the output of [`Subject::run_with`](super::Subject::run_with).
 
-use super::Subject;
+use super::{Subject, ThreadDelay};
 use crate::api::crash_points::CrashSurvey;
 use crate::api::logs::LogFilter;
 use crate::base::handler_tracker::HandlerTracker;
@@ -172,12 +172,16 @@ pub struct RunOutput {
     pub decisions: Option<Decisions>,
     /// The run's choice points, in order. Present if [`RunOptions::choice_points`] was set.
     pub choice_points: Option<Vec<ChoicePoint>>,
+    /// The preemptions and stalls of threads, if the plan has a
+    /// [`DelayScript`](super::DelayScript).
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub thread_delays: Vec<ThreadDelay>,
 }
 
 impl RunOutput {
     /// Creates a run output from a report and, if they were recorded, the decisions.
     #[must_use]
     pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
-        RunOutput { report, decisions, choice_points: None }
+        RunOutput { report, decisions, choice_points: None, thread_delays: Vec::new() }
     }
 }

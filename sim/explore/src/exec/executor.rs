@@ -14,7 +14,9 @@ use squall_engine::handler_tracker::HandlerTracker;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::ChoicePoint;
-use squall_engine::subject::{Decisions, OutputPaths, PlanError, RunOptions, Subject};
+use squall_engine::subject::{
+    Decisions, OutputPaths, PlanError, RunOptions, RunOutput, Subject, ThreadDelay,
+};
 use squall_engine::trace::{Reader, RunState};
 use std::borrow::BorrowMut;
 use std::fmt;
@@ -31,6 +33,7 @@ pub type Run<'a> = dyn FnMut(&Plan, Option<&mut dyn Reader>) -> Result<FinishedR
 pub(crate) struct Recording {
     pub(crate) decisions: Option<Decisions>,
     pub(crate) choice_points: Option<Vec<ChoicePoint>>,
+    pub(crate) thread_delays: Vec<ThreadDelay>,
 }
 
 /// Runs plans of one protocol on the calling thread.
@@ -239,9 +242,9 @@ impl<'a> Executor<'a> {
         let output = output?;
         let verdict = RunVerdict::from_outcome(&output.report.outcome, &plan);
         let panicked_at = panicked.map(|panicked| panicked.place);
-        let run =
-            FinishedRun { plan, report: output.report, wall_ns, judgement: verdict, panicked_at };
-        Ok((run, Recording { decisions: output.decisions, choice_points: output.choice_points }))
+        let RunOutput { report, decisions, choice_points, thread_delays, .. } = output;
+        let run = FinishedRun { plan, report, wall_ns, judgement: verdict, panicked_at };
+        Ok((run, Recording { decisions, choice_points, thread_delays }))
     }
 }
 
@@ -256,11 +259,20 @@ impl fmt::Debug for Executor<'_> {
 /// watchdog, so the plan must be known to terminate.
 pub(crate) fn rerun_for_decisions(subject: &dyn Subject, plan: &Plan) -> Option<Decisions> {
     let options = RunOptions::default().with_decisions().without_history();
+    rerun_unwatched(subject, plan, options)?.decisions
+}
+
+/// Reruns a plan that is known to terminate, without a watchdog and without saving files.
+pub(crate) fn rerun_unwatched(
+    subject: &dyn Subject,
+    plan: &Plan,
+    options: RunOptions<'_>,
+) -> Option<RunOutput> {
     let mut plan = plan.clone();
     OutputPaths::take_from_plan(subject, &mut plan);
     let guarded = panics::guard_run(&plan, || subject.run_with(&plan, options));
     let (output, _) = guarded.unwrap_or_else(|error| error.raise());
-    output?.ok()?.decisions
+    output?.ok()
 }
 
 /// Forwards the events of a run to several readers.

@@ -134,6 +134,7 @@ fn run_requested_plan(
     let (run, recording) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
     output.choice_points = recording.choice_points;
+    output.thread_delays = recording.thread_delays;
     Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture })
 }
 

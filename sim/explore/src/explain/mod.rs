@@ -4,10 +4,12 @@
 pub(crate) mod ablation;
 mod nearest_pass;
 pub(crate) mod reseed;
+mod thread_delays;
 
 pub use ablation::{Ingredient, IngredientKind, RemovalResult};
 pub use nearest_pass::{EventLine, NearestPassingRun};
 pub use reseed::{FailureRateJump, FailureRateSample};
+pub use thread_delays::{NeededDelays, find_needed_delays};
 
 #[doc(hidden)]
 pub use crate::compat::explain::*;

@@ -1,9 +1,11 @@
 //! The `[config]` table of a scenario with programs: what each kind of node runs, and how clients
 //! talk to it.
 
+mod code_points;
 mod commands;
 pub(crate) mod environment;
 
+pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
 
@@ -220,6 +222,13 @@ pub struct Limits {
     /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,
+    /// Functions at whose start `preempt` and `stall` apply too, for races without a syscall.
+    #[serde(skip_serializing_if = "is_default")]
+    pub preempt_at: CodePoints,
+    /// Functions or instructions at which a thread yields, for loops that spin without a syscall.
+    /// The report of a hang suggests an entry.
+    #[serde(skip_serializing_if = "is_default")]
+    pub yield_at: CodePoints,
 }
 
 /// The readiness condition of a program: it listens on a port, prints a string, or passes a probe.

@@ -2,6 +2,7 @@
 //! run.
 
 mod faults;
+mod interleaving;
 mod local_faults;
 mod machine;
 mod network_faults;

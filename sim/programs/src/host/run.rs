@@ -1,5 +1,6 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
+use super::interleaving::Interleaving;
 use super::settings::tracer_settings;
 use super::{ClusterProgress, Machine};
 use crate::address::{Addresses, participant_at};
@@ -50,6 +51,7 @@ pub(crate) struct Run {
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
     health: RefCell<Health>,
+    interleaving: RefCell<Interleaving>,
     /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
     /// removes its supervisor from this map at its first event.
     pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
@@ -128,6 +130,7 @@ impl Run {
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
             health: RefCell::default(),
+            interleaving: RefCell::new(Interleaving::new(stdout)),
             supervisors: RefCell::default(),
             cluster: RefCell::new(ClusterProgress::new(plan, config, &roster)),
             last_job: Cell::new(0),
@@ -154,6 +157,10 @@ impl Run {
 
     pub(crate) fn health(&self) -> RefMut<'_, Health> {
         self.health.borrow_mut()
+    }
+
+    pub(crate) fn interleaving(&self) -> RefMut<'_, Interleaving> {
+        self.interleaving.borrow_mut()
     }
 
     /// Returns the port of `node` to which built-in clients connect, if they do.
@@ -186,6 +193,7 @@ impl Run {
         }
         self.log_patterns.read_output(node, &response.output);
         self.health().observe(node, request, &mut response);
+        self.interleaving().observe(node, &mut response, &self.roster);
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
         }
@@ -316,7 +324,8 @@ impl Run {
                 return state;
             }
             let separator = if state.is_empty() { "" } else { "; " };
-            format!("{state}{separator}{} last printed: {}", names[node], lines[node])
+            let (summary, details) = state.split_at(state.find('\n').unwrap_or(state.len()));
+            format!("{summary}{separator}{} last printed: {}{details}", names[node], lines[node])
         })
     }
 }

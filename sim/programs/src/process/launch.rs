@@ -51,6 +51,9 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     preemption.stall_ppm = program.limits.stall.map_or(0, Ratio::as_ppm);
     preemption.max_stall =
         program.limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from).as_nanos();
+    boot.yield_at = program.limits.yield_at.parsed();
+    boot.preempt_at = program.limits.preempt_at.parsed();
+    run.interleaving().prepare_boot(node, &mut boot, &run.roster);
     boot
 }
 

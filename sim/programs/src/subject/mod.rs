@@ -112,12 +112,13 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.run_with(plan, options);
         }
         require_installed(self.needs(plan))?;
-        let SplitPlan { plan, strace, has_change_steps, .. } = SplitPlan::new(plan)?;
+        let SplitPlan { plan, strace, has_change_steps, delay_script, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
         let mut programs = P::programs(&config);
         programs.keep = options.output_paths.keep.clone().or(programs.keep);
         let strace = options.output_paths.strace.as_ref().map(Into::into).or(strace);
         let run = Rc::new(Run::start(&plan, &programs, strace, has_change_steps, P::STDOUT)?);
+        run.interleaving().script = delay_script;
         if let Some(tracker) = &options.tracker {
             tracker.set_diagnosis(run.diagnosis());
         }
@@ -160,6 +161,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         health::update_outcome(&run, &plan, &programs, P::STDOUT, outcome);
         outcome.oversights.extend(run.warnings());
         outcome.oversights.extend(retry_warning(outcome));
+        outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
+        output.thread_delays = std::mem::take(&mut run.interleaving().delays);
         Ok(output)
     }
 

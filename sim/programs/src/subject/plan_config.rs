@@ -12,7 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Roster, Scenario};
-use squall::engine::subject::PlanError;
+use squall::engine::subject::{DelayScript, PlanError};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ const CHANGE_STEPS_KEY: &str = "change_steps";
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
 
-/// A plan whose `strace`, `checksums` and `change_steps` keys have been moved from `plan.config`
+/// A plan whose keys for squall itself, such as `checksums`, have been moved from `plan.config`
 /// into separate fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
@@ -34,6 +34,7 @@ pub(super) struct SplitPlan {
     pub(super) checksums: Checksums,
     /// Whether each change to a file is a step of its node.
     pub(super) has_change_steps: bool,
+    pub(super) delay_script: Option<DelayScript>,
 }
 
 impl SplitPlan {
@@ -42,6 +43,7 @@ impl SplitPlan {
         let strace = take_key(&mut plan.config, STRACE_KEY)?;
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
         let has_change_steps = take_key(&mut plan.config, CHANGE_STEPS_KEY)?;
+        let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
         let needs = declared_needs(&plan.config);
@@ -50,7 +52,7 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, strace, checksums, has_change_steps })
+        Ok(SplitPlan { plan, strace, checksums, has_change_steps, delay_script })
     }
 }
 

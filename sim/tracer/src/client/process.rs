@@ -16,6 +16,8 @@ use std::sync::Arc;
 
 /// How long the tracer may take to answer a signal, or to exit once its pipes are broken.
 const ANSWER_SECONDS: i64 = 5;
+/// How long the tracer may take to continue a diagnosis, for which it reads a program's symbols.
+const DIAGNOSIS_SECONDS: i64 = 60;
 /// How long the tracer may take to exit after SIGTERM, which includes saving the nodes' files.
 const EXIT_SECONDS: i64 = 60;
 
@@ -115,8 +117,10 @@ pub(super) struct Handle {
 impl Handle {
     pub(super) fn diagnose(&self) -> String {
         match pidfd_send_signal(&self.pidfd, Signal::USR1) {
-            Ok(()) => read_message(&self.stderr, ANSWER_SECONDS),
-            Err(_) => String::new(),
+            Ok(()) if becomes_readable(&self.stderr, ANSWER_SECONDS) => {
+                read_message(&self.stderr, DIAGNOSIS_SECONDS)
+            }
+            _ => String::new(),
         }
     }
 

@@ -1,6 +1,7 @@
 //! Calls the handler of a trapped syscall, and performs the [`Action`] that the handler returns.
 
 use super::Node;
+use super::delay_script::Site;
 use super::faults::dispatch_with_faults;
 use super::preemption::Delay;
 use super::process::{Suspension, Tid};
@@ -61,8 +62,11 @@ impl Node {
         if is_logged {
             thread.pending_log_entry = Some(log::format_call(&thread.tracee, call));
         }
-        // Pass-through syscalls are trapped only for the syscall log and in case a fault makes them
-        // fail. That must not change the run otherwise.
+        // Pass-through syscalls are trapped only for breakpoints, for the syscall log and in case a
+        // fault makes them fail. That must not change the run otherwise.
+        if self.maps_code_with_points(call) && table::passes_through(call) {
+            return self.map_code(tid, call);
+        }
         if (is_logged || self.shared.settings.can_exhaust)
             && table::passes_through(call)
             && self.find_exhausting_fault(tid, call).is_none()
@@ -78,19 +82,20 @@ impl Node {
             self.storage.observe_stores();
             close_unmapped(self);
         }
+        let site = Site::BeforeSyscall(call.number);
         if self.begin_stall(tid, call)
-            || self.preempt(tid)
-            || self.inject_delay(tid) == Flow::EndTurn
+            || self.preempt(tid, site)
+            || self.inject_delay(tid, site) == Flow::EndTurn
         {
             return Ok(Flow::EndTurn);
         }
         self.handle_syscall(tid, turn)
     }
 
-    /// Decides whether a thread stops running before its syscall, and returns true if it does. The
+    /// Decides whether a thread stops running at `site`, and returns true if it does. The
     /// thread sleeps if the node has made too many syscalls at this instant. With
     /// `shuffle_threads`, it may also be preempted at random.
-    fn preempt(&mut self, tid: Tid) -> bool {
+    pub(super) fn preempt(&mut self, tid: Tid, site: Site) -> bool {
         self.work += 1;
         if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
             self.work = 0;
@@ -99,8 +104,11 @@ impl Node {
             self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
             return true;
         }
-        let preempts =
-            self.shared.settings.shuffle_threads && self.random.below(PREEMPTION_ODDS) == 0;
+        if !self.shared.settings.shuffle_threads {
+            return false;
+        }
+        let drawn = (self.random.below(PREEMPTION_ODDS) == 0).then_some(Delay::Preempt);
+        let preempts = self.apply_delay_script(tid, site, true, drawn).is_some();
         if preempts {
             self.scheduler.enqueue(tid);
         }
@@ -109,8 +117,9 @@ impl Node {
 
     /// Preempts or stalls the running thread at random, with the probabilities in the node's
     /// settings.
-    pub(super) fn inject_delay(&mut self, tid: Tid) -> Flow {
-        match self.preemptor.draw() {
+    pub(super) fn inject_delay(&mut self, tid: Tid, site: Site) -> Flow {
+        let drawn = self.preemptor.draw();
+        match self.apply_delay_script(tid, site, false, drawn) {
             None => return Flow::Continue,
             Some(Delay::Preempt) => {
                 self.log(tid, format_args!("--- preempted ---"));
@@ -158,7 +167,7 @@ impl Node {
             Action::Return(result) => {
                 self.finish(tid, result)?;
                 turn.was_active = true;
-                Ok(self.inject_delay(tid))
+                Ok(self.after_syscall(tid, call, result))
             }
             Action::PassThrough if self.threads[&tid].tracee.is_at_entry() => Ok(Flow::Continue),
             Action::PassThrough => {
@@ -197,7 +206,18 @@ impl Node {
         }
     }
 
-    fn finish(&mut self, tid: Tid, result: i64) -> Result<Flow, Failure> {
+    /// Decides whether a thread keeps running after its syscall has returned `result`.
+    fn after_syscall(&mut self, tid: Tid, call: Call, result: i64) -> Flow {
+        // A yield point may lie in a critical section. The thread that has just been woken must
+        // then run before the spinning thread takes the lock again, or it would never get it.
+        if self.threads[&tid].is_spinning && call.number == libc::SYS_futex && result > 0 {
+            self.scheduler.enqueue(tid);
+            return Flow::EndTurn;
+        }
+        self.inject_delay(tid, Site::AfterSyscall(call.number))
+    }
+
+    pub(super) fn finish(&mut self, tid: Tid, result: i64) -> Result<Flow, Failure> {
         self.log_outcome(tid, log::Outcome(result));
         self.thread_mut(tid).tracee.finish(result)?;
         Ok(Flow::Continue)
@@ -240,6 +260,7 @@ impl Node {
         let is_first = !progress.has_blocked;
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
+        thread.is_spinning = false;
         if call.number != libc::SYS_futex {
             thread.short_waits = ShortWaits::default();
         }

@@ -137,6 +137,7 @@ impl Node {
             let (since, description) = (self.clock.monotonic, format!("{thread} at {syscall}"));
             self.faults[index].stalled = Some(StalledThread { tid, since, description });
             self.thread_mut(tid).stalled_by = Some(id);
+            self.report_stall_fault(tid, call.number, id);
             if occupies_go_processor(call) {
                 self.scheduler.wake(WaitKey::Blocking(pid));
             }
@@ -155,9 +156,12 @@ impl Node {
     }
 
     fn describe_thread(&self, tid: Tid) -> String {
+        format!("thread {} ({})", tid.0, self.thread_name(tid))
+    }
+
+    pub(super) fn thread_name(&self, tid: Tid) -> String {
         let name = std::fs::read(format!("/proc/{}/comm", self.threads[&tid].tracee.host_tid));
-        let name = name.unwrap_or_default();
-        format!("thread {} ({})", tid.0, String::from_utf8_lossy(&name).trim_end())
+        String::from_utf8_lossy(&name.unwrap_or_default()).trim_end().to_string()
     }
 
     fn is_in_class(&mut self, pid: Tid, call: Call, class: SyscallClass) -> bool {

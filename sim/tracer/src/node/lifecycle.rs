@@ -1,8 +1,8 @@
 //! Tracks threads and processes through `clone`, `execve` and `exit`.
 
 use super::Node;
+use super::delay_script::Site;
 use super::dispatch::Flow;
-use super::go_sweeper;
 use super::process::{AddressSpace, Process, Suspension, Thread, Tid, read_status};
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
@@ -50,28 +50,29 @@ impl Node {
     /// Adds the thread or process that `tid` has just created. The parent keeps running, unless it
     /// called `vfork` or a delay is injected.
     pub(super) fn add_child(&mut self, tid: Tid, is_vfork: bool) -> Result<Flow, Failure> {
-        let Thread { ref tracee, pid, clone_flags, affinity, .. } = self.threads[&tid];
+        let Thread { ref tracee, pid, clone_flags, affinity, last_syscall, .. } =
+            self.threads[&tid];
         let tracee = Tracee::new(tracee.event_message()? as i32);
         tracee.wait()?;
         let child = self.read_tid(tracee.host_tid)?;
         let has = |flag: i32| clone_flags & flag as u64 != 0;
         if has(libc::CLONE_THREAD) {
             self.add_thread(child, pid, tracee, affinity);
-            return Ok(self.inject_delay(tid));
+            return Ok(self.inject_delay(tid, Site::AfterSyscall(last_syscall)));
         }
         self.shares_descriptor_tables |= has(libc::CLONE_FILES);
-        let Process { job, address_space, sweeper_trap, has_mapped_file, .. } =
-            self.processes[&pid];
+        let Process { job, address_space, has_mapped_file, .. } = self.processes[&pid];
         let space = if has(libc::CLONE_VM) { address_space } else { self.new_address_space() };
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
         process.lineage = self.processes[&pid].lineage.for_child(pid);
-        (process.sweeper_trap, process.has_mapped_file) = (sweeper_trap, has_mapped_file);
+        process.has_mapped_file = has_mapped_file;
+        process.breakpoints.clone_from(&self.processes[&pid].breakpoints);
         process.exhausted_by.clone_from(&self.processes[&pid].exhausted_by);
         process.vfork_parent = is_vfork.then_some(tid);
         self.processes.insert(child, process);
         self.add_thread(child, child, tracee, affinity);
         if !is_vfork {
-            return Ok(self.inject_delay(tid));
+            return Ok(self.inject_delay(tid, Site::AfterSyscall(last_syscall)));
         }
         self.thread_mut(tid).suspension = Some(Suspension::Vfork);
         Ok(Flow::EndTurn)
@@ -120,7 +121,6 @@ impl Node {
     /// `AT_RANDOM` and `cpuid`.
     fn prepare_program(&mut self, pid: Tid) -> Result<(), Failure> {
         let (shared, random) = (self.shared.clone(), self.random.bytes(16));
-        let (interleaves, mut sweeper_trap) = (self.interleaves_threads(), None);
         self.thread_mut(pid).tracee.run_before_first_instruction(|tracee, registers| {
             if !registers.is_64_bit() {
                 let reason = "only 64-bit programs are supported";
@@ -130,10 +130,6 @@ impl Node {
                 tracee.write_array(Ptr::new(address), &random)?;
             }
             tracee.execute_raw(TRAP_CPUID)?;
-            if interleaves && let Some(entry) = auxiliary_value(tracee, registers, libc::AT_ENTRY)?
-            {
-                sweeper_trap = go_sweeper::set_trap(tracee, entry)?;
-            }
             let Some(vdso) = auxiliary_value(tracee, registers, libc::AT_SYSINFO_EHDR)? else {
                 return Ok(());
             };
@@ -148,8 +144,8 @@ impl Node {
             }
             Ok(())
         })?;
+        self.set_breakpoints(pid, &(0..u64::MAX))?;
         let process = self.process_mut(pid);
-        process.sweeper_trap = sweeper_trap;
         process.tracebacks = Tracebacks::default();
         process.lineage.record_exec(process.host_pid)?;
         self.expect_go_sdk(pid);

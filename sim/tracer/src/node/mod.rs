@@ -1,12 +1,13 @@
 //! A simulated node: its disk, network stack and clocks, which survive kills and restarts, and the
 //! processes that run on it.
 
+mod code_points;
+mod delay_script;
 mod descriptors;
 mod dispatch;
 mod epoll;
 mod faults;
 mod file_changes;
-mod go_sweeper;
 mod host_locks;
 mod jobs;
 mod lifecycle;
@@ -19,6 +20,7 @@ pub(crate) mod sdk_detection;
 mod sdk_environment;
 mod servers;
 mod signals;
+mod spin;
 mod timers;
 mod tracebacks;
 mod watch;
@@ -48,6 +50,7 @@ use crate::storage::{Numbering, Storage};
 use crate::syscall::OpenMapping;
 use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
+use crate::syscall::seccomp;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -56,7 +59,6 @@ use std::rc::Rc;
 pub(crate) struct Shared {
     pub(crate) settings: Settings,
     pub(crate) host: Host,
-    pub(crate) filter: seccompiler::BpfProgram,
     pub(crate) vdso: Vdso,
     pub(crate) handles: HandleListener,
     /// The number of pid namespaces that enclose a node's pid namespace.
@@ -93,6 +95,8 @@ pub(crate) struct Node {
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
     preemptor: preemption::Preemptor,
+    points: Vec<code_points::Point>,
+    script_state: delay_script::ScriptState,
     faults: Vec<faults::ActiveFault>,
     pub(crate) descriptions: descriptors::Descriptions,
     pub(crate) timers: timers::Timers,
@@ -122,6 +126,13 @@ pub(crate) struct Node {
 
     response: Response,
     warnings: BTreeSet<Warning>,
+}
+
+/// Returns true if a node has several CPUs, preemption or stalls. On such a node, a thread is
+/// likely to spin while it waits for a thread that is not running.
+fn interleaves_threads(boot: &Boot) -> bool {
+    let Preemption { preempt_ppm, stall_ppm, .. } = boot.preemption;
+    boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0
 }
 
 impl std::fmt::Debug for Node {
@@ -155,6 +166,8 @@ impl Node {
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
             preemptor: preemption::Preemptor::new(boot),
+            points: Vec::new(),
+            script_state: delay_script::ScriptState::default(),
             faults: Vec::new(),
             descriptions: descriptors::Descriptions::default(),
             timers: timers::Timers::default(),
@@ -291,6 +304,8 @@ impl Node {
         let shared = self.shared.clone();
         self.random = Random::new(boot.seed);
         self.preemptor = preemption::Preemptor::new(&boot);
+        self.points = code_points::Point::list(&boot);
+        self.script_state = delay_script::ScriptState::new(&boot);
         if !std::mem::replace(&mut self.has_power, true) || boot.address != self.boot.address {
             self.boot_id = [self.random.next(), self.random.next()];
             self.network.reboot(boot.address, &shared.settings, self.random.next());
@@ -308,7 +323,9 @@ impl Node {
         self.sdk_files.reset(&self.volumes);
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
-        let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &shared.filter)?;
+        let (is_logged, has_points) = (shared.log.is_some(), code_points::has_points(&boot));
+        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points);
+        let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         (self.sandbox, self.boot) = (Some(sandbox), boot);
         Ok(())
@@ -337,13 +354,6 @@ impl Node {
 
     pub(crate) fn cpus(&self) -> CpuSet {
         CpuSet::all(&self.boot.limits)
-    }
-
-    /// Returns true if the node has several CPUs, preemption or stalls. On such a node, a thread is
-    /// likely to spin while it waits for a thread that is not running.
-    fn interleaves_threads(&self) -> bool {
-        let Preemption { preempt_ppm, stall_ppm, .. } = self.boot.preemption;
-        self.boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0
     }
 
     /// Returns a thread's CPU affinity. Init and zombies may run on all CPUs.

@@ -1,5 +1,5 @@
-//! Decides at which syscalls a thread is preempted or stalled, so that other threads can overtake
-//! it.
+//! Decides at which syscalls and preemption points a thread is preempted or stalled, so that other
+//! threads can overtake it.
 
 use crate::ipc::{Boot, Preemption};
 use crate::random::Random;
@@ -11,7 +11,7 @@ const STREAM: u64 = u64::from_be_bytes(*b"preempts");
 /// first is from `max_stall / 2` to `max_stall`, and each further range halves both bounds.
 const STALL_SCALES: u64 = 6;
 
-/// A delay that is injected immediately before or after a thread's syscall.
+/// A delay that is injected immediately before or after a syscall, or at a preemption point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Delay {
     /// The other runnable threads run first. No time passes.

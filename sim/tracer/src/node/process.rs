@@ -1,5 +1,6 @@
 //! The processes and threads of a node.
 
+use super::code_points::Breakpoint;
 use super::descriptors::File;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use super::servers::Lineage;
@@ -58,6 +59,10 @@ pub(crate) struct Thread {
     /// Whether the thread has been put to sleep for making too many syscalls, and has not blocked
     /// since.
     pub(super) is_overworked: bool,
+    /// Whether the thread has passed a yield point, and has not blocked since.
+    pub(super) is_spinning: bool,
+    /// The address of the preemption point at which the thread is delayed.
+    pub(super) delayed_at: Option<u64>,
     /// The flags of the thread's latest `clone` syscall.
     pub(crate) clone_flags: u64,
     /// What the thread's latest `execve` closes if it succeeds.
@@ -83,6 +88,8 @@ impl Thread {
             polling: Polling::default(),
             short_waits: ShortWaits::default(),
             is_overworked: false,
+            is_spinning: false,
+            delayed_at: None,
             clone_flags: 0,
             closing: Closing::default(),
             pending_log_entry: None,
@@ -121,8 +128,7 @@ pub(crate) struct Process {
     /// exits.
     pub(super) vfork_parent: Option<Tid>,
     pub(crate) next_timer_id: i32,
-    /// The address of the trap that [`super::go_sweeper`] has set in the process's code.
-    pub(super) sweeper_trap: Option<u64>,
+    pub(super) breakpoints: Vec<Breakpoint>,
 }
 
 impl Process {
@@ -150,7 +156,7 @@ impl Process {
             stopped: false,
             vfork_parent: None,
             next_timer_id: 0,
-            sweeper_trap: None,
+            breakpoints: Vec::new(),
         })
     }
 

@@ -2,7 +2,6 @@
 
 use super::Node;
 use super::dispatch::Flow;
-use super::go_sweeper;
 use super::process::Tid;
 use super::scheduler::WaitKey;
 use super::signals::Dispositions;
@@ -20,6 +19,8 @@ pub(super) struct Turn {
     /// Whether signals may have become pending during the turn, so that their target threads must
     /// be woken.
     has_seen_signals: bool,
+    /// A stop that ended a single step. It is handled instead of resuming the thread.
+    pub(super) unhandled_stop: Option<Stop>,
 }
 
 impl Node {
@@ -89,7 +90,7 @@ impl Node {
         let polling = self.threads[&tid].polling;
         if let Some(page) = &self.clock_page
             && (polling.has_reached_longest_sleep(self.clock.monotonic)
-                || polling.has_slept() && self.interleaves_threads())
+                || polling.has_slept() && super::interleaves_threads(&self.boot))
         {
             page.reduce_budget();
         }
@@ -120,9 +121,15 @@ impl Node {
         }
         turn.was_active = true;
         loop {
-            let stop = self.resume(tid, std::mem::take(&mut turn.signal))?;
+            let stop = match turn.unhandled_stop.take() {
+                Some(stop) => stop,
+                None => self.resume(tid, std::mem::take(&mut turn.signal))?,
+            };
             if interrupts::take_tick() {
                 self.check_host_limits(tid)?;
+            }
+            if interrupts::take_open_diagnosis() && self.complete_diagnosis(tid, stop, turn)? {
+                continue;
             }
             let flow = match stop {
                 Stop::Seccomp => self.enter_syscall(tid, turn)?,
@@ -188,26 +195,15 @@ impl Node {
         signal: i32,
         turn: &mut Turn,
     ) -> Result<Flow, Failure> {
-        let tracee = &self.threads[&tid].tracee;
-        if signal == libc::SIGSEGV && tracee.signal_info()?.code == libc::SI_KERNEL {
-            let registers = tracee.registers()?;
-            let address = Address::new(registers.instruction_pointer());
-            if self.processes[&self.threads[&tid].pid].sweeper_trap == Some(address.raw()) {
-                go_sweeper::step_over_trap(tracee)?;
-                return self.count_polls(tid, 1, true, turn);
-            }
-            let code = tracee.read_array(address, 3).unwrap_or_default();
-            if let Some(instruction) = Instruction::decode(&code) {
-                let cache = &mut self.shared.cpuid.borrow_mut();
-                tracee.set_registers(&instruction.emulate(
-                    registers,
-                    self.clock.monotonic,
-                    self.cpu_of(tid),
-                    cache,
-                ))?;
-                return Ok(Flow::Continue);
-            }
+        if signal == libc::SIGTRAP
+            && let Some(flow) = self.handle_breakpoint(tid, turn)?
+        {
+            return Ok(flow);
         }
+        if signal == libc::SIGSEGV && self.emulate_instruction(tid)? {
+            return Ok(Flow::Continue);
+        }
+        let tracee = &self.threads[&tid].tracee;
         let info = self.correct_signal_info(self.threads[&tid].pid, tracee.signal_info()?);
         tracee.set_signal_info(&info)?;
         if self.storage.awaits_any_close() && Dispositions::read(tracee)?.is_fatal(signal) {
@@ -216,6 +212,23 @@ impl Node {
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
         (turn.signal, turn.has_seen_signals) = (signal, true);
         Ok(Flow::Continue)
+    }
+
+    /// Emulates the instruction at which a thread has got SIGSEGV, if it is one that the tracer
+    /// intercepts. Returns true if so.
+    pub(super) fn emulate_instruction(&self, tid: Tid) -> Result<bool, Failure> {
+        let tracee = &self.threads[&tid].tracee;
+        if tracee.signal_info()?.code != libc::SI_KERNEL {
+            return Ok(false);
+        }
+        let registers = tracee.registers()?;
+        let code = tracee.read_array(Address::new(registers.instruction_pointer()), 3);
+        let Some(instruction) = Instruction::decode(&code.unwrap_or_default()) else {
+            return Ok(false);
+        };
+        let (now, cache) = (self.clock.monotonic, &mut self.shared.cpuid.borrow_mut());
+        tracee.set_registers(&instruction.emulate(registers, now, self.cpu_of(tid), cache))?;
+        Ok(true)
     }
 
     /// Returns an error if the run was cancelled, or if the node exceeds its memory limit.

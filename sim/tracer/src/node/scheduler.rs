@@ -33,11 +33,11 @@
 //! * **Go's monitor thread** (`sysmon`; `syscall/time.rs`) sleeps for 20 µs in a loop. Its sleep is
 //!   extended to 10 ms. While another thread is blocked in a syscall, the monitor has to retake
 //!   that thread's processor, so it sleeps for only 1 ms, and for the 20 µs during a disk sync.
-//! * **Go's background sweeper** (`go_sweeper.rs`) can spin without any syscall if threads are
-//!   interleaved. A trap in its loop counts as `sched_yield`.
+//! * **Yield points** (`code_points.rs`) are breakpoints in loops without any syscall, and count as
+//!   `sched_yield`. The scenario lists them, except for the one in Go's background sweeper.
 //!
 //! Sleeps for polling and overwork count as CPU time of the process. Any other loop without a
-//! syscall or a clock read is not detected, and hangs the run.
+//! syscall or a clock read hangs the run, and `spin.rs` then suggests a yield point for it.
 
 use super::descriptors::DescriptionId;
 use super::process::{AddressSpace, Tid};

@@ -1,5 +1,5 @@
 //! The signals that the tracer itself handles. They interrupt the tracer's `waitpid` while a traced
-//! thread computes for a long time, and never affect that thread.
+//! thread computes for a long time. Only a diagnosis stops that thread.
 //!
 //! | signal | meaning |
 //! |---|---|
@@ -7,6 +7,7 @@
 //! | SIGUSR1 | the simulator suspects a hang, and asks for a diagnosis |
 //! | SIGTERM | the simulator is exiting |
 
+use super::Tracee;
 use crate::error::{During, Error};
 use procfs_core::FromRead;
 use procfs_core::process::{StatM, Status};
@@ -17,6 +18,8 @@ const TICK_MICROSECONDS: i64 = 100_000;
 
 static TICKED: AtomicBool = AtomicBool::new(false);
 static DIAGNOSE: AtomicBool = AtomicBool::new(false);
+/// Whether a diagnosis has been begun, and is completed at the running thread's next stop.
+static IS_DIAGNOSING: AtomicBool = AtomicBool::new(false);
 static TERMINATED: AtomicBool = AtomicBool::new(false);
 /// The memory limit of the running node, in bytes.
 static MEMORY_LIMIT: AtomicU64 = AtomicU64::new(u64::MAX);
@@ -66,6 +69,12 @@ pub(crate) fn take_tick() -> bool {
     TICKED.load(Relaxed) && TICKED.swap(false, Relaxed)
 }
 
+/// Returns true once after [`poll`] has begun a diagnosis. The caller must print the rest of it,
+/// and then a NUL byte.
+pub(crate) fn take_open_diagnosis() -> bool {
+    IS_DIAGNOSING.load(Relaxed) && IS_DIAGNOSING.swap(false, Relaxed)
+}
+
 /// Returns the resident private memory of a process, in bytes.
 pub(crate) fn resident_memory(host_pid: i32) -> u64 {
     let pages = StatM::from_file(format!("/proc/{host_pid}/statm"));
@@ -77,7 +86,10 @@ pub(crate) fn resident_memory(host_pid: i32) -> u64 {
 /// exceeded.
 pub(crate) fn poll(host_tid: i32) -> Result<(), Error> {
     if DIAGNOSE.swap(false, Relaxed) {
-        eprint!("{}\0", diagnose(host_tid));
+        let (text, is_in_user_mode) = diagnose(host_tid);
+        let is_open = is_in_user_mode && Tracee::new(host_tid).request_stop().is_ok();
+        IS_DIAGNOSING.store(is_open, Relaxed);
+        eprint!("{text}{}", if is_open { "" } else { "\0" });
     }
     let limit = MEMORY_LIMIT.load(Relaxed);
     if resident_memory(host_tid) > limit {
@@ -86,9 +98,12 @@ pub(crate) fn poll(host_tid: i32) -> Result<(), Error> {
     if is_terminated() { Err(Error::Terminated) } else { Ok(()) }
 }
 
-fn diagnose(host_tid: i32) -> String {
+/// Describes what a thread is doing, and returns whether it is outside a syscall.
+fn diagnose(host_tid: i32) -> (String, bool) {
     let status = |id: i32| Status::from_file(format!("/proc/{id}/status")).ok();
-    let Some(thread) = status(host_tid) else { return "its running thread has ended".to_string() };
+    let Some(thread) = status(host_tid) else {
+        return ("its running thread has ended".to_string(), false);
+    };
     let describe = |status: &Status| {
         let id = status.nspid.as_ref().and_then(|ids| ids.last()).unwrap_or(&0);
         format!("{id} ({})", status.name)
@@ -97,7 +112,8 @@ fn diagnose(host_tid: i32) -> String {
     let name = |number| crate::syscall::table::name(number);
     let current = std::fs::read_to_string(format!("/proc/{host_tid}/syscall")).unwrap_or_default();
     let current = current.split(' ').next().and_then(|number| number.parse().ok());
-    let activity = match (current.filter(|number| *number >= 0), LAST_SYSCALL.load(Relaxed)) {
+    let current = current.filter(|number| *number >= 0);
+    let activity = match (current, LAST_SYSCALL.load(Relaxed)) {
         (Some(number), _) if thread.state.starts_with(['S', 'D']) => {
             format!("is blocked in the syscall {}", name(number))
         }
@@ -107,5 +123,5 @@ fn diagnose(host_tid: i32) -> String {
             format!("computes or spins without a syscall that waits, since {}", name(last))
         }
     };
-    format!("process {process}, thread {} {activity}", describe(&thread))
+    (format!("process {process}, thread {} {activity}", describe(&thread)), current.is_none())
 }

@@ -4,6 +4,7 @@ pub(crate) mod interrupts;
 mod memory;
 mod signals;
 mod status;
+mod stepping;
 
 pub(crate) use memory::{Address, Buffers, Ptr, plain_struct};
 pub(crate) use signals::{SignalInfo, SignalSet};

@@ -18,7 +18,7 @@ pub(super) type Elf = ElfBytes<'static, LittleEndian>;
 pub(super) type Slice = EndianSlice<'static, gimli::LittleEndian>;
 
 /// A file's device, inode number, size and modification time.
-type FileId = [u64; 4];
+type FileId = [u64; 5];
 
 thread_local! {
     /// The files that have been read. Their bytes are leaked, since a tracer serves only one run. A
@@ -52,7 +52,8 @@ impl Binary {
             path = format!("/proc/{host_pid}/root{}", mapping.path);
         }
         let file = std::fs::metadata(&path).ok().filter(std::fs::Metadata::is_file)?;
-        let id = [file.dev(), file.ino(), file.size(), file.mtime().cast_unsigned()];
+        let [seconds, nanos] = [file.mtime(), file.mtime_nsec()].map(i64::cast_unsigned);
+        let id = [file.dev(), file.ino(), file.size(), seconds, nanos];
         LOADED.with_borrow_mut(|loaded| {
             if let Some((_, binary)) = loaded.iter().find(|(known, _)| *known == id) {
                 return binary.clone();
@@ -80,7 +81,7 @@ impl Binary {
         segment.p_vaddr.checked_add(offset - segment.p_offset)
     }
 
-    fn offset_of(&self, address: u64) -> Option<u64> {
+    pub(super) fn offset_of(&self, address: u64) -> Option<u64> {
         let mut segments = self.elf.segments()?.iter().filter(|it| it.p_type == PT_LOAD);
         let segment = segments.find(|it| address.wrapping_sub(it.p_vaddr) < it.p_filesz)?;
         segment.p_offset.checked_add(address - segment.p_vaddr)

@@ -15,6 +15,7 @@ use crate::arch::Registers;
 use crate::frame::Frame;
 use crate::ptrace::Tracee;
 use binary::Binary;
+use std::ops::Range;
 use std::rc::Rc;
 
 /// The maximum number of frames that are unwound, not counting inlined calls.
@@ -51,6 +52,17 @@ impl ProcessCode {
         ProcessCode { host_pid, mappings }
     }
 
+    /// Keeps only the private mappings that overlap `range`.
+    pub(crate) fn private_within(mut self, range: &Range<u64>) -> ProcessCode {
+        let overlaps = |other: &Range<u64>| other.start < range.end && range.start < other.end;
+        self.mappings.retain(|mapping| !mapping.is_shared && overlaps(&mapping.range));
+        self
+    }
+
+    pub(crate) fn mappings(&self) -> &[Mapping] {
+        &self.mappings
+    }
+
     /// See [`stack_of`].
     pub(crate) fn stack_of(&self, tracee: &Tracee) -> Vec<Frame> {
         tracee.registers().map(|registers| self.stack_at(tracee, &registers)).unwrap_or_default()
@@ -83,6 +95,16 @@ impl ProcessCode {
             }
         }
         found
+    }
+
+    /// Returns the addresses of a Go function. Unlike [`ProcessCode::find_function`], this does not
+    /// search the symbols of other programs.
+    pub(crate) fn find_go_function(&self, name: &str) -> Vec<u64> {
+        let find = |mapping: &Mapping| {
+            let binary = Binary::load(self.host_pid, mapping)?;
+            mapping.address_of(binary.offset_of(binary.go.as_ref()?.entry_of(name)?)?)
+        };
+        self.mappings.iter().filter_map(find).collect()
     }
 
     /// Returns the frames for one address: the inlined calls, and then the function itself.

@@ -10,13 +10,20 @@ use seccompiler::{
 use std::collections::BTreeMap;
 
 /// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
-/// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are.
-pub(crate) fn filter(traps_all: bool, can_exhaust: bool) -> BpfProgram {
+/// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are. With
+/// `traps_code`, every `mmap` with `PROT_EXEC` is.
+pub(crate) fn filter(traps_all: bool, can_exhaust: bool, traps_code: bool) -> BpfProgram {
+    let condition = |argument, mask, value| {
+        let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(mask));
+        SeccompCondition::new(argument, width, operator, value)
+            .expect("syscalls have six arguments")
+    };
     let rule = |exception: &table::Exception| {
-        let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(exception.mask));
-        let condition = SeccompCondition::new(exception.argument, width, operator, exception.value);
-        SeccompRule::new(vec![condition.expect("a syscall has six arguments")])
-            .expect("the rule has a condition")
+        let mut conditions = vec![condition(exception.argument, exception.mask, exception.value)];
+        if traps_code && exception.number == libc::SYS_mmap {
+            conditions.push(condition(2, libc::PROT_EXEC as u64, 0));
+        }
+        SeccompRule::new(conditions).expect("the rule has a condition")
     };
     // A syscall with an empty list of rules is always allowed.
     let mut allowed: BTreeMap<i64, Vec<SeccompRule>> = BTreeMap::new();

@@ -53,7 +53,7 @@ impl Probe<'_> {
         printed_by("events", name, self.seed, &self.scenario(&kept, command))
     }
 
-    fn scenario(self, kept: &Path, command: &[&str]) -> String {
+    pub(crate) fn scenario(self, kept: &Path, command: &[&str]) -> String {
         let Probe { duration, cluster, config, program, faults, .. } = self;
         format!(
             "format = 1

@@ -10,6 +10,19 @@ use std::collections::BTreeMap;
 pub(crate) const TRAP_CPUID: Call =
     Call { number: libc::SYS_arch_prctl, arguments: [0x1012, 0, 0, 0, 0, 0] };
 
+/// The `int3` instruction, which raises SIGTRAP.
+pub(crate) const BREAKPOINT: u8 = 0xcc;
+
+/// Returns true if the tracer can replace the instruction at the start of `code` with a breakpoint,
+/// and later execute it in a single step. That excludes the instructions that the tracer handles
+/// itself, and `pushf`, which would save the trap flag.
+pub(crate) fn can_have_breakpoint(code: &[u8]) -> bool {
+    const PUSHF: u8 = 0x9c;
+    !code.starts_with(&super::SYSCALL_INSTRUCTION)
+        && !matches!(code.first(), Some(&(PUSHF | BREAKPOINT)))
+        && Instruction::decode(code).is_none()
+}
+
 /// Time-stamp counter ticks per nanosecond.
 const TICKS: u64 = 2;
 

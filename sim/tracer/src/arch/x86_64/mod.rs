@@ -3,7 +3,7 @@
 mod instructions;
 mod vdso;
 
-pub(crate) use instructions::{Instruction, TRAP_CPUID};
+pub(crate) use instructions::{BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint};
 pub(crate) use vdso::{ClockPage, Vdso};
 
 /// The `syscall` instruction.
@@ -98,25 +98,6 @@ impl Registers {
     pub(crate) fn repeating_syscall(self, call: Call) -> Registers {
         let length = SYSCALL_INSTRUCTION.len() as i64;
         self.replacing_syscall(call).skipping_syscall().with_result(call.number).advanced(-length)
-    }
-
-    /// The address of the running goroutine, in Go's calling convention.
-    pub(crate) fn goroutine(&self) -> u64 {
-        self.get(libc::R14)
-    }
-
-    /// Sets the carry and zero flags as `cmp left, right` would. Unsigned conditional jumps read
-    /// only these flags.
-    pub(crate) fn with_unsigned_comparison(mut self, left: u64, right: u64) -> Registers {
-        const CARRY: u64 = 1;
-        const ZERO: u64 = 1 << 6;
-        let flags = match left.cmp(&right) {
-            std::cmp::Ordering::Less => CARRY,
-            std::cmp::Ordering::Equal => ZERO,
-            std::cmp::Ordering::Greater => 0,
-        };
-        self.set(libc::EFLAGS, self.get(libc::EFLAGS) & !(CARRY | ZERO) | flags);
-        self
     }
 
     pub(crate) fn advanced(mut self, bytes: i64) -> Registers {

@@ -1,0 +1,53 @@
+//! The preemptions and stalls of the threads of real programs, which a run can report and replay.
+
+use crate::base::ids::{EventId, Time};
+use serde::{Deserialize, Serialize};
+
+/// One preemption or stall of a thread.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ThreadDelay {
+    /// The name of the thread's node.
+    pub node: String,
+    /// How often the node has booted, from 1.
+    pub boot: u32,
+    /// The thread's id on its node.
+    pub thread: i32,
+    /// The thread's name, if stacks were requested.
+    pub thread_name: String,
+    /// Where the thread was delayed, such as `before write` or `at main.flush`.
+    pub place: String,
+    /// How often all threads of the node have come to `place` since the boot, from 1.
+    pub nth_in_node: u64,
+    /// How often this thread has come to `place` since the boot, from 1.
+    pub nth_in_thread: u64,
+    /// When the delay began, or `None` if that was before time 0.
+    pub at: Option<Time>,
+    /// The event in which the delay began, or `None` if that was before time 0.
+    pub event: Option<EventId>,
+    /// The length of a stall in nanoseconds, or `None` for a preemption, which takes no time.
+    pub stall_ns: Option<u64>,
+    /// The index in the plan of the fault that stalls the thread, if the delay is not a random one.
+    pub fault: Option<u32>,
+    /// The thread's stack, innermost frame first, if stacks were requested.
+    pub stack: Vec<String>,
+}
+
+/// The value of [`DelayScript::KEY`] in the `plan.config` of real programs. It makes the run report
+/// its delays in [`RunOutput::thread_delays`](super::RunOutput::thread_delays).
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct DelayScript {
+    /// The delays that replace the random ones. `None` leaves the run unchanged.
+    pub only: Option<Vec<ThreadDelay>>,
+    /// Whether `thread` and `nth_in_thread` locate the delays in `only`, instead of `nth_in_node`.
+    pub counts_per_thread: bool,
+    /// Whether the reported delays have a thread name and a stack.
+    pub has_stacks: bool,
+}
+
+impl DelayScript {
+    /// The key in `plan.config`. Stored plans never have it.
+    pub const KEY: &str = "delay_script";
+}

@@ -1,0 +1,216 @@
+//! Finds the preemptions and stalls of threads that a violation of real programs needs.
+//!
+//! A run draws thousands of them from a random stream, so they cannot be removed from its plan one
+//! by one as faults are. They are recorded, replayed from a list, and the list is then reduced. The
+//! plan that is being explained stays as it is.
+
+use super::{Options, Progress};
+use crate::Symptom;
+use crate::exec::executor::rerun_unwatched;
+use crate::shrink::Run;
+use serde::Serialize;
+use serde_json::Value;
+use squall_engine::plan::Plan;
+use squall_engine::subject::{DelayScript, RunOptions, RunOutput, Subject, ThreadDelay};
+
+/// Maximum number of runs in a search.
+const RUNS_MAX: u64 = 400;
+/// Maximum number of chunks to split the list into. A longer list is not reported.
+const CHUNKS_MAX: usize = 32;
+
+/// The preemptions and stalls that a violation needs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct NeededDelays {
+    /// The number of delays in the original run.
+    pub injected: u64,
+    /// The number of delays that were left when the search ended.
+    pub remaining: u64,
+    /// The remaining delays as they occur in a run without the others. The list is empty if too
+    /// many remain.
+    pub delays: Vec<ThreadDelay>,
+    /// Whether the violation disappears if any one of the remaining delays is removed.
+    pub is_minimal: bool,
+}
+
+struct Search<'a, 'b> {
+    subject: &'a dyn Subject,
+    plan: &'a Plan,
+    symptom: Symptom,
+    stop: &'a dyn Fn() -> bool,
+    run: &'a mut Run<'b>,
+    progress: &'a mut Progress<'b>,
+    runs: u64,
+    /// The shortest known list of random delays with which the run has the symptom.
+    best: Vec<ThreadDelay>,
+    counts_per_thread: bool,
+}
+
+/// Reduces the preemptions and stalls of a failing run to those that its violation needs. Returns
+/// `None` if the run has none, if it violates no property, or if time has already run out.
+pub fn find_needed_delays<'b>(
+    subject: &dyn Subject,
+    plan: &Plan,
+    options: Options<'_>,
+    run: &mut Run<'b>,
+    progress: &mut Progress<'b>,
+) -> Option<NeededDelays> {
+    let stop = options.stop;
+    if !subject.capabilities().external_processes || !can_delay_threads(plan) || stop() {
+        return None;
+    }
+    // This run has a watchdog, which those that record the delays lack.
+    let original = run(plan, None).ok()?;
+    original.report.outcome.violation()?;
+    let symptom = original.symptom()?;
+    let mut search = Search {
+        subject,
+        plan,
+        symptom,
+        stop,
+        run,
+        progress,
+        runs: 0,
+        best: Vec::new(),
+        counts_per_thread: false,
+    };
+    let all = search.record(&with_script(plan, &DelayScript::default()))?.thread_delays;
+    let injected = all.len() as u64;
+    if injected == 0 {
+        return None;
+    }
+    search.set_best(all);
+    let is_reduced = search.reduce();
+    let listed = if search.best.len() <= CHUNKS_MAX { search.list_with_stacks() } else { None };
+    Some(NeededDelays {
+        injected,
+        remaining: listed.as_ref().map_or(search.best.len(), Vec::len) as u64,
+        is_minimal: is_reduced && listed.is_some() && !stop(),
+        delays: listed.unwrap_or_default(),
+    })
+}
+
+fn can_delay_threads(plan: &Plan) -> bool {
+    fn enables_delays(key: &str, value: &Value) -> bool {
+        match (key, value) {
+            ("threads", _) if value == "shuffled" => true,
+            ("limits", _) if !value["preempt"].is_null() || !value["stall"].is_null() => true,
+            (_, Value::Object(table)) => table.iter().any(|(key, it)| enables_delays(key, it)),
+            _ => false,
+        }
+    }
+    let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
+    enables_delays("config", &plan.config)
+        || restarts.flat_map(|it| &it.config).any(|(key, value)| enables_delays(key, value))
+        || plan.faults.iter().any(|fault| fault.added_keys().stall.is_some())
+}
+
+fn with_script(plan: &Plan, script: &DelayScript) -> Plan {
+    let mut plan = plan.clone();
+    plan.config[DelayScript::KEY] = serde_json::to_value(script).expect("a script is plain data");
+    plan
+}
+
+impl Search<'_, '_> {
+    fn should_stop(&self) -> bool {
+        self.runs >= RUNS_MAX || (self.stop)()
+    }
+
+    fn plan_with(&self, delays: Vec<ThreadDelay>, has_stacks: bool) -> Plan {
+        let mut script = DelayScript::default();
+        script.only = Some(delays);
+        (script.counts_per_thread, script.has_stacks) = (self.counts_per_thread, has_stacks);
+        with_script(self.plan, &script)
+    }
+
+    fn set_best(&mut self, delays: Vec<ThreadDelay>) {
+        self.best = delays;
+        self.best.retain(|delay| delay.fault.is_none());
+    }
+
+    /// Reruns a plan that is known to end. Returns `None` if it does not have the symptom.
+    fn record(&self, plan: &Plan) -> Option<RunOutput> {
+        let output = rerun_unwatched(self.subject, plan, RunOptions::default().without_history())?;
+        let symptom = Symptom::from_outcome(&output.report.outcome, None);
+        (symptom.as_ref() == Some(&self.symptom)).then_some(output)
+    }
+
+    fn still_fails(&mut self, plan: &Plan) -> bool {
+        (self.progress)("reducing preemptions and stalls", self.runs, RUNS_MAX);
+        self.runs += 1;
+        (self.run)(plan, None).is_ok_and(|run| run.symptom().as_ref() == Some(&self.symptom))
+    }
+
+    /// Shortens the list, and returns true unless the search was cut short.
+    ///
+    /// Removing a delay shifts the counts that locate later ones. Counting per node suits tasks
+    /// that move between threads, such as goroutines, and counting per thread suits threads with
+    /// different jobs. The search therefore alternates until neither removes anything.
+    fn reduce(&mut self) -> bool {
+        if self.best.is_empty() || self.still_fails(&self.plan_with(Vec::new(), false)) {
+            self.best.clear();
+            return true;
+        }
+        let mut idle_rounds = 0;
+        while idle_rounds < 2 {
+            let before = self.best.len();
+            self.remove_chunks();
+            if self.should_stop() {
+                return false;
+            }
+            if self.best.len() == 1 {
+                return true;
+            }
+            if self.best.len() < before {
+                // The other way of counting needs the numbers from the reduced run.
+                let plan = self.plan_with(self.best.clone(), false);
+                let Some(output) = self.record(&plan) else { return false };
+                self.set_best(output.thread_delays);
+                idle_rounds = 0;
+            } else {
+                idle_rounds += 1;
+            }
+            self.counts_per_thread = !self.counts_per_thread;
+        }
+        true
+    }
+
+    /// Removes ever smaller chunks of the list, but never all of it.
+    fn remove_chunks(&mut self) {
+        let mut size = self.best.len().div_ceil(2);
+        while size > 0 && self.best.len().div_ceil(size) <= CHUNKS_MAX {
+            let mut first = 0;
+            while first < self.best.len() && !self.should_stop() {
+                let mut rest = self.best.clone();
+                rest.drain(first..(first + size).min(rest.len()));
+                if !rest.is_empty() && self.still_fails(&self.plan_with(rest.clone(), false)) {
+                    self.best = rest;
+                } else {
+                    first += size;
+                }
+            }
+            size /= 2;
+        }
+    }
+
+    /// Returns the delays of the reduced run, including those of the `stall` faults that it needs.
+    fn list_with_stacks(&mut self) -> Option<Vec<ThreadDelay>> {
+        let RunOutput { report, thread_delays, .. } =
+            self.record(&self.plan_with(self.best.clone(), true))?;
+        let mut needed = Vec::new();
+        for mut delay in thread_delays {
+            if let Some(number) = delay.fault {
+                let mut plan = self.plan_with(self.best.clone(), false);
+                plan.faults.remove(number as usize);
+                if !(self.stop)() && self.still_fails(&plan) {
+                    continue;
+                }
+                let injection = report.outcome.strikes.iter().find(|it| it.number == number);
+                let end = injection.and_then(|it| it.until).unwrap_or(report.outcome.simulated);
+                delay.stall_ns = delay.at.map(|at| end.as_nanos().saturating_sub(at.as_nanos()));
+            }
+            needed.push(delay);
+        }
+        Some(needed)
+    }
+}

@@ -1,0 +1,111 @@
+//! Reports a node's preemptions and stalls, and replaces the random ones with those of a
+//! [`DelayScript`].
+//!
+//! A delay is identified by its place and by how often that place has been passed. Unlike the
+//! position in the random stream, this mostly stays the same when other delays are left out.
+
+use super::Node;
+use super::preemption::Delay;
+use super::process::Tid;
+use crate::ipc::{Boot, DelayScript, ThreadDelay};
+use crate::stack::stack_of;
+use crate::syscall::table;
+use std::collections::BTreeMap;
+
+/// Stands for all threads of the node in a key of [`ScriptState`].
+const ANY_THREAD: i32 = 0;
+
+/// A place at which a thread can be delayed. Syscalls are given by number.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Site {
+    BeforeSyscall(i64),
+    AfterSyscall(i64),
+    /// The preemption point with this index in `Node::points`.
+    Point(usize),
+}
+
+#[derive(Debug, Default)]
+struct Counter {
+    passes: u64,
+    /// The listed delays, each with the number of its pass, in ascending order.
+    listed: Vec<(u64, Delay)>,
+}
+
+/// The counters since the last boot, by place and thread id.
+#[derive(Debug, Default)]
+pub(super) struct ScriptState(BTreeMap<(String, i32), Counter>);
+
+impl ScriptState {
+    pub(super) fn new(boot: &Boot) -> ScriptState {
+        let mut state = ScriptState::default();
+        let Some(DelayScript { only: Some(delays), counts_per_thread, .. }) = &boot.delay_script
+        else {
+            return state;
+        };
+        for delay in delays {
+            let (thread, nth) = if *counts_per_thread {
+                (delay.thread, delay.nth_in_thread)
+            } else {
+                (ANY_THREAD, delay.nth_in_node)
+            };
+            let listed = &mut state.0.entry((delay.place.clone(), thread)).or_default().listed;
+            let index = listed.partition_point(|(other, _)| *other < nth);
+            listed.insert(index, (nth, delay.stall.map_or(Delay::Preempt, Delay::Stall)));
+        }
+        state
+    }
+
+    /// Counts a pass, and returns its number and the delay that is listed for it.
+    fn pass(&mut self, place: &str, thread: i32) -> (u64, Option<Delay>) {
+        let Counter { passes, listed } = self.0.entry((place.to_string(), thread)).or_default();
+        *passes += 1;
+        let index = listed.binary_search_by_key(passes, |(nth, _)| *nth);
+        (*passes, index.ok().map(|index| listed[index].1))
+    }
+}
+
+impl Node {
+    /// Returns the delay to inject at `site`: `drawn`, unless the node's script has a list.
+    /// `is_shuffle` distinguishes the draw of `shuffle_threads` from the other one at that site.
+    pub(super) fn apply_delay_script(
+        &mut self,
+        tid: Tid,
+        site: Site,
+        is_shuffle: bool,
+        drawn: Option<Delay>,
+    ) -> Option<Delay> {
+        let Some(script) = &self.boot.delay_script else { return drawn };
+        let place = self.describe_site(site) + if is_shuffle { " (shuffled)" } else { "" };
+        let (nth_in_node, for_node) = self.script_state.pass(&place, ANY_THREAD);
+        let (nth_in_thread, for_thread) = self.script_state.pass(&place, tid.0);
+        let delay = if script.only.is_some() { for_node.or(for_thread) } else { drawn }?;
+        let stall = if let Delay::Stall(nanos) = delay { Some(nanos) } else { None };
+        let record = ThreadDelay { place, nth_in_node, nth_in_thread, stall, ..Default::default() };
+        self.report_delay(tid, record);
+        Some(delay)
+    }
+
+    /// Reports that a fault stalls a thread before a syscall, if the node has a script.
+    pub(super) fn report_stall_fault(&mut self, tid: Tid, syscall: i64, id: u32) {
+        let place = self.describe_site(Site::BeforeSyscall(syscall));
+        self.report_delay(tid, ThreadDelay { place, fault: Some(id), ..Default::default() });
+    }
+
+    fn report_delay(&mut self, tid: Tid, mut delay: ThreadDelay) {
+        let Some(script) = &self.boot.delay_script else { return };
+        delay.thread = tid.0;
+        if script.has_stacks {
+            delay.thread_name = self.thread_name(tid);
+            delay.stack = stack_of(&self.threads[&tid].tracee);
+        }
+        self.response.delays.push(delay);
+    }
+
+    fn describe_site(&self, site: Site) -> String {
+        match site {
+            Site::BeforeSyscall(number) => format!("before {}", table::name(number)),
+            Site::AfterSyscall(number) => format!("after {}", table::name(number)),
+            Site::Point(index) => format!("at {}", self.points[index].code),
+        }
+    }
+}

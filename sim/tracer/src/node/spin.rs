@@ -1,0 +1,148 @@
+//! Prints the stack of a thread that hangs in a loop without syscalls, and suggests a yield point.
+//!
+//! The host's clock decides when a hang is diagnosed, and how many instructions are sampled. The
+//! result is therefore only advice: the tracer never sets the point in the current run.
+
+use super::Node;
+use super::code_points::point_at_offset;
+use super::process::Tid;
+use super::run::Turn;
+use crate::arch::can_have_breakpoint;
+use crate::ipc::CodePoint;
+use crate::ptrace::{Address, Failure, Stop, interrupts};
+use crate::stack::{ProcessCode, stack_of};
+
+/// The limits of a sample, in instructions and in periodic ticks of 100 ms.
+const STEPS_MAX: usize = 30_000;
+const TICKS_MAX: u32 = 100;
+const FRAMES_MAX: usize = 16;
+/// The names of C++ templates can have thousands of characters.
+const FRAME_CHARS_MAX: usize = 240;
+/// An instruction belongs to the loop if it is executed at least this often.
+const ITERATIONS_MIN: usize = 3;
+
+/// An executed instruction: the stack pointer, and then the instruction's address.
+type Step = [u64; 2];
+
+/// Returns the addresses of the repeated instructions in the outermost function of a loop, best
+/// first.
+///
+/// A point in a callee, such as `pthread_mutex_lock`, would also slow down its other callers. The
+/// best instruction is the first one of the outermost loop, where a lock is least likely to be
+/// held.
+fn rank_candidates(mut steps: Vec<Step>) -> Vec<u64> {
+    steps.sort_unstable();
+    let mut repeated: Vec<&[Step]> = steps.chunk_by(|one, next| one == next).collect();
+    repeated.retain(|same| same.len() >= ITERATIONS_MIN);
+    let Some(outermost) = repeated.last().map(|same| same[0][0]) else { return Vec::new() };
+    repeated.retain(|same| same[0][0] == outermost);
+    let fewest = repeated.iter().map(|same| same.len()).min().unwrap_or_default();
+    // A sample begins and ends within an iteration, so the counts of one loop can differ by 1.
+    let (outer, inner): (Vec<&[Step]>, _) = repeated.iter().partition(|it| it.len() <= fewest + 1);
+    outer.iter().chain(&inner).map(|same| same[0][1]).collect()
+}
+
+impl Node {
+    /// Prints the rest of the diagnosis of a thread that has come to `stop`. Returns true if that
+    /// stop has been handled.
+    pub(super) fn complete_diagnosis(
+        &mut self,
+        tid: Tid,
+        stop: Stop,
+        turn: &mut Turn,
+    ) -> Result<bool, Failure> {
+        for frame in stack_of(&self.threads[&tid].tracee).iter().take(FRAMES_MAX) {
+            let text = frame.to_string();
+            let ellipsis = if text.chars().count() > FRAME_CHARS_MAX { "…" } else { "" };
+            eprint!("\n  {text:.FRAME_CHARS_MAX$}{ellipsis}");
+        }
+        let is_handled = self.handle_transparent_stop(tid, stop)?;
+        if is_handled {
+            self.advise_on_spin(tid, turn)?.iter().for_each(|line| eprint!("\n{line}"));
+        }
+        eprint!("\0");
+        Ok(is_handled)
+    }
+
+    /// Handles a stop after which a spinning thread simply continues. Returns false for any other.
+    fn handle_transparent_stop(&self, tid: Tid, stop: Stop) -> Result<bool, Failure> {
+        match stop {
+            Stop::Signal(libc::SIGSEGV) => self.emulate_instruction(tid),
+            _ => Ok(stop == Stop::Trap),
+        }
+    }
+
+    /// Samples a thread that has been interrupted outside a syscall, and returns lines that say how
+    /// to keep it from spinning.
+    fn advise_on_spin(&mut self, tid: Tid, turn: &mut Turn) -> Result<Vec<String>, Failure> {
+        let mut lines = Vec::new();
+        for point in self.points.iter().filter(|point| point.is_unmatched_yield_point()) {
+            let code = &point.code;
+            lines.push(format!("`{code}` in `limits.yield_at` is in no loaded program or library"));
+        }
+        let candidates = rank_candidates(self.sample_instructions(tid, turn)?);
+        let point = candidates.iter().find_map(|address| self.point_at(tid, *address));
+        match (point, &self.boot.settings_table) {
+            (Some(point), Some(table)) => {
+                let points = self.boot.yield_at.iter().chain([&point]);
+                let list: Vec<String> = points.map(|it| format!("{:?}", it.to_string())).collect();
+                lines.push(format!("if this loop waits for another thread, set this in {table}:"));
+                lines.push(format!("  limits.yield_at = [{}]", list.join(", ")));
+            }
+            _ if candidates.is_empty() => {}
+            _ => lines.push(
+                "squall cannot set a yield point in this loop; if it waits for another thread, \
+                 make it call `sched_yield`"
+                    .to_string(),
+            ),
+        }
+        Ok(lines)
+    }
+
+    /// Single-steps a thread. The sample is empty if the thread comes to any other stop.
+    fn sample_instructions(&mut self, tid: Tid, turn: &mut Turn) -> Result<Vec<Step>, Failure> {
+        let (mut steps, mut ticks) = (Vec::new(), 0);
+        while steps.len() < STEPS_MAX && ticks < TICKS_MAX {
+            if let Some(stop) = self.thread_mut(tid).tracee.step()?
+                && !self.handle_transparent_stop(tid, stop)?
+            {
+                turn.unhandled_stop = Some(stop);
+                return Ok(Vec::new());
+            }
+            let registers = self.threads[&tid].tracee.registers()?;
+            steps.push([registers.stack_pointer(), registers.instruction_pointer()]);
+            ticks += u32::from(interrupts::take_tick());
+        }
+        Ok(steps)
+    }
+
+    /// Returns the point for an instruction, unless it is generated code or cannot be trapped.
+    fn point_at(&self, tid: Tid, address: u64) -> Option<CodePoint> {
+        let tracee = &self.threads[&tid].tracee;
+        if !can_have_breakpoint(&tracee.read_array(Address::new(address), 3).ok()?) {
+            return None;
+        }
+        let code = ProcessCode::read(tracee.host_tid).private_within(&(address..address + 1));
+        let mapping = code.mappings().first()?;
+        point_at_offset(tracee.host_tid, mapping, mapping.offset_of(address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn head_of_the_outermost_loop_ranks_first() {
+        let (inner_loop, callee) = ([[100, 21], [100, 22]].repeat(5), [[92, 7], [84, 8]]);
+        let iteration = [&[[100, 20]], &inner_loop[..], &callee, &[[100, 23]]].concat();
+        let once = vec![[200, 1]];
+        let steps = [once, iteration[3..].to_vec(), iteration.repeat(4)].concat();
+        assert_eq!(rank_candidates(steps), [20, 23, 21, 22]);
+    }
+
+    #[test]
+    fn code_that_does_not_repeat_has_no_candidate() {
+        assert_eq!(rank_candidates((0..50).map(|address| [100, address]).collect()), []);
+    }
+}

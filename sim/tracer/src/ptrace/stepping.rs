@@ -1,0 +1,32 @@
+//! Sets breakpoints in a tracee, and executes its instructions one at a time.
+
+use super::{Failure, Position, Stop, Tracee};
+
+impl Tracee {
+    /// Overwrites one byte of code, and returns the old one.
+    pub(crate) fn replace_code_byte(&self, address: u64, byte: u8) -> Result<u8, Failure> {
+        // An aligned word never extends past the end of the mapping.
+        let (start, index) = (address & !7, (address & 7) as usize);
+        let mut word = self.request_word(libc::PTRACE_PEEKTEXT, start)?.to_le_bytes();
+        let old = std::mem::replace(&mut word[index], byte);
+        self.request(libc::PTRACE_POKETEXT, start, u64::from_le_bytes(word))?;
+        Ok(old)
+    }
+
+    /// Makes the running thread stop, with [`Stop::Trap`] unless another stop comes first.
+    pub(super) fn request_stop(&self) -> Result<(), Failure> {
+        self.request(libc::PTRACE_INTERRUPT, 0, 0).map(drop)
+    }
+
+    /// Executes one instruction. Returns the stop that the thread came to instead, if any, such as
+    /// a trapped syscall or a fault.
+    pub(crate) fn step(&mut self) -> Result<Option<Stop>, Failure> {
+        self.position = Position::Elsewhere;
+        self.request(libc::PTRACE_SINGLESTEP, 0, 0)?;
+        let stop = self.wait()?;
+        // The kernel reports a step over a `syscall` instruction as `TRAP_BRKPT`.
+        let has_stepped = stop == Stop::Signal(libc::SIGTRAP)
+            && matches!(self.signal_info()?.code, libc::TRAP_TRACE | libc::TRAP_BRKPT);
+        Ok(if has_stepped { None } else { Some(stop) })
+    }
+}
