@@ -1,9 +1,9 @@
 //! Switches threads between syscalls, at breakpoints in their code.
 //!
-//! At a *yield point*, a thread behaves as if it had called `sched_yield`, so a loop that spins on
-//! memory lets other threads run and time pass. At a *preemption point*, it can be preempted or
-//! stalled as at a syscall. A breakpoint is set when its file is mapped, and is therefore reached
-//! at the same instructions in every run.
+//! At a *yield point*, a thread that spins on memory lets other threads run and time pass (see
+//! `yielding.rs`). At a *preemption point*, it can be preempted or stalled as at a
+//! syscall. A breakpoint is set when its file is mapped, and is therefore reached at the same
+//! instructions in every run.
 
 use super::Node;
 use super::delay_script::Site;
@@ -27,7 +27,8 @@ const PAGE_SIZE: u64 = 4096;
 enum Purpose {
     Yield,
     Preempt,
-    /// A yield point that the tracer adds if threads are interleaved. It is not reported.
+    /// A yield point that the tracer adds if threads are interleaved. It is not reported, and
+    /// every pass is a poll.
     GoSweeper,
 }
 
@@ -217,7 +218,9 @@ impl Node {
         if turn.unhandled_stop.is_some() || !(is_yield_point || is_sweeper) {
             return Ok(Some(Flow::Continue));
         }
-        self.thread_mut(tid).is_spinning |= is_yield_point;
+        if is_yield_point {
+            return self.pass_yield_point(tid, &registers, turn).map(Some);
+        }
         self.count_polls(tid, 1, true, turn).map(Some)
     }
 

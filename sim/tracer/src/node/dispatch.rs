@@ -9,6 +9,7 @@ use super::run::Turn;
 use super::scheduler::{Deadline, Interruption, Polling, ShortWaits, Wait, WaitKey};
 use super::signals::{Dispositions, blocked_signals};
 use super::watch::WatchToken;
+use super::yielding::Passes;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
 use crate::syscall::{
@@ -96,12 +97,7 @@ impl Node {
     /// thread sleeps if the node has made too many syscalls at this instant. With
     /// `shuffle_threads`, it may also be preempted at random.
     pub(super) fn preempt(&mut self, tid: Tid, site: Site) -> bool {
-        self.work += 1;
-        if self.work > if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
-            self.work = 0;
-            self.thread_mut(tid).is_overworked = true;
-            self.charge_cpu_time(self.threads[&tid].pid, OVERWORK_SLEEP);
-            self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
+        if self.sleep_if_overworked(tid) {
             return true;
         }
         if !self.shared.settings.shuffle_threads {
@@ -113,6 +109,19 @@ impl Node {
             self.scheduler.enqueue(tid);
         }
         preempts
+    }
+
+    /// Counts a syscall or a breakpoint as work. Returns true if that has put the thread to sleep.
+    pub(super) fn sleep_if_overworked(&mut self, tid: Tid) -> bool {
+        self.work += 1;
+        if self.work <= if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
+            return false;
+        }
+        self.work = 0;
+        self.thread_mut(tid).is_overworked = true;
+        self.charge_cpu_time(self.threads[&tid].pid, OVERWORK_SLEEP);
+        self.sleep(tid, OVERWORK_SLEEP, Wait::new(Interruption::Never));
+        true
     }
 
     /// Preempts or stalls the running thread at random, with the probabilities in the node's
@@ -210,7 +219,7 @@ impl Node {
     fn after_syscall(&mut self, tid: Tid, call: Call, result: i64) -> Flow {
         // A yield point may lie in a critical section. The thread that has just been woken must
         // then run before the spinning thread takes the lock again, or it would never get it.
-        if self.threads[&tid].is_spinning && call.number == libc::SYS_futex && result > 0 {
+        if call.number == libc::SYS_futex && result > 0 && !self.threads[&tid].passes.is_empty() {
             self.scheduler.enqueue(tid);
             return Flow::EndTurn;
         }
@@ -260,7 +269,7 @@ impl Node {
         let is_first = !progress.has_blocked;
         (thread.call, thread.polling, thread.is_overworked) =
             (Some(call), Polling::default(), false);
-        thread.is_spinning = false;
+        thread.passes = Passes::default();
         if call.number != libc::SYS_futex {
             thread.short_waits = ShortWaits::default();
         }

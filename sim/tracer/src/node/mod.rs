@@ -24,6 +24,7 @@ mod spin;
 mod timers;
 mod tracebacks;
 mod watch;
+mod yielding;
 
 pub(crate) use descriptors::{
     Description, DescriptionId, File, Handle, HandleListener, Object, READABLE, RegularFile,

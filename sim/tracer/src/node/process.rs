@@ -5,6 +5,7 @@ use super::descriptors::File;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use super::servers::Lineage;
 use super::tracebacks::Tracebacks;
+use super::yielding::Passes;
 use crate::arch::Call;
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
@@ -59,8 +60,7 @@ pub(crate) struct Thread {
     /// Whether the thread has been put to sleep for making too many syscalls, and has not blocked
     /// since.
     pub(super) is_overworked: bool,
-    /// Whether the thread has passed a yield point, and has not blocked since.
-    pub(super) is_spinning: bool,
+    pub(super) passes: Passes,
     /// The address of the preemption point at which the thread is delayed.
     pub(super) delayed_at: Option<u64>,
     /// The flags of the thread's latest `clone` syscall.
@@ -88,7 +88,7 @@ impl Thread {
             polling: Polling::default(),
             short_waits: ShortWaits::default(),
             is_overworked: false,
-            is_spinning: false,
+            passes: Passes::default(),
             delayed_at: None,
             clone_flags: 0,
             closing: Closing::default(),

@@ -34,7 +34,7 @@
 //!   extended to 10 ms. While another thread is blocked in a syscall, the monitor has to retake
 //!   that thread's processor, so it sleeps for only 1 ms, and for the 20 µs during a disk sync.
 //! * **Yield points** (`code_points.rs`) are breakpoints in loops without any syscall, and count as
-//!   `sched_yield`. The scenario lists them, except for the one in Go's background sweeper.
+//!   polls or as work. The scenario lists them, except for the one in Go's background sweeper.
 //!
 //! Sleeps for polling and overwork count as CPU time of the process. Any other loop without a
 //! syscall or a clock read hangs the run, and `spin.rs` then suggests a yield point for it.

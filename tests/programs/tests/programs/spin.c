@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 #include <x86intrin.h>
 
@@ -19,6 +20,9 @@ static void *set_later(void *unused) {
     pthread_spin_lock(&spinlock);
     usleep(1000);
     pthread_spin_unlock(&spinlock);
+    usleep(1000);
+    while (pthread_spin_trylock(&spinlock)) usleep(100);
+    pthread_spin_unlock(&spinlock);
     pthread_mutex_lock(&mutex);
     is_set = 1;
     pthread_mutex_unlock(&mutex);
@@ -26,6 +30,16 @@ static void *set_later(void *unused) {
 }
 
 int read_flag(void) { return is_set; }
+
+long add(long number) { return number + 1; }
+
+static void compute(void) {
+    struct timespec start, end;
+    clock_gettime(CLOCK_MONOTONIC, &start);
+    for (long sum = 0; sum < 5000;) sum = add(sum);
+    clock_gettime(CLOCK_MONOTONIC, &end);
+    if (memcmp(&start, &end, sizeof end)) puts("computing took time");
+}
 
 static void poll_under_mutex(void) {
     for (int seen = 0; !seen;) {
@@ -42,6 +56,15 @@ static void wait_for_other_thread(const char *mode) {
     if (!strcmp(mode, "spinlock")) {
         usleep(100);
         pthread_spin_lock(&spinlock);
+        pthread_spin_unlock(&spinlock);
+    } else if (!strcmp(mode, "in-spinlock")) {
+        usleep(1500);
+        for (int seen = 0; !seen; pthread_spin_unlock(&spinlock)) {
+            pthread_spin_lock(&spinlock);
+            seen = read_flag();
+        }
+    } else if (!strcmp(mode, "counting")) {
+        for (long count = 0; !is_set; count++) add(count);
     } else if (!strcmp(mode, "rdtsc")) {
         for (unsigned long long start = __rdtsc(); __rdtsc() - start < 1000000;) continue;
     } else {
@@ -120,6 +143,7 @@ int main(int count, char **arguments) {
     if (is_locked || !strcmp(mode, "book")) sell_seats();
     else if (!strcmp(mode, "signals")) use_signals();
     else if (!strcmp(mode, "timing")) rely_on_timing();
+    else if (!strcmp(mode, "compute")) compute();
     else wait_for_other_thread(mode);
     puts("done");
     fflush(stdout);

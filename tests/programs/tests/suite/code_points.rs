@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 tests![
     hang_suggests_a_yield_point_that_ends_it,
     yield_point_in_a_critical_section_lets_the_other_thread_lock,
+    changing_registers_count_as_work,
     breakpoints_survive_fork_and_leave_signals_alone,
     offset_in_another_build_is_an_error,
     points_without_effect_get_warnings,
@@ -75,6 +76,17 @@ fn yield_point_in_a_critical_section_lets_the_other_thread_lock() {
     for function in ["read_flag", "pthread_mutex_unlock"] {
         let limits = format!("limits.yield_at = ['{function}']");
         assert_eq!(run_mode("spin-locked", "mutex", 1, &limits).lines("n1"), ["done"]);
+    }
+    let run = run_mode("spin-locked", "in-spinlock", 1, "limits.yield_at = ['read_flag']");
+    assert_eq!(run.lines("n1"), ["done"]);
+}
+
+fn changing_registers_count_as_work() {
+    for mode in ["compute", "counting"] {
+        assert_eq!(
+            run_mode("spin-work", mode, 1, "limits.yield_at = ['add']").lines("n1"),
+            ["done"]
+        );
     }
 }
 
