@@ -259,6 +259,9 @@ impl Runtime<MemberId> for RuntimeAdapter<'_, '_> {
                 self.cx.note(format_args!("considers {} down", name.node));
             }
             Notification::Rejoin(_) => {
+                // A new identity is disconnected without an `Idle`, and then starts no timer. If
+                // the node still knows a live member, `Active` follows.
+                *self.joined = false;
                 self.cx.count("renewals", 1);
                 self.cx.mark("rejoined");
             }

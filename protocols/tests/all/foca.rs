@@ -29,3 +29,12 @@ fn finds_reused_member_identity() {
     check.clone().seeds(0..10).finds("membership-converges");
     check.set("config.bug=none").seeds(0..10).holds();
 }
+
+/// All nodes declare each other down, and then renew their identities at the same time.
+#[test]
+fn members_rejoin_after_all_have_renewed_their_identities() {
+    let faults = "faults=[{ at = '10ms', for = '3s', nodes = 'n1', hold = {} }, \
+                  { at = '4s', for = '3200ms', nodes = 'n1', hold = {} }]";
+    let sets = ["chaos={}", "cluster.nodes=3", "network.loss=0%", "network.latency=5500us", faults];
+    sets.into_iter().fold(scenario("everything"), Check::set).seeds(0..12).holds();
+}
