@@ -22,12 +22,20 @@ use std::collections::VecDeque;
 /// Delay before the simulated supervisor restarts a node that halted itself.
 const RESTART_DELAY: Span = Span::secs(1);
 
+/// Why a process ends.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum KillReason {
+    Fault,
+    /// The node halted or exited by itself, or did not exit in time.
+    Halt,
+}
+
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Stops a node at its own request and schedules its restart. Unsynced writes survive, but
     /// failed writes do not.
     pub(super) fn halt_node(&mut self, id: NodeId, reason: &str, cause: EventId) {
         self.core.annotate(cause, &format!("halts: {reason}"));
-        self.stop_process(id, cause);
+        self.stop_process(id, KillReason::Halt, cause);
         let boot = self.core.nodes[id.index()].boots;
         self.core
             .schedule(self.core.now + RESTART_DELAY, Scheduled::Restart { node: id.raw(), boot });
@@ -35,10 +43,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Stops a node's process cleanly, so that its unsynced writes survive. Does nothing if the
     /// node is down.
-    pub(super) fn stop_process(&mut self, id: NodeId, cause: EventId) {
+    pub(super) fn stop_process(&mut self, id: NodeId, reason: KillReason, cause: EventId) {
         if self.core.nodes[id.index()].up {
             self.close_connections(id);
-            let event = self.kill_process(id, cause);
+            let event = self.kill_process(id, reason, cause);
             let mut empty_stream = Stream::scripted(Vec::new());
             let disk = &mut self.core.nodes[id.index()].env.disk;
             disk.set_history_time(self.core.now);
@@ -53,7 +61,12 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Kills a node's process, discarding its memory, timers and inbox and releasing it from all
     /// faults.
-    pub(super) fn kill_process(&mut self, id: NodeId, cause: EventId) -> EventId {
+    pub(super) fn kill_process(
+        &mut self,
+        id: NodeId,
+        reason: KillReason,
+        cause: EventId,
+    ) -> EventId {
         let (event, inbox) = self.core.kill_process(id, cause);
         self.core.enter_callback(Callback::Drop);
         let mut teardown = Teardown::default();
@@ -72,7 +85,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             }
         }
         if Self::HAS_SESSIONS {
-            self.discard_sessions(id);
+            self.discard_sessions(id, reason);
         }
         event
     }

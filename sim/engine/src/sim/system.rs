@@ -1,6 +1,7 @@
 //! Implements [`System`], through which faults act on nodes, disks, clocks and the network.
 
 use super::core::Core;
+use super::process::KillReason;
 use super::{Scheduled, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
@@ -152,7 +153,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     fn leave(&mut self, node: NodeId, cause: EventId) {
         let state = &mut self.core.nodes[node.index()];
         (state.joined, state.is_initial_member) = (false, false);
-        self.stop_process(node, cause);
+        self.stop_process(node, KillReason::Fault, cause);
     }
 
     fn crash(&mut self, node: NodeId, unsynced: Unsynced, rng: &mut Stream, cause: EventId) {
@@ -217,7 +218,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn stop(&mut self, node: NodeId, cause: EventId) {
-        self.stop_process(node, cause);
+        self.stop_process(node, KillReason::Fault, cause);
     }
 
     fn request_stop(&mut self, node: NodeId, fault: u32, alarm: u32, cause: EventId) -> bool {
@@ -325,7 +326,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Crashes the node if it is running, and replaces its disk by an empty one or a backup.
     fn crash_and_replace_disk(&mut self, node: NodeId, cause: EventId, backup: Option<Span>) {
         self.record_power_loss(node);
-        let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
+        let event = self.core.nodes[node.index()]
+            .up
+            .then(|| self.kill_process(node, KillReason::Fault, cause));
         let disk = &mut self.core.nodes[node.index()].env.disk;
         disk.set_history_time(self.core.now);
         match backup {
@@ -359,7 +362,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.record_power_loss(node);
         }
         if self.core.nodes[node.index()].up {
-            let event = self.kill_process(node, cause);
+            let event = self.kill_process(node, KillReason::Fault, cause);
             let disk = &mut self.core.nodes[node.index()].env.disk;
             disk.set_history_time(self.core.now);
             let mut losses = Vec::new();
@@ -380,7 +383,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         rng: &mut Stream,
         cause: EventId,
     ) {
-        let event = self.core.nodes[node.index()].up.then(|| self.kill_process(node, cause));
+        let event = self.core.nodes[node.index()]
+            .up
+            .then(|| self.kill_process(node, KillReason::Fault, cause));
         // The simulated disk only decides how long syncs take and whether they fail.
         self.core.nodes[node.index()].env.disk.crash(Unsynced::Keep, rng);
         self.run_machine(node, input(rng.next_u64()), event.unwrap_or(cause));

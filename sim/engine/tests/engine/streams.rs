@@ -230,13 +230,14 @@ fn idle_peer_stays_half_open() {
 }
 
 #[test]
-fn messages_from_old_session_are_discarded() {
+fn crash_of_revision_0_discards_messages_in_flight() {
     // Message `a` is held until 100 ms. Meanwhile, n1 restarts and sends `b` in a new session.
     assert_stream_transcript(
         r#"n1 start: work 5ms; send n2 a
            n1 restart: work 5ms; send n2 b
            fault { name = "hold", at = "1ms", for = "99ms", hold = { from = "n1" } }
-           fault { name = "die", at = "10ms", nodes = "n1", crash = { down = "1ms" } }"#,
+           fault { name = "die", at = "10ms", nodes = "n1", crash = { down = "1ms" },
+           + revision = 0 }"#,
         expect![[r#"
             1 + hold n1 -> all
             5 n1 sends a to n2
@@ -579,4 +580,39 @@ fn datagram_protocol_rejects_the_idle_timeout() {
 fn idle_session_is_dropped_silently() {
     assert_eq!(run_exchanges("set network.idle_timeout=1s"), "ab xy");
     assert_eq!(run_exchanges("set network.idle_timeout=7s"), "abc xyz");
+}
+
+#[test]
+fn messages_in_flight_outlive_their_sender() {
+    for kind in ["crash = {}", "wipe = {}", "restart = { down = '1s' }"] {
+        let result = run_stream_script(&format!(
+            "set network.latency=10ms..20ms
+             n1 start: send n2 a; send n2 b; send n2 c
+             fault {{ at = '5ms', nodes = 'n1', {kind} }}"
+        ));
+        assert_eq!(received_messages(&result, "n2").concat(), "abc", "{kind}");
+    }
+}
+
+#[test]
+fn message_of_a_crashed_sender_does_not_overtake_a_lost_one() {
+    let result = run_stream_script(
+        "set network.latency=10ms
+         n1 start: work 2ms; send n2 a; work 2ms; send n2 b
+         fault { at = '1ms', for = '2ms', partition = { isolate = 'n2' } }
+         fault { at = '5ms', nodes = 'n1', crash = {} }",
+    );
+    assert!(result.transcript.contains("n1 sends b to n2"), "{}", result.transcript);
+    assert_eq!(received_messages(&result, "n2").concat(), "");
+}
+
+#[test]
+fn message_of_a_crashed_sender_is_not_delivered_in_a_later_session() {
+    let result = run_stream_script(
+        "n1 start: work 5ms; send n2 a
+         n1 restart: work 5ms; send n2 b
+         fault { at = '1ms', for = '6ms', lag = { from = 'n1', by = '100ms' } }
+         fault { at = '10ms', nodes = 'n1', crash = { down = '1ms' } }",
+    );
+    assert_eq!(received_messages(&result, "n2").concat(), "b");
 }

@@ -19,7 +19,10 @@ impl Fault {
 
     /// Returns true if the fault's kind behaves differently in some revision.
     pub(crate) fn has_revisions(&self) -> bool {
-        self.crash.is_some() || self.restart.is_some() || self.membership.is_some()
+        self.crash.is_some()
+            || self.restart.is_some()
+            || self.wipe.is_some()
+            || self.membership.is_some()
     }
 
     /// Changes the revision that a missing key stands for, and keeps the revision of the fault.

@@ -13,6 +13,7 @@ mod orphans;
 pub(super) use endpoints::Sessions;
 
 use super::nodes::QueuedInput;
+use super::process::KillReason;
 use super::{InFlight, Overflow, Scheduled, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
@@ -163,12 +164,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 let up = state.owner.is_client() || self.core.nodes[state.owner.index()].up;
                 if P::CLOSES_CONNECTIONS && !up {
                     self.refuse_connection(endpoint, session, random);
-                } else if Self::HAS_MACHINES && up && sender.session != session {
-                    self.receive_orphan((endpoint, session, number), replaced);
-                } else if sender.session == session
-                    && up
-                    && self.accept_session(endpoint, session, random)
-                {
+                } else if up && sender.session != session {
+                    self.receive_orphan((endpoint, session, number), random, replaced);
+                } else if up && self.accept_session(endpoint, session, random) {
                     let state = &mut self.sessions.endpoints[endpoint as usize];
                     if number >= state.expected {
                         state.arrived.entry(number).or_insert(replaced);
@@ -458,10 +456,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     }
 
     /// Discards all sessions of a crashed node.
-    pub(super) fn discard_sessions(&mut self, node: NodeId) {
+    pub(super) fn discard_sessions(&mut self, node: NodeId, reason: KillReason) {
+        let keeps_orphans = self.keeps_orphans(reason);
         for endpoint in self.sessions.endpoints_of(node) {
             self.core.stats.lost += self.sessions.endpoints[endpoint as usize].undelivered_count();
-            if Self::HAS_MACHINES {
+            if keeps_orphans {
                 self.keep_orphans(endpoint);
             }
             let state = &mut self.sessions.endpoints[endpoint as usize];

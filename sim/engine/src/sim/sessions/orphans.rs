@@ -1,12 +1,15 @@
-//! Delivers the segments that were on the wire when a real program crashed.
+//! Delivers the segments that were on the wire when their sender crashed.
 //!
 //! A packet only refers to its sender's buffer, which a crash discards. Without this module, no
 //! crash could come between a response and the write that the response acknowledges.
 
+use super::Sessions;
 use super::endpoints::Segment;
 use crate::api::decider::Decider;
 use crate::api::host::{Host, MessageOf};
 use crate::api::protocol::Protocol;
+use crate::sim::core::Core;
+use crate::sim::process::KillReason;
 use crate::sim::{InFlight, Sim};
 
 /// An undelivered segment whose sender has crashed. Nothing retransmits it.
@@ -17,15 +20,32 @@ pub(super) struct Orphan<M> {
     segment: Segment<M>,
 }
 
+impl Core {
+    /// Returns false for a plan of the first releases, in which a crash loses all segments.
+    fn has_current_faults(&self) -> bool {
+        self.plan.faults.iter().all(|fault| !fault.has_revisions() || fault.revision() > 0)
+    }
+}
+
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
+    /// Returns true if the segments of a process that ends for `reason` still arrive.
+    pub(super) fn keeps_orphans(&self, reason: KillReason) -> bool {
+        Self::HAS_MACHINES || (reason == KillReason::Fault && self.core.has_current_faults())
+    }
+
     /// Takes the undelivered segments out of the send buffer of a node that is crashing.
     pub(super) fn keep_orphans(&mut self, endpoint: u32) {
-        let state = &mut self.sessions.endpoints[endpoint as usize];
+        let Sessions { orphans, endpoints, .. } = &mut self.sessions;
+        orphans.retain(|Orphan { key: (to, session, _), .. }| {
+            let receiver = &endpoints[*to as usize];
+            receiver.session == *session || receiver.latest < *session
+        });
+        let state = &mut endpoints[endpoint as usize];
         let (to, session) = (state.peer_endpoint, state.session);
         for (number, segment) in (state.first_unacknowledged..).zip(state.unacknowledged.drain(..))
         {
             if segment.message.is_some() {
-                self.sessions.orphans.push(Orphan { key: (to, session, number), segment });
+                orphans.push(Orphan { key: (to, session, number), segment });
             }
         }
     }
@@ -34,16 +54,15 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     pub(super) fn receive_orphan(
         &mut self,
         (endpoint, session, number): (u32, u64, u64),
+        random: [u32; 4],
         replaced: Option<MessageOf<P>>,
     ) {
-        let state = &mut self.sessions.endpoints[endpoint as usize];
         let is_orphan =
             self.sessions.orphans.iter().any(|it| it.key == (endpoint, session, number));
-        if !is_orphan || state.session != session {
+        if !is_orphan || !self.accept_session(endpoint, session, random) {
             return;
         }
-        state.arrived.entry(number).or_insert(replaced);
-        self.mark_established(endpoint);
+        self.sessions.endpoints[endpoint as usize].arrived.entry(number).or_insert(replaced);
         while let Some(message) = self.take_next_orphan(endpoint, session) {
             let to = message.to;
             let envelope = self.messages.insert(|| message);
@@ -55,9 +74,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
 
     /// Returns the next message of the session, if it has arrived.
     fn take_next_orphan(&mut self, endpoint: u32, session: u64) -> Option<InFlight<MessageOf<P>>> {
+        let owner = self.sessions.endpoints[endpoint as usize].owner;
+        let is_full = !owner.is_client() && self.inbox_is_full(owner.index());
         let state = &mut self.sessions.endpoints[endpoint as usize];
         // Delivering a message may end the session.
-        if state.session != session {
+        if is_full || state.session != session {
             return None;
         }
         let key = (endpoint, session, state.expected);

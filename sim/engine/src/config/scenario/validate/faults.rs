@@ -89,7 +89,7 @@ impl Validator<'_> {
         let at = steps!["faults", index, "revision"];
         match fault.added_keys().revision {
             Some(_) if !fault.has_revisions() => {
-                self.key_error(&at, "`revision` needs `crash`, `restart` or `membership`")
+                self.key_error(&at, "`revision` needs `crash`, `restart`, `wipe` or `membership`")
             }
             Some(number) if number > revision::CURRENT => {
                 self.value_error(&at, format!("`revision` must be at most {}", revision::CURRENT))
