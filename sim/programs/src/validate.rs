@@ -176,15 +176,20 @@ pub(crate) fn validate_faults(scenario: &Scenario) -> Result<(), InvalidSetting>
 /// Rejects the faults of addresses and names, for programs that have no sockets to each other.
 pub(crate) fn reject_name_faults(scenario: &Scenario) -> Result<(), InvalidSetting> {
     const MESSAGE: &str = "`address` and `dns` need programs that communicate through sockets";
+    find_name_fault(scenario).map_or(Ok(()), |path| invalid(path, MESSAGE))
+}
+
+/// Returns the path of a table with a fault of addresses or names.
+pub(crate) fn find_name_fault(scenario: &Scenario) -> Option<&'static [&'static str]> {
     let mut keys = scenario.faults.iter().map(Fault::added_keys);
     if keys.any(|keys| keys.address.is_some() || keys.dns.is_some()) {
-        return invalid(&["faults"], MESSAGE);
+        return Some(&["faults"]);
     }
     let chaos = scenario.chaos.added_keys();
     match (chaos.address, chaos.dns) {
-        (None, None) => Ok(()),
-        (Some(_), _) => invalid(&["chaos", "address"], MESSAGE),
-        (None, Some(_)) => invalid(&["chaos", "dns"], MESSAGE),
+        (None, None) => None,
+        (Some(_), _) => Some(&["chaos", "address"]),
+        (None, Some(_)) => Some(&["chaos", "dns"]),
     }
 }
 

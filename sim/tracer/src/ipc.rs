@@ -499,6 +499,8 @@ pub struct Response {
     pub fault_notes: Vec<String>,
     /// After [`Input::Damage`] or [`Input::EndFault`]: whether that fault has changed anything.
     pub has_fault_had_effect: bool,
+    /// The active faults that have had an effect.
+    pub effective_faults: Vec<u32>,
     /// The details of `lost`, and the unsynced writes that survived.
     pub losses: Losses,
     /// Whether the node has written to its disk. It is false if the disk cannot lose power.

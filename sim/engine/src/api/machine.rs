@@ -23,6 +23,9 @@ pub enum FaultPhase {
     Begin,
     /// The fault is over.
     End,
+    /// The run is over while the fault is active. The machine changes nothing, and only sets
+    /// [`MachineOutput::no_effect`].
+    Unfinished,
 }
 
 /// A fault that the machine itself implements.

@@ -6,7 +6,7 @@ use super::{InFlight, Scheduled, Sim};
 use crate::api::decider::Decider;
 use crate::api::event::EventKind;
 use crate::api::host::{Host, MessageOf};
-use crate::api::machine::{FaultNotice, MachineClock, MachineInput};
+use crate::api::machine::{FaultNotice, FaultPhase, MachineClock, MachineInput};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::units::Span;
@@ -60,11 +60,20 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         notice: FaultNotice,
         cause: EventId,
     ) -> Option<String> {
-        let no_effect = self.run_machine(id, MachineInput::Fault(Box::new(notice)), cause);
+        let (phase, input) = (notice.phase, MachineInput::Fault(Box::new(notice)));
+        if phase == FaultPhase::Unfinished {
+            return self.host.run_machine(id, self.machine_clock(id), input).no_effect;
+        }
+        let no_effect = self.run_machine(id, input, cause);
         if self.core.nodes[id.index()].is_running() {
             self.core.wake_machine(id.index());
         }
         no_effect
+    }
+
+    fn machine_clock(&self, id: NodeId) -> MachineClock {
+        let clock = &self.core.nodes[id.index()].env.clock;
+        MachineClock { now: clock.now(self.core.now), wall: clock.wall(self.core.now) }
     }
 
     /// Returns the machine's `no_effect`.
@@ -74,9 +83,8 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         input: MachineInput<MessageOf<P>>,
         event: EventId,
     ) -> Option<String> {
-        let now = self.core.now;
+        let (now, readings) = (self.core.now, self.machine_clock(id));
         let clock = &self.core.nodes[id.index()].env.clock;
-        let readings = MachineClock { now: clock.now(now), wall: clock.wall(now) };
         let output = self.host.run_machine(id, readings, input);
         let due = output.wake_after.map(|after| clock.due(readings.now + after).max(now));
         let entry = due.map(|at| self.core.schedule(at, Scheduled::Machine { node: id.raw() }));

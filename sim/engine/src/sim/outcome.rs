@@ -31,6 +31,9 @@ pub(crate) struct FinalChecks {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Runs the end-of-run checks. `finished` is true if the run reached its planned end.
     pub(crate) fn run_final_checks(&mut self, finished: bool) -> FinalChecks {
+        if finished && (Self::HAS_MACHINES || Self::HAS_SESSIONS) {
+            self.with_storm(|storm, sim| storm.check_active_faults(sim));
+        }
         self.core.restore_statistics();
         self.core.ledger.has_ended = true;
         self.measure_at_end();

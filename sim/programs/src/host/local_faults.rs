@@ -17,7 +17,13 @@ pub(super) fn apply(
 ) -> Option<KernelActivity> {
     const NOT_RUNNING: &str = "its program is not running";
     if let Some(damage) = &keys.damage {
-        let reason = format!("no file that it would change matches `{}`", damage.files);
+        let place = damage.offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
+        let (files, is_delete) = (&damage.files, damage.action == DamageAction::Delete);
+        let reason = if is_delete {
+            format!("it only killed the node, since no file matches `{files}`")
+        } else {
+            format!("it only killed the node, since no file `{files}` has data{place}")
+        };
         return Some(machine.inject(run, damage_input(damage, notice.seed), Some(reason)));
     }
     let job = machine.program_job;
@@ -40,6 +46,11 @@ pub(super) fn apply(
         (FaultPhase::Begin, None) => {
             let no_effect = Some(NOT_RUNNING.to_string());
             KernelActivity { no_effect, ..machine.run_kernel(run, Vec::new()) }
+        }
+        (FaultPhase::Unfinished, _) => {
+            let has_effect = machine.effective_faults.contains(&notice.index);
+            let no_effect = (!has_effect).then(|| reason.to_string());
+            KernelActivity { no_effect, ..KernelActivity::default() }
         }
         _ => machine.inject(run, Input::EndFault(notice.index), Some(reason.to_string())),
     })

@@ -61,6 +61,8 @@ pub(crate) struct Machine {
     pub(super) program_job: Option<JobId>,
     /// The faults that began or ended before the first boot. They follow it in the first request.
     early_faults: Vec<Input>,
+    /// The active faults of files and syscalls that have had an effect.
+    pub(super) effective_faults: Vec<u32>,
     pub(crate) network: NetworkFaults,
     pub(super) crash_losses: CrashLosses,
     /// Whether the node has written to a disk that can lose power.
@@ -103,6 +105,7 @@ impl Machine {
             is_disk_full: false,
             program_job: None,
             early_faults: Vec::new(),
+            effective_faults: Vec::new(),
             network: NetworkFaults::default(),
             crash_losses: CrashLosses::default(),
             has_written: false,
@@ -315,6 +318,7 @@ impl Machine {
         let mut response = run.request(&request);
         self.network.observe(run, &response.network);
         self.surveyed = None;
+        self.effective_faults = std::mem::take(&mut response.effective_faults);
         self.has_written |= response.has_written;
         self.ended_commands += response.exits.len() as u64;
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));

@@ -17,6 +17,7 @@ pub(crate) use machine::Machine;
 pub(crate) use progress::{ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Status};
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
+pub(crate) use settings::TracerOptions;
 
 use crate::assertions;
 use crate::process::Timer;

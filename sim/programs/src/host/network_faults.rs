@@ -89,6 +89,11 @@ fn toggle(
     unused: &str,
 ) -> KernelActivity {
     let faults = &mut machine.network;
+    if notice.phase == FaultPhase::Unfinished {
+        let is_unused = matches!(faults.active.get(&notice.index), Some((_, 0)));
+        let no_effect = is_unused.then(|| unused.to_string());
+        return KernelActivity { no_effect, ..KernelActivity::default() };
+    }
     faults.version = None;
     let mut no_effect = None;
     if notice.phase == FaultPhase::Begin {

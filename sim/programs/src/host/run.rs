@@ -1,7 +1,7 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
 use super::interleaving::Interleaving;
-use super::settings::tracer_settings;
+use super::settings::{TracerOptions, tracer_settings};
 use super::{ClusterProgress, Machine};
 use crate::address::{Addresses, participant_at};
 use crate::assertions::Assertions;
@@ -22,7 +22,7 @@ use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{CrashStates, JobId, Packet, Request, Response, Warning};
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -88,8 +88,7 @@ impl Run {
     pub(crate) fn start(
         plan: &Plan,
         config: &Config,
-        syscall_log: Option<PathBuf>,
-        has_change_steps: bool,
+        options: TracerOptions,
         stdout: StdoutUse,
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
@@ -106,7 +105,9 @@ impl Run {
         };
         let transcript = config.keep.as_ref().map(create_transcript).transpose()?;
         let mut settings = tracer_settings(plan, config, &roster);
+        let TracerOptions { syscall_log, has_change_steps, has_name_server } = options;
         settings.syscall_log = syscall_log;
+        settings.has_name_faults |= has_name_server;
         settings.disk.can_lose_power |= has_change_steps;
         let tracer = Tracer::start(&settings).map_err(|error| setup_error(&error))?;
         let handle = tracer.handle().map_err(|error| setup_error(&error))?;

@@ -8,7 +8,7 @@ use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
 use crate::validate::InvalidSetting;
 use crate::{doctor, health, needs, validate_commands};
 use checksums::Checksums;
-use plan_config::{CHECKSUMS_KEY, SplitPlan, declared_needs};
+use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
 use squall::engine::plan::{Plan, merge_config};
 use squall::engine::run::{Ending, Outcome};
@@ -112,12 +112,13 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             return subject.run_with(plan, options);
         }
         require_installed(self.needs(plan))?;
-        let SplitPlan { plan, strace, has_change_steps, delay_script, .. } = SplitPlan::new(plan)?;
+        let SplitPlan { plan, mut tracing, delay_script, .. } = SplitPlan::new(plan)?;
         let config = plan_config::parse::<P>(&plan.config)?;
         let mut programs = P::programs(&config);
         programs.keep = options.output_paths.keep.clone().or(programs.keep);
-        let strace = options.output_paths.strace.as_ref().map(Into::into).or(strace);
-        let run = Rc::new(Run::start(&plan, &programs, strace, has_change_steps, P::STDOUT)?);
+        let strace = options.output_paths.strace.as_ref().map(Into::into);
+        tracing.syscall_log = strace.or(tracing.syscall_log);
+        let run = Rc::new(Run::start(&plan, &programs, tracing, P::STDOUT)?);
         run.interleaving().script = delay_script;
         if let Some(tracker) = &options.tracker {
             tracker.set_diagnosis(run.diagnosis());
@@ -304,6 +305,9 @@ fn resolve_host_files<P: ProgramProtocol>(
         }
     }
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
+    if crate::validate::find_name_fault(scenario).is_some() {
+        base[NAME_SERVER_KEY] = true.into();
+    }
     Ok(base)
 }
 

@@ -5,7 +5,7 @@ use super::checksums::Checksums;
 use crate::config::{Config, kind_of, select_nodes};
 use crate::copy;
 use crate::executable::{resolve_command, resolve_path};
-use crate::host::ProgramProtocol;
+use crate::host::{ProgramProtocol, TracerOptions};
 use crate::needs::{self, Needs};
 use crate::validate::InvalidSetting;
 use serde::Deserialize;
@@ -15,9 +15,12 @@ use squall::engine::scenario::{Roster, Scenario};
 use squall::engine::subject::{DelayScript, PlanError};
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 pub(super) const CHECKSUMS_KEY: &str = "checksums";
+/// Set if the scenario has faults of addresses or names, so that all of its plans resolve names
+/// alike, also when they are pinned or shrunk.
+pub(super) const NAME_SERVER_KEY: &str = "name_server";
 const STRACE_KEY: &str = "strace";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";
@@ -29,20 +32,20 @@ pub(super) type Overrides = BTreeMap<String, Value>;
 /// into separate fields. The rest of `plan.config` then parses as the protocol's configuration.
 pub(super) struct SplitPlan {
     pub(super) plan: Plan,
-    /// The file that receives the syscall log.
-    pub(super) strace: Option<PathBuf>,
     pub(super) checksums: Checksums,
-    /// Whether each change to a file is a step of its node.
-    pub(super) has_change_steps: bool,
+    pub(super) tracing: TracerOptions,
     pub(super) delay_script: Option<DelayScript>,
 }
 
 impl SplitPlan {
     pub(super) fn new(plan: &Plan) -> Result<SplitPlan, PlanError> {
         let mut plan = plan.clone();
-        let strace = take_key(&mut plan.config, STRACE_KEY)?;
         let checksums = take_key(&mut plan.config, CHECKSUMS_KEY)?;
-        let has_change_steps = take_key(&mut plan.config, CHANGE_STEPS_KEY)?;
+        let tracing = TracerOptions {
+            syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
+            has_change_steps: take_key(&mut plan.config, CHANGE_STEPS_KEY)?,
+            has_name_server: take_key(&mut plan.config, NAME_SERVER_KEY)?,
+        };
         let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
@@ -52,7 +55,7 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, strace, checksums, has_change_steps, delay_script })
+        Ok(SplitPlan { plan, checksums, tracing, delay_script })
     }
 }
 

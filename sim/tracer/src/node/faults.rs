@@ -86,6 +86,15 @@ impl Node {
         self.faults.push(ActiveFault { id, fault, random, count: 0, stalled: None });
     }
 
+    /// Returns the active faults that have had an effect.
+    pub(super) fn effective_faults(&self) -> Vec<u32> {
+        let has_effect = |it: &&ActiveFault| match it.fault {
+            SyscallFault::Stall { .. } => it.stalled.is_some(),
+            SyscallFault::Exhaust(_) | SyscallFault::IoErrors { .. } => it.count > 0,
+        };
+        self.faults.iter().filter(has_effect).map(|it| it.id).collect()
+    }
+
     pub(super) fn end_fault(&mut self, id: u32) {
         let Some(index) = self.faults.iter().position(|it| it.id == id) else { return };
         let ActiveFault { fault, count, stalled, .. } = self.faults.remove(index);

@@ -279,6 +279,7 @@ impl Node {
         response.clients = self.network.take_client_events();
         response.packets = self.network.take_packets();
         response.network = self.network.take_fault_events();
+        response.effective_faults = self.effective_faults();
         response.listening = self.network.take_listening();
         response.connections = self.network.take_connections();
         response.has_unread_sdk = self.sdk_files.has_unread_sdk();

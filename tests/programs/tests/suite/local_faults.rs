@@ -151,8 +151,17 @@ fn faults_without_effect_say_why() {
     for (keys, reason) in [
         (
             "damage = { files = '*.db', action = 'zero' }",
-            "no file that it would change matches `*.db`",
+            "it only killed the node, since no file `*.db` has data",
         ),
+        (
+            "damage = { files = '*.db', action = 'flip', offset = 7 }",
+            "it only killed the node, since no file `*.db` has data at offset 7",
+        ),
+        ("exhaust = {}", "its program needed no new descriptor"),
+        ("stall = {}", "no thread of its program reached such a syscall"),
+        ("disk.read_error = '100%'", "no read or write failed"),
+        ("dns.fail = '100%'", "no name was looked up"),
+        ("connection.action = 'cut-response'", "no matching response was sent"),
         ("for = '1s', exhaust = {}", "its program needed no new descriptor"),
         ("for = '1s', stall = {}", "no thread of its program reached such a syscall"),
         ("for = '1s', disk.read_error = '100%'", "no read or write failed"),

@@ -11,6 +11,7 @@ tests![
     fault_that_matches_no_connection_has_no_effect,
     built_in_client_loses_one_request_and_reconnects,
     lookups_follow_addresses_and_faults,
+    names_come_from_the_name_server_also_in_a_plan_without_the_fault,
 ];
 
 static ECHO: LazyLock<String> = LazyLock::new(|| compiled("programs/middlebox.c"));
@@ -95,4 +96,15 @@ fn lookups_follow_addresses_and_faults() {
     let probe = Probe { duration: "80s", cluster: "nodes = 2", faults, ..PROBE };
     let run = probe.run("lookups", &[&compiled("programs/lookup.c"), "{name}"]);
     assert_eq!(run.raw_output("n2"), include_str!("../../long/names/expected.txt"));
+}
+
+/// A pinned or shrunk plan lacks some faults of its scenario, and must have the same run.
+fn names_come_from_the_name_server_also_in_a_plan_without_the_fault() {
+    let hosts = |config| {
+        let probe = Probe { cluster: "nodes = 2", config, ..PROBE };
+        probe.run("name-server", &["cat", "/etc/hosts"]).raw_output("n1")
+    };
+    assert!(hosts("").contains("n2"));
+    let own = hosts("[chaos]\ndns = { every = '1000h', for = '1s', fail = '50%' }");
+    assert!(own.contains("n1") && !own.contains("n2"), "{own}");
 }

@@ -145,6 +145,7 @@ fn suggest_fault_key_fix(key: &str, path: &[PathSegment]) -> Option<String> {
         {
             Some("a fault's kind is a key: `crash = {}`".to_string())
         }
+        (_, Some("address")) if key == "delay" => Some("did you mean `dns_delay`?".to_string()),
         _ if key == "mark" && path_keys(path) == ["faults", "when"] => {
             Some("did you mean `event`? It also accepts a mark".to_string())
         }
@@ -255,6 +256,9 @@ fn describe_expected(expected: &dyn Expected) -> String {
         "a string" | "string" => "a string in quotes".to_string(),
         "a sequence" => "a list".to_string(),
         "a map" => "a table".to_string(),
+        "a nonzero u8" => integer(1, u8::MAX.into()),
+        "a nonzero u16" => integer(1, u16::MAX.into()),
+        "a nonzero u32" => integer(1, u32::MAX.into()),
         other if other.starts_with("a nonzero u") => "an integer that is 1 or more".to_string(),
         other if other.starts_with("struct ") => "a table".to_string(),
         other => other.to_string(),

@@ -1,7 +1,7 @@
 //! The `connection` fault: resets, drops or cuts single connections while new ones work, as a NAT
 //! or a load balancer does. Machines apply it to real programs, and `sim/sessions` to Rust nodes.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator};
+use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
 use crate::api::machine::FaultPhase;
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
@@ -170,18 +170,7 @@ impl FaultBehaviour for Connection {
     ) -> Option<Box<dyn ActiveFault>> {
         cx.notify_machines(targets.selected_nodes(), FaultPhase::Begin);
         let waiting = if self.is_instantaneous() { &[] } else { targets.selected_nodes() };
-        Some(Box::new(AwaitingResponses(waiting.to_vec())))
-    }
-}
-
-/// The nodes whose responses a fault cuts until it ends.
-struct AwaitingResponses(Vec<NodeId>);
-
-impl ActiveFault for AwaitingResponses {
-    fn end(&mut self, cx: &mut FaultContext<'_>) {
-        if !self.0.is_empty() {
-            cx.notify_machines(&self.0, FaultPhase::End);
-        }
+        Some(Box::new(FaultyMachines(waiting.to_vec())))
     }
 }
 

@@ -123,6 +123,12 @@ impl ActiveFault for FaultyDisks {
             state.system.relieve_disk(*node, state.fault_index);
         }
     }
+
+    fn check_effect(&self, state: &mut FaultContext<'_>) {
+        if self.uses_machines && !self.uses_disks {
+            state.notify_machines(&self.nodes, FaultPhase::Unfinished);
+        }
+    }
 }
 
 /// `chaos.disk`: disk faults, on a minority of the nodes at a time.

@@ -1,7 +1,6 @@
 //! The `dns` fault: the name lookups of real programs fail, are slow or return old addresses.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator};
-use crate::api::machine::FaultPhase;
+use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
@@ -48,16 +47,7 @@ impl FaultBehaviour for Dns {
         targets: ResolvedTargets,
         cx: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
-        cx.notify_machines(targets.selected_nodes(), FaultPhase::Begin);
-        Some(Box::new(ActiveDns(targets.selected_nodes().to_vec())))
-    }
-}
-
-struct ActiveDns(Vec<NodeId>);
-
-impl ActiveFault for ActiveDns {
-    fn end(&mut self, cx: &mut FaultContext<'_>) {
-        cx.notify_machines(&self.0, FaultPhase::End);
+        Some(FaultyMachines::begin(targets.selected_nodes(), cx))
     }
 }
 

@@ -373,6 +373,9 @@ pub(crate) trait ActiveFault {
 
     /// Undoes the fault's effects.
     fn end(&mut self, cx: &mut FaultContext<'_>);
+
+    /// Records whether a fault that outlasts the run has had an effect. Changes nothing else.
+    fn check_effect(&self, _cx: &mut FaultContext<'_>) {}
 }
 
 /// The context passed to a fault when it is injected, handles an alarm or ends.
@@ -420,8 +423,10 @@ impl FaultContext<'_> {
             };
             reasons.push(self.system.notify_machine(*node, notice, self.cause));
         }
-        if let Some(reasons) = reasons.into_iter().collect::<Option<Vec<_>>>() {
-            *self.no_effect = reasons.into_iter().next();
+        if let Some(reasons) = reasons.into_iter().collect::<Option<Vec<_>>>()
+            && let Some(reason) = reasons.into_iter().next()
+        {
+            *self.no_effect = Some(reason);
         }
     }
 
@@ -457,5 +462,9 @@ impl FaultyMachines {
 impl ActiveFault for FaultyMachines {
     fn end(&mut self, cx: &mut FaultContext<'_>) {
         cx.notify_machines(&self.0, FaultPhase::End);
+    }
+
+    fn check_effect(&self, cx: &mut FaultContext<'_>) {
+        cx.notify_machines(&self.0, FaultPhase::Unfinished);
     }
 }

@@ -1,7 +1,7 @@
 //! Detects faults that start but have no effect, so that they are not counted as injected. Such
 //! faults still emit their events, so the run's digest is unchanged.
 
-use super::{Injection, ResolvedTargets, System};
+use super::{Injection, ResolvedTargets, Storm, System};
 use crate::base::ids::NodeId;
 use crate::base::units::{FACTOR_ONE, Ratio, Span};
 use crate::config::scenario::fault::{Fault, FaultKind, Shape};
@@ -81,6 +81,18 @@ fn blocks_any_link(cut: &Cut, system: &dyn System) -> bool {
             members().chain(roster.clients()).map(|other| roster.participant_index(other));
         others.any(|other| other != index && (cut.blocks(index, other) || cut.blocks(other, index)))
     })
+}
+
+impl Storm {
+    /// Records which of the faults that outlast the run have had no effect.
+    pub(crate) fn check_active_faults(&mut self, system: &mut dyn System) {
+        for index in 0..self.faults.len() {
+            let state = &mut self.faults[index];
+            let (cause, Some(active)) = (state.begin_event, state.active.take()) else { continue };
+            active.check_effect(&mut self.fault_context(system, index as u32, cause));
+            self.faults[index].active = Some(active);
+        }
+    }
 }
 
 impl Outcome {

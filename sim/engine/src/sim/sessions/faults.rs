@@ -64,10 +64,14 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) -> Option<String> {
         let table = notice.fault.added_keys().connection;
         let table = table.expect("validation allows Rust nodes no other fault of a machine");
-        if notice.phase == FaultPhase::End {
+        if notice.phase != FaultPhase::Begin {
             let is_own = |cut: &ResponseCut| (cut.fault, cut.node) == (notice.index, node);
-            let cut = self.sessions.cuts.remove(self.sessions.cuts.iter().position(is_own)?);
-            return (cut.count == 0).then(|| "no matching response was sent".to_string());
+            let index = self.sessions.cuts.iter().position(is_own)?;
+            let count = self.sessions.cuts[index].count;
+            if notice.phase == FaultPhase::End {
+                self.sessions.cuts.remove(index);
+            }
+            return (count == 0).then(|| "no matching response was sent".to_string());
         }
         let (peers, limit) = (table.peers_of(node, &self.core.roster), table.limit());
         if table.action == ConnectionAction::CutResponse {
