@@ -8,7 +8,14 @@ use crate::output::toml::{quote, quote_all};
 use std::time::Duration;
 
 const TEMPLATE: &str = include_str!("../../../../template/compose.toml.txt");
-const PARTITION: &str = "partition = { every = \"5s\", for = \"1s..3s\" }\n";
+/// The faults that need several nodes.
+const NETWORK_FAULTS: &str = r#"partition  = { every = "5s", for = "1s..3s" }
+connection = { every = "5s" }
+# A container that is recreated can get a new address.
+address    = { every = "15s", down = "1s..3s" }
+# Slow lookups. With `fail = "50%"`, a program that needs a name to start also needs `restart`.
+dns        = { every = "15s", for = "1s..3s", delay = "0s..1s" }
+"#;
 
 pub(super) fn render(file_name: &str, kinds: &[Kind], remarks: &Remarks) -> String {
     let nodes: Vec<String> =
@@ -25,7 +32,7 @@ pub(super) fn render(file_name: &str, kinds: &[Kind], remarks: &Remarks) -> Stri
     let head = head.replace("@nodes@", &nodes.join(", ")).replace("@about@", &quote(&about));
     let examples = command_examples(address.as_deref().unwrap_or(&kinds[0].name));
     let is_single_node = matches!(kinds, [Kind { nodes: 1, .. }]);
-    let tail = tail.replace("@partition@", if is_single_node { "" } else { PARTITION });
+    let tail = tail.replace("@network@", if is_single_node { "" } else { NETWORK_FAULTS });
     let mut text = head + &programs + &tail.replace("@examples@", &examples);
     for (title, list) in [("Not translated", &remarks.untranslated), ("Notes", &remarks.notes)] {
         if !list.is_empty() {
