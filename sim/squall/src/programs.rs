@@ -1,9 +1,11 @@
 //! Runs scenarios of real programs from `cargo test`.
 
+use crate::check::RegressionFile;
 use serde_json::Value;
+use std::ffi::OsString;
 use std::io::Write;
 use std::ops::Range;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -22,7 +24,8 @@ const MAX_LISTED_RUNS: usize = 10;
 #[must_use = "nothing runs until `holds` or `finds` is called"]
 pub fn programs(scenario: impl Into<PathBuf>) -> Programs {
     let (scenario, squall) = (scenario.into(), "squall".into());
-    Programs { scenario, seeds: None, sets: Vec::new(), squall, bound: None, crash_states: None }
+    let (seeds, strategy, bound, crash_states) = (None, None, None, None);
+    Programs { scenario, seeds, strategy, bound, crash_states, sets: Vec::new(), squall }
 }
 
 /// A builder for a test that runs a scenario of real programs. Created by [`programs`].
@@ -31,6 +34,7 @@ pub fn programs(scenario: impl Into<PathBuf>) -> Programs {
 pub struct Programs {
     scenario: PathBuf,
     seeds: Option<Range<u64>>,
+    strategy: Option<String>,
     bound: Option<u32>,
     crash_states: Option<u32>,
     sets: Vec<String>,
@@ -41,6 +45,19 @@ impl Programs {
     /// Sets the seeds to run. The default is `0..10`, or seed 0 for an exhaustive search.
     pub fn seeds(self, seeds: Range<u64>) -> Programs {
         Programs { seeds: Some(seeds), ..self }
+    }
+
+    /// Lets a [strategy](crate::guide::strategies) choose the faults of each run, and stops at the
+    /// first failure. The number of seeds is the budget of runs.
+    ///
+    /// ```no_run
+    /// squall::programs("scenarios/failover.toml").strategy("portfolio").seeds(0..200).holds();
+    /// ```
+    ///
+    /// [`holds`](Programs::holds) saves the repro of a violation in `regressions` next to the
+    /// scenario, and runs it first from then on. It names the programs by their absolute paths.
+    pub fn strategy(self, name: impl Into<String>) -> Programs {
+        Programs { strategy: Some(name.into()), ..self }
     }
 
     /// Tests [every crash state](crate::guide::crash_states) of the run of each seed. With a
@@ -76,12 +93,16 @@ impl Programs {
     /// Panics with the command's results if a seed fails, the runs are vacuous or the programs
     /// cannot be run.
     pub fn holds(&self) {
-        let (results, scenario) = (self.run_squall(), self.scenario.display());
-        assert!(results.code == Some(0), "{scenario}\n{}", results.describe());
-        for gap in results.gaps() {
-            let line = format!("squall: {scenario}: {gap}\n");
-            let _ = std::io::stderr().write_all(line.as_bytes());
+        let regressions = self.strategy.as_ref().map(|_| self.regression_file());
+        regressions.iter().for_each(|file| self.run_regressions(file));
+        let (results, scenario) =
+            (self.run_scenario(self.strategy.is_some()), self.scenario.display());
+        if results.code != Some(0) {
+            let saved = regressions.filter(|_| results.code == Some(1));
+            let saved = saved.map(|file| results.save_repros(&file)).unwrap_or_default();
+            panic!("{scenario}\n{}{saved}", results.describe());
         }
+        results.gaps().iter().for_each(|gap| self.print_warning(gap));
         results.remove_output();
     }
 
@@ -91,7 +112,7 @@ impl Programs {
     /// Panics with the command's results if no seed violates `property` or the programs cannot be
     /// run.
     pub fn finds(&self, property: &str) {
-        let (results, scenario) = (self.run_squall(), self.scenario.display());
+        let (results, scenario) = (self.run_scenario(false), self.scenario.display());
         let is_violated = results.records.iter().any(|record| {
             record["violation"]["property"] == property
                 || text(&record["signature"]).split('/').next() == Some(property)
@@ -101,33 +122,64 @@ impl Programs {
         results.remove_output();
     }
 
-    fn run_squall(&self) -> Results {
-        let mut command = Command::new(&self.squall);
-        let mut out = None;
-        if let Some(bound) = self.bound {
-            command.args(["sweep", "--no-shrink", "--strategy", "exhaustive"]);
-            command
-                .args(["--bound", &bound.to_string(), "--out"])
-                .arg(out.insert(new_output_dir()));
-        } else {
-            command.arg("run");
+    fn print_warning(&self, text: &str) {
+        let line = format!("squall: {}: {text}\n", self.scenario.display());
+        let _ = std::io::stderr().write_all(line.as_bytes());
+    }
+
+    fn regression_file(&self) -> RegressionFile {
+        let name = self.scenario.file_stem().unwrap_or_default().to_string_lossy();
+        RegressionFile::new(self.scenario.with_file_name("regressions"), &name, &self.sets)
+    }
+
+    fn run_regressions(&self, file: &RegressionFile) {
+        for repro in file.load_repros().unwrap_or_else(|failure| panic!("{failure}")) {
+            let results = self.run_squall(&["run".into(), repro.clone().into(), "--json".into()]);
+            let report = format!("{}\n{}", repro.display(), results.describe());
+            assert!(matches!(results.code, Some(0 | 2)), "{report}");
+            // The repro may have the paths of another machine. The search still runs.
+            if results.code == Some(2) {
+                self.print_warning(&format!("warning: cannot run {report}"));
+            }
         }
-        command.arg(&self.scenario).arg("--json");
+    }
+
+    fn run_scenario(&self, shrinks: bool) -> Results {
+        let mut words = Vec::new();
+        match (self.bound, &self.strategy) {
+            (None, None) => words.push("run".to_string()),
+            (Some(bound), None) => words.extend(
+                ["sweep", "--strategy", "exhaustive", "--bound", &bound.to_string()]
+                    .map(String::from),
+            ),
+            (None, Some(name)) => {
+                words.extend(["sweep", "--strategy", name, "--stop-after", "1"].map(String::from));
+            }
+            (Some(_), Some(_)) => panic!("`.exhaustive` cannot be combined with `.strategy`"),
+        }
+        let out = (self.bound.is_some() || self.strategy.is_some()).then(new_output_dir);
+        if out.is_some() && !shrinks {
+            words.push("--no-shrink".to_string());
+        }
         let seeds = self.seeds.clone().unwrap_or(if self.bound.is_some() { 0..1 } else { 0..10 });
-        command.args(["--seeds", &format!("{}..{}", seeds.start, seeds.end)]);
-        if let Some(limit) = self.crash_states {
-            command.args(["--crash-states", &limit.to_string()]);
-        }
-        for set in &self.sets {
-            command.args(["--set", set]);
-        }
-        let output = command.output().unwrap_or_else(|error| {
+        words.extend(["--json".to_string(), format!("--seeds={}..{}", seeds.start, seeds.end)]);
+        words.extend(self.crash_states.map(|limit| format!("--crash-states={limit}")));
+        words.extend(self.sets.iter().map(|set| format!("--set={set}")));
+        let mut arguments: Vec<OsString> = words.into_iter().map(OsString::from).collect();
+        arguments.extend(out.iter().flat_map(|dir| ["--out".into(), dir.into()]));
+        arguments.push(self.scenario.clone().into());
+        Results { out, ..self.run_squall(&arguments) }
+    }
+
+    fn run_squall(&self, arguments: &[OsString]) -> Results {
+        let output = Command::new(&self.squall).args(arguments).output();
+        let output = output.unwrap_or_else(|error| {
             let squall = self.squall.display();
             panic!("cannot start `{squall}`: {error}; install it with `cargo install`")
         });
         let stdout = String::from_utf8_lossy(&output.stdout);
         Results {
-            out,
+            out: None,
             code: output.status.code(),
             records: stdout.lines().filter_map(|line| serde_json::from_str(line).ok()).collect(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
@@ -157,6 +209,17 @@ impl Results {
         if let Some(out) = &self.out {
             let _ = std::fs::remove_dir_all(out);
         }
+    }
+
+    /// Saves the repro of each group of violations. Returns a line about each.
+    fn save_repros(&self, regressions: &RegressionFile) -> String {
+        let mut lines = String::new();
+        for group in self.records.iter().filter(|record| record["kind"] == "group") {
+            let reason = format!("{}: {}", text(&group["signature"]), text(&group["sentence"]));
+            let status = regressions.save_repro(Path::new(text(&group["file"])), &reason);
+            lines += &format!("\n  saved: {status}");
+        }
+        lines
     }
 
     /// Describes the warnings of the runs, and the gaps that make the runs vacuous.

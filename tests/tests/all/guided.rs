@@ -4,10 +4,12 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::Document;
 use squall_engine::sim::Progress;
 use squall_engine::subject::Planner;
+use squall_engine::units::Span;
 use squall_explore::FinishedRun;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
-    Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
+    CrashPoints, Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task,
+    Variant, sweep,
 };
 use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use std::collections::BTreeMap;
@@ -40,22 +42,26 @@ impl SweepEnvironment for RunLog {
     }
 }
 
-/// Runs the general scenario of a protocol.
-fn runs(kind: StrategyKind, protocol: &str, sets: &[&str], count: u64) -> Vec<FinishedRun> {
-    let catalogue = squall_scenarios::catalogue();
+/// Describes a sweep of the general scenario of a protocol.
+fn general_sweep(protocol: &str, sets: &[&str], count: u64) -> Sweep<'static> {
+    let catalogue = &*Box::leak(Box::new(squall_scenarios::catalogue()));
     let (name, text) = catalogue.scenario_text(&format!("{protocol}/everything")).expect("shipped");
     let mut document = Document::parse(name, text).expect("valid TOML");
     sets.iter().for_each(|set| document.set(set).expect("a valid assignment"));
     let subject = catalogue.subject(protocol).expect("it is shipped");
     let planner = Planner::new(subject, document).expect("a valid scenario");
-    let settings = Sweep {
+    Sweep {
         lanes: vec![Variant { called: name.to_string(), cell: Vec::new(), planner }],
         space: RunSpace { lanes: 1, seeds: 0..=count - 1, shard: Shard::WHOLE },
         jobs: 2,
         sets: Vec::new(),
         stop_after: None,
         findings: Findings::default(),
-    };
+    }
+}
+
+fn runs(kind: StrategyKind, protocol: &str, sets: &[&str], count: u64) -> Vec<FinishedRun> {
+    let settings = general_sweep(protocol, sets, count);
     let mut strategy = kind.build_strategy(&settings.lanes).expect("a valid scenario");
     let log = RunLog::default();
     sweep(&settings, &mut *strategy, &log, &mut |_| {}).expect("every plan is valid");
@@ -129,4 +135,23 @@ fn rate_of_faults_is_raised_unless_check_depends_on_it() {
     assert!(count_faults(&runs(StrategyKind::Guided, "locks", &[], 100)) > 3 * plain);
     let bounded = runs(StrategyKind::Guided, "locks", &["measures.held-for={ max = \"1h\" }"], 100);
     assert!(count_faults(&bounded) < 3 * plain / 2, "{} and {plain}", count_faults(&bounded));
+}
+
+#[test]
+fn crash_points_strategy_crashes_a_node_at_each_of_its_steps() {
+    let sets = [
+        "chaos={}",
+        "checks={}",
+        "scenario.duration=2s",
+        "scenario.calm=1s",
+        "workload.operations=2",
+    ];
+    let (settings, log) = (general_sweep("raft", &sets, 10_000), RunLog::default());
+    let mut strategy = CrashPoints::new(0, vec!["n1".to_string()], Span::millis(100));
+    sweep(&settings, &mut strategy, &log, &mut |_| {}).expect("every plan is valid");
+    let steps: Vec<u64> = strategy.points().iter().map(|point| point.step).collect();
+    assert!(steps.len() > 3 && steps.is_sorted_by(|a, b| a < b), "{steps:?}");
+    assert!(strategy.points().iter().any(|point| point.skipped.is_none()));
+    // The last run has a step that the node never reaches.
+    assert_eq!(log.0.into_inner().expect("no thread panicked").len(), steps.len() + 1);
 }

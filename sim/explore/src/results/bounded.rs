@@ -73,7 +73,12 @@ impl BoundedCoverage {
         let deviations = |count: u32| format_count(count.into(), noun);
         let sum = |counts: &[u64]| counts.iter().take(self.complete_below as usize).sum::<u64>();
         let mut lines = Vec::new();
-        if let Some(largest) = self.complete_below.checked_sub(1) {
+        // A shard may have none of the runs of the levels that it completed.
+        let is_empty = !has_all_shards && sum(&self.runs) == 0;
+        if is_empty && !self.is_cut_short() {
+            lines.push("other shards have all runs".to_string());
+        }
+        if let Some(largest) = self.complete_below.checked_sub(1).filter(|_| !is_empty) {
             let undecided = |count| format_count(count, "undecided run");
             let head = match (sum(&self.failed), sum(&self.undecided)) {
                 (0, 0) => "no violation".to_string(),

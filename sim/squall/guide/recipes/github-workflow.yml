@@ -21,7 +21,9 @@ jobs:
       - run: squall doctor
       - run: go test -count=1 ./...
       - if: github.event_name == 'schedule'
-        run: squall sweep shop.toml --for 30m --set config.programs.orders.environment.RETRY_BUG=false
+        run: >
+          squall sweep shop.toml --strategy portfolio --for 30m
+          --set config.programs.orders.environment.RETRY_BUG=false
       - if: failure()
         uses: actions/upload-artifact@v4
         with: { path: squall-out }

@@ -29,6 +29,15 @@ pub(super) struct Diagnostics {
     pub(super) story: Vec<String>,
     /// Labelled rows with the written files (or the write errors) and the commands that open them.
     pub(super) rows: Vec<LabelledRow>,
+    /// The repro that was written.
+    pub(super) repro: Option<PathBuf>,
+}
+
+impl Diagnostics {
+    /// Removes the advice on keeping the repro, for a test that keeps it by itself.
+    pub(super) fn remove_keep_advice(&mut self) {
+        self.rows.retain(|row| row.0 != "keep");
+    }
 }
 
 /// Formats the first events of a run, one per line.
@@ -184,6 +193,7 @@ impl DiagnosticsCollector<'_> {
         if let Some(path) = repro_path {
             self.add_row("why", explain_command(&path));
             self.add_row("keep", KEEP_ADVICE);
+            self.diagnostics.repro = Some(path);
         }
     }
 

@@ -20,7 +20,7 @@ const LABEL_WIDTH: usize = 8;
 
 /// A test failure, with all the text that the panic message contains.
 #[derive(Debug)]
-pub(super) struct Failure {
+pub(crate) struct Failure {
     headline: String,
     lines: Vec<String>,
     story: Vec<String>,
@@ -29,7 +29,7 @@ pub(super) struct Failure {
 
 /// A labelled file path or follow-up command at the end of a failure message.
 #[derive(Debug)]
-pub(super) struct LabelledRow(&'static str, String);
+pub(super) struct LabelledRow(pub(super) &'static str, String);
 
 impl LabelledRow {
     pub(super) fn new(label: &'static str, text: impl Into<String>) -> LabelledRow {

@@ -9,16 +9,17 @@ mod once;
 mod regressions;
 mod repro;
 mod runs;
+mod search;
 #[cfg(feature = "proptest")]
 pub mod strategies;
 mod vacuity;
 mod verdict;
 
 pub use exhaustive::ExhaustiveCheck;
+pub(crate) use regressions::RegressionFile;
 
 use failure::{Failure, SearchStats};
 use once::SingleRun;
-use regressions::RegressionFile;
 use repro::ReproCheck;
 use squall_check::markup::format_count;
 use squall_engine::protocol::Protocol;
@@ -53,6 +54,7 @@ pub fn check<P: Protocol>() -> Check {
         name: None,
         settings: Vec::new(),
         seeds: Vec::new(),
+        strategy: None,
         regressions: None,
         allowed: Vec::new(),
         rerun_every: DEFAULT_RERUN_INTERVAL,
@@ -83,6 +85,7 @@ pub struct Check {
     name: Option<String>,
     settings: Vec<String>,
     seeds: Vec<u64>,
+    strategy: Option<String>,
     regressions: Option<PathBuf>,
     allowed: Vec<String>,
     rerun_every: u32,
@@ -242,6 +245,9 @@ impl Check {
             let run = ReproCheck { check: &self, repro }.run_stored_plan()?;
             return Ok(Box::new(std::iter::once(with_seed(run))));
         }
+        if self.parse_strategy()?.is_some() {
+            return Err(Failure::from_message("`.strategy` needs `holds` or `finds`"));
+        }
         let PreparedCheck { planner, seeds, .. } = self.prepare()?;
         let mut executor = runs::new_executor(planner.subject());
         let run = move |seed| match runs::run_seed(&planner, seed, &mut executor) {
@@ -257,6 +263,9 @@ impl Check {
         }
         if let Some(repro) = self.load_repro()? {
             return ReproCheck { check: &self, repro }.holds();
+        }
+        if let Some(kind) = self.parse_strategy()? {
+            return self.search(kind, None).map(drop);
         }
         let prepared = self.prepare()?;
         let seeds = prepared.seeds_with_regressions_first()?;
@@ -303,6 +312,9 @@ impl Check {
         }
         if let Some(repro) = self.load_repro()? {
             return ReproCheck { check: &self, repro }.finds(property);
+        }
+        if let Some(kind) = self.parse_strategy()? {
+            return self.search(kind, Some(property));
         }
         let prepared = self.prepare()?;
         let (mut found, mut other_reason) = (Vec::new(), None);

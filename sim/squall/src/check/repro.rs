@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 pub(super) const EXTENSION: &str = ".json";
 /// The name with which [`Check::allow`] accepts a repro that no longer applies in full.
-const STALE_REPRO: &str = "stale-repro";
+pub(super) const STALE_REPRO: &str = "stale-repro";
 
 /// A parsed repro file that has not yet been validated against a protocol.
 pub(super) struct ReproFile {
@@ -77,6 +77,7 @@ impl Check {
             ("`.scenario`", self.source.is_some()),
             ("`.set`", !self.settings.is_empty()),
             ("`.seeds` and `.seed`", !self.seeds.is_empty()),
+            ("`.strategy`", self.strategy.is_some()),
             ("`.named`", self.name.is_some()),
             ("`.regressions`", self.regressions.is_some()),
         ];

@@ -20,12 +20,14 @@ pub(super) fn empty_coverage(planner: &Planner<'_>, allowed: &[String]) -> Cover
 pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
     let (vacuous, warnings): (Vec<Gap>, Vec<Gap>) =
         coverage.gaps(true).into_iter().partition(|gap| gap.is_vacuous);
-    let test = environment::test_name().map(|name| format!("{name}: ")).unwrap_or_default();
-    for gap in warnings {
-        // Write directly to stderr, because the test runner discards `eprintln!` output when the
-        // test passes.
-        let line = format!("squall: warning: {test}{scenario}: {}\n", gap.message());
-        let _ = std::io::stderr().write_all(line.as_bytes());
-    }
+    warnings.iter().for_each(|gap| warn(scenario, &gap.message()));
     vacuous
+}
+
+/// Writes directly to stderr, because the test runner discards `eprintln!` output when the test
+/// passes.
+pub(super) fn warn(scenario: &str, message: &str) {
+    let test = environment::test_name().map(|name| format!("{name}: ")).unwrap_or_default();
+    let line = format!("squall: warning: {test}{scenario}: {message}\n");
+    let _ = std::io::stderr().write_all(line.as_bytes());
 }

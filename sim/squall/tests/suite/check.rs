@@ -397,3 +397,36 @@ fn environment_variables_override_seeds() {
         assert!(!passed && printed.contains(want), "{variable}={value}:\n{printed}");
     }
 }
+
+const CRASHES: &str = "[chaos]\ncrash = { every = '1s', down = '100ms' }\n[budget]\ndown = 1";
+
+#[test]
+fn strategy_keeps_its_find_as_a_regression() {
+    let dir = Path::new(SCRATCH).join("regressions/kept-find");
+    let _ = fs::remove_dir_all(&dir);
+    let check = copies_check(CRASHES).regressions(&dir).strategy("portfolio");
+    let found = check.clone().seeds(3..40).finds("linearizable");
+    assert!(found.len() == 1 && !dir.exists());
+    let first = failure_message(|| check.clone().seeds(3..40).holds());
+    assert!(first.contains(".json runs first from now on"), "{first}");
+    let list = fs::read_to_string(dir.join("copies.txt")).expect("the list was written");
+    let name = list.lines().nth(1).and_then(|line| line.split(' ').next()).expect("an entry");
+    // The repro fails before the seeds are even validated.
+    let second = failure_message(|| check.clone().seeds([1, 3]).holds());
+    assert!(second.contains(name) && second.contains("linearizable"), "{second}");
+    check.set("cluster.nodes=1").seeds(0..20).holds();
+}
+
+#[test]
+fn misused_strategy_is_an_error() {
+    let check = copies_check(CRASHES).set("cluster.nodes=1").strategy("portfolio");
+    let assert_rejected = |run: &dyn Fn(Check), want: &str| {
+        let message = failure_message(|| run(check.clone()));
+        assert!(message.contains(want), "{message}");
+    };
+    assert_rejected(&|it| it.strategy("best").seed(0).holds(), "unknown strategy `best`");
+    assert_rejected(&|it| it.seeds([1, 3]).holds(), "needs one range of seeds");
+    assert_rejected(&|it| drop(it.seed(0).outcomes()), "needs `holds` or `finds`");
+    assert_rejected(&|it| drop(it.exhaustive(1).holds()), "cannot be combined");
+    assert_rejected(&|it| drop(it.seeds(0..3).finds("linearizable")), "not find that in 3 runs");
+}

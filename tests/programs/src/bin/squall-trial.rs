@@ -27,7 +27,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     match arguments.as_slice() {
-        ["run", file, seed] => run(file, seed, None),
+        ["run", file, seed] if *seed != "--json" => run(file, seed, None),
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
         ["run" | "sweep" | "merge" | "shrink" | "explain", ..] => {
             squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()]))

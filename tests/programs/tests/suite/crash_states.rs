@@ -18,6 +18,7 @@ tests![
     crash_points_lists_each_step_and_why_it_was_skipped,
     chaos_tears_writes_and_the_repro_shrinks,
     summary_warns_if_no_crash_lost_data,
+    test_with_a_strategy_keeps_its_find,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/crash_store.c"));
@@ -207,4 +208,22 @@ fn summary_warns_if_no_crash_lost_data() {
         assert_eq!(summary["crashes"]["lossy"] == 0, warns, "{summary}");
         assert_eq!(summary["gaps"].to_string().contains("no crash lost"), warns, "{summary}");
     }
+}
+
+fn test_with_a_strategy_keeps_its_find() {
+    let test = |store: &Store| {
+        let test = squall::programs(store.0.join("store.toml")).with_executable(TRIAL);
+        test.strategy("portfolio").seeds(3..20)
+    };
+    test(&Store::new("strategy", "none", CHAOS)).seeds(3..6).holds();
+    let store = Store::new("strategy", "no-sync", CHAOS);
+    let failure = |test: squall::Programs| {
+        let panic = std::panic::catch_unwind(|| test.holds()).expect_err("the test fails");
+        panic.downcast_ref::<String>().expect("a message").clone()
+    };
+    test(&store).finds("linearizable");
+    let first = failure(test(&store));
+    assert!(first.contains(".json runs first from now on"), "{first}");
+    let second = failure(test(&store).seeds(0..0));
+    assert!(second.contains("regressions/store-") && second.contains("linearizable"), "{second}");
 }

@@ -353,10 +353,6 @@ fn crash_points_csv_has_one_row_per_step() {
         "office/* --crash-points n1",
         "squall: --crash-points n1: needs a single scenario, without --grid",
     );
-    assert_rejected(
-        "office/quiet --strategy guided --shard 1/2",
-        "squall: --strategy guided learns from every run, so it does not support --shard",
-    );
 }
 
 #[test]
@@ -492,4 +488,26 @@ fn merge_refuses_to_overwrite_input_shard() {
             format!("squall: --out {}: this is one of the directories to merge\n", out.display());
         assert_eq!((output.exit, output.err), (2, want));
     }
+}
+
+#[test]
+fn portfolio_shards_can_be_merged() {
+    let (parts, merged) = (["portfolio-1", "portfolio-2"].map(TempDir::new), TempDir::new("both"));
+    for (part, shard) in parts.iter().zip(1..) {
+        let arguments = format!("office/panics --strategy portfolio --seeds 40 --shard {shard}/2");
+        assert_eq!(run_sweep(part, &arguments).exit, 1);
+    }
+    let [first, second, out] = [&parts[0], &parts[1], &merged].map(|dir| dir.path().display());
+    let output = run_squall(&format!("merge {first} {second} --out {out}"));
+    assert_eq!(output.exit, 1, "{}", output.err);
+    assert!(output.out.contains(" of 40 runs"), "{}", output.out);
+}
+
+#[test]
+fn only_a_passing_sweep_of_plain_seeds_mentions_portfolio() {
+    let dir = TempDir::new("mentions-portfolio");
+    let mentions = |arguments| run_sweep(&dir, arguments).out.contains("`--strategy portfolio`");
+    assert!(mentions("office/quiet --seeds 5"));
+    assert!(!mentions("office/quiet --seeds 5 --strategy pct"));
+    assert!(!mentions("office/panics --seeds 20 --no-shrink"));
 }

@@ -91,6 +91,8 @@ pub(crate) fn sweep(
         }
         (None, SweepStrategy::Exhaustive) => unreachable!("an exhaustive search has a bound"),
     };
+    // The estimate of an exhaustive search does not count against `--for`.
+    let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
     let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
@@ -140,16 +142,9 @@ fn build_strategy<'a>(
     variants: &[Variant<'a>],
     console: &mut Console<'_>,
 ) -> Result<Box<dyn Strategy + 'a>, CliError> {
-    if kind.uses_feedback() || kind == StrategyKind::Swarm {
-        let mut has_chaos = false;
-        for variant in variants {
-            variant.planner.plan_with_chaos(0, &mut |it| has_chaos |= !it.rates().is_empty())?;
-        }
-        if !has_chaos {
-            let name = kind.name();
-            console
-                .eprint_line(&format!("squall: --strategy {name} adds no faults without [chaos]"));
-        }
+    if kind.lacks_chaos(variants)? {
+        let name = kind.name();
+        console.eprint_line(&format!("squall: --strategy {name} adds no faults without [chaos]"));
     }
     Ok(kind.build_strategy(variants)?)
 }
@@ -278,13 +273,6 @@ impl SweepSettings {
             None => DEFAULT_SEEDS,
         };
         let jobs = job_count(options.jobs)?;
-        let learns = matches!(options.strategy, SweepStrategy::Random(it) if it.uses_feedback());
-        if options.shard.is_some() && learns {
-            let name = options.strategy.name();
-            let message =
-                format!("--strategy {name} learns from every run, so it does not support --shard");
-            return Err(CliError::Usage(message));
-        }
         let is_bounded = options.seeds.is_some() || time_limit.is_none() || bound.is_some();
         let handler_timeout = options.limit.parse_handler_timeout()?;
         let shrink_limit = options.shrinking.time_limit()?;

@@ -15,7 +15,9 @@ use crate::output::verdict::format_row;
 use serde_json::{Value, json};
 use squall_engine::sim::CrashLosses;
 use squall_explore::shrink::Obstacle;
-use squall_explore::sweep::{Finding, ShrinkSummary, Summary, SweepStatus, VariantSummary};
+use squall_explore::sweep::{
+    Finding, ShrinkSummary, StrategyKind, Summary, SweepStatus, VariantSummary,
+};
 use squall_explore::{RunVerdict, Tally};
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -326,8 +328,18 @@ fn format_next_commands(
         let dir = shell_quote_path(options.out);
         lines.push(line("report", &format!("{program} report {dir}{isolate}")));
     }
+    if lines.is_empty() && is_plain_pass(summary) {
+        lines.push(line("next", "`--strategy portfolio` finds rare bugs sooner than plain seeds"));
+    }
     let blank = (!lines.is_empty()).then(String::new);
     blank.into_iter().chain(lines).collect()
+}
+
+/// Returns true if plain seeds found nothing at all.
+fn is_plain_pass(summary: &Summary) -> bool {
+    summary.swept.strategy == StrategyKind::Uniform.name()
+        && summary.groups.is_empty()
+        && sweep_exit_code(summary) == Exit::Fine
 }
 
 /// Returns the command that repeats a group's shortest run. The command uses the plan file if it

@@ -128,6 +128,19 @@ impl StrategyKind {
         }
     }
 
+    /// Returns true if the strategy varies the faults of `[chaos]`, and no variant has any.
+    ///
+    /// # Errors
+    /// Returns an error if a scenario is invalid.
+    #[doc(hidden)]
+    pub fn lacks_chaos(self, variants: &[Variant<'_>]) -> Result<bool, ScenarioError> {
+        let mut lacks_chaos = self.uses_feedback() || self == StrategyKind::Swarm;
+        for variant in variants {
+            variant.planner.plan_with_chaos(0, &mut |it| lacks_chaos &= it.rates().is_empty())?;
+        }
+        Ok(lacks_chaos)
+    }
+
     /// Creates the strategy for the given scenario variants.
     ///
     /// # Errors

@@ -10,7 +10,7 @@ use squall_engine::plan::Plan;
 use squall_engine::scenario::{Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
 
-/// Of this many consecutive seeds, each unguided strategy gets one.
+/// Of this many consecutive seeds of a shard, each unguided strategy gets one.
 const CYCLE: u64 = 16;
 
 /// Divides the seeds among the uniform, swarm, PCT and guided strategies. The guided one learns
@@ -18,6 +18,7 @@ const CYCLE: u64 = 16;
 pub(super) struct PortfolioStrategy<'a> {
     unguided: [Box<dyn Strategy + 'a>; 3],
     guided: GuidedStrategy,
+    variants: u64,
 }
 
 impl<'a> PortfolioStrategy<'a> {
@@ -27,13 +28,14 @@ impl<'a> PortfolioStrategy<'a> {
             Box::new(SwarmStrategy::new(variants)?),
             Box::new(PctStrategy),
         ];
-        Ok(PortfolioStrategy { unguided, guided: GuidedStrategy::new(variants)? })
+        let guided = GuidedStrategy::new(variants)?;
+        Ok(PortfolioStrategy { unguided, guided, variants: variants.len() as u64 })
     }
 }
 
 impl Strategy for PortfolioStrategy<'_> {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        match self.unguided.get((task.seed % CYCLE) as usize) {
+        match self.unguided.get((task.number / self.variants % CYCLE) as usize) {
             Some(strategy) => strategy.plan(variant, task),
             None => self.guided.plan(variant, task),
         }
