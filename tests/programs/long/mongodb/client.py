@@ -1,6 +1,6 @@
 """Sets up a MongoDB replica set, writes to it, and checks what it has kept after a failover.
 
-client.py initiate|write|check
+    client.py initiate|write|check
 """
 
 import sys
@@ -8,8 +8,8 @@ import time
 from pathlib import Path
 from typing import Any
 
-from pymongo import MongoClient
-from pymongo.errors import PyMongoError
+from pymongo import MongoClient  # type: ignore[import-not-found]
+from pymongo.errors import PyMongoError  # type: ignore[import-not-found]
 
 MEMBERS = ["mongo1", "mongo2", "mongo3"]
 # Each line has the number of an acknowledged write, and the primary's name.
