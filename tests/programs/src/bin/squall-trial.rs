@@ -29,7 +29,7 @@ fn main() -> ExitCode {
     match arguments.as_slice() {
         ["run", file, seed] if *seed != "--json" => run(file, seed, None),
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
-        ["run" | "sweep" | "merge" | "shrink" | "explain", ..] => {
+        ["run" | "sweep" | "merge" | "shrink" | "explain" | "worker", ..] => {
             squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()]))
         }
         ["sleep"] => sleep(),

@@ -181,7 +181,7 @@ fn explain_names_the_one_delay_that_a_race_needs() {
     assert!(delay["stall_ns"].as_u64() > Some(0), "{delay}");
     let frame = |index: usize| delay["stack"][index].as_str().unwrap_or_default();
     assert!(frame(0).starts_with("take_seat ") && frame(1).starts_with("book "), "{delay}");
-    let (_, text) = squall("spin-explain", probe, "book", &["explain"]);
+    let (_, text) = squall("spin-explain", probe, "book", &["explain", "--isolate"]);
     assert!(text.contains("the violation needs 1 of") && text.contains("      book ("), "{text}");
 }
 

@@ -1,6 +1,6 @@
 """Sets up a MongoDB replica set, writes to it, and checks what it has kept after a failover.
 
-    client.py initiate|write|check
+    replica_set.py initiate|write|check
 """
 
 import sys
