@@ -89,7 +89,7 @@ fn parse_squall_arguments(code: &str) -> Option<Vec<&str>> {
     Some(
         arguments
             .split([' ', '\n'])
-            .take_while(|token| !["|", ">", "&&"].contains(token))
+            .take_while(|token| !["|", ">", "&&", "--"].contains(token))
             .collect(),
     )
 }

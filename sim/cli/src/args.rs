@@ -8,6 +8,7 @@ use crate::commands::describe::DescribeArgs;
 use crate::commands::doctor::DoctorArgs;
 use crate::commands::explain::ExplainArgs;
 use crate::commands::export::ExportArgs;
+use crate::commands::inspect::InspectArgs;
 use crate::commands::list::ListArgs;
 use crate::commands::maelstrom::MaelstromArgs;
 use crate::commands::man::ManArgs;
@@ -75,6 +76,8 @@ pub(crate) enum Command {
     Explain(ExplainArgs),
     /// Step through a run in the terminal, starting at its violation.
     Replay(ReplayArgs),
+    /// Show the stacks, cores and files of real programs at any event, or run a command there.
+    Inspect(InspectArgs),
     /// Run many seeds in parallel and group the failures.
     Sweep(SweepArgs),
     /// Merge the results of a sharded sweep.
@@ -147,6 +150,7 @@ impl Command {
                 (&limit.isolation, limit.parse_handler_timeout())
             }
             Command::Replay(ReplayArgs { source, .. })
+            | Command::Inspect(InspectArgs { source, .. })
             | Command::Report(ReportArgs { source, .. })
             | Command::Export(ExportArgs { source, .. }) => (&source.isolation, default_timeout()),
             _ => return Ok(None),

@@ -31,12 +31,21 @@ use std::ffi::OsString;
 /// Runs one command. The first element of `args` is the program name.
 ///
 /// Writes only the output and files that the command requests. Errors are printed as one line to
-/// `console.err`.
+/// `console.err`. If the command of `inspect … -- COMMAND` fails, the result is
+/// [`Exit::Violated`]; only [`main`] passes on the exact code.
 pub fn run_command(
     catalogue: &Catalogue,
     args: impl IntoIterator<Item = OsString>,
     console: &mut Console<'_>,
 ) -> Exit {
+    try_command(catalogue, args, console).unwrap_or_else(|error| error.report(console))
+}
+
+fn try_command(
+    catalogue: &Catalogue,
+    args: impl IntoIterator<Item = OsString>,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     let result = match args::parse(args) {
         ParsedArgs::Command(color, command) => {
             console.paint = OutputStyle::new(color, console);
@@ -58,11 +67,7 @@ pub fn run_command(
         }
         ParsedArgs::Invalid(message) => Err(CliError::Usage(message)),
     };
-    let result = result.and_then(|exit| console.flush().map(|()| exit));
-    match result {
-        Ok(exit) => exit,
-        Err(error) => error.report(console),
-    }
+    result.and_then(|exit| console.flush().map(|()| exit))
 }
 
 fn dispatch(
@@ -88,6 +93,7 @@ fn dispatch(
         Command::Sweep(options) => commands::sweep::sweep(catalogue, options, console),
         Command::Merge(options) => commands::sweep::merge(catalogue, options, console),
         Command::Replay(options) => commands::replay::replay(catalogue, options, console),
+        Command::Inspect(options) => commands::inspect::inspect(catalogue, options, console),
         Command::Bench(options) => commands::bench::run_benchmark(catalogue, options, console),
         Command::Report(options) => commands::report::write_report(catalogue, options, console),
         Command::Export(options) => commands::export::export(catalogue, options, console),
@@ -106,7 +112,11 @@ fn dispatch(
 pub fn main(catalogue: &Catalogue) -> std::process::ExitCode {
     let run = || {
         host::console::with_process_console(|console| {
-            run_command(catalogue, std::env::args_os(), console)
+            match try_command(catalogue, std::env::args_os(), console) {
+                Ok(exit) => exit.code(),
+                Err(CliError::CommandFailed(code)) => code,
+                Err(error) => error.report(console).code(),
+            }
         })
     };
     match catch_panic(|| catch_internal(run)) {

@@ -55,6 +55,22 @@ pub trait Runner {
     /// Returns an error message if the analysis cannot be completed.
     fn findings(&mut self, recording: &Recording) -> Result<Findings, String>;
 
+    /// Reruns the recorded plan up to event `at`, and runs a shell command on `node`. If `command`
+    /// is empty, dumps that node instead, or all nodes. Returns the lines to show.
+    ///
+    /// # Errors
+    /// Returns an error message if the nodes cannot be inspected.
+    fn inspect(
+        &mut self,
+        recording: &Recording,
+        at: EventId,
+        node: Option<NodeId>,
+        command: &str,
+    ) -> Result<Vec<String>, String> {
+        let _ = (recording, at, node, command);
+        Err("only real programs can be inspected".to_string())
+    }
+
     /// Writes the run's plan to a new file, and returns the file's path and the command that
     /// replays it.
     ///

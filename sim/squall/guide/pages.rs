@@ -19,6 +19,7 @@ pages! {
     "failures" {
         debugging "debugging" (formerly failures):
             "read a failing test, print, use a debugger, keep a repro as a test"
+        inspecting "inspecting": "stacks, variables and files of real programs at any event"
         shrinking "shrinking": "shrink and explain a failure"
         replay "replay": "step through a run; reports and exports"
         determinism "determinism": "keep runs reproducible"

@@ -8,6 +8,9 @@ use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
 pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
+pub use crate::dump_report::{
+    Core, CoreSettings, Crash, DumpRequest, NodeDump, ProcessDump, Runtime, Stack,
+};
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::frame::{Frame, SourceLine};
 pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, ThreadDelay};
@@ -29,6 +32,8 @@ pub struct Settings {
     pub keep: Option<PathBuf>,
     /// The file that receives the syscall log.
     pub syscall_log: Option<PathBuf>,
+    /// Where dumps and cores go. Without this, the tracer takes none.
+    pub cores: Option<CoreSettings>,
     /// The parameters of TCP.
     pub tcp: TcpSettings,
     /// The behaviour of the nodes' disks.
@@ -153,6 +158,8 @@ pub struct Request {
     /// If set, the node is left as it is, and the response has only [`Response::crash_states`],
     /// with at most this many power losses.
     pub survey: Option<u32>,
+    /// If set, the other fields are ignored, and the response has only [`Response::dumps`].
+    pub dump: Option<DumpRequest>,
 }
 
 /// An event that the simulator delivers to a node.
@@ -280,6 +287,8 @@ pub struct Command {
     pub environment: Vec<(String, String)>,
     /// Whether standard input is a pipe for [`Input::Stdin`] rather than `/dev/null`.
     pub has_stdin: bool,
+    /// Whether the command is the node's program, and not a probe or a script of the test.
+    pub is_program: bool,
 }
 
 /// An action of a simulated client on its TCP connection to a node.
@@ -357,6 +366,26 @@ pub enum ExitStatus {
     Code(u8),
     /// The process was killed by the signal with this name, such as `SIGABRT`.
     Signal(String),
+}
+
+impl ExitStatus {
+    /// Returns the exit code that a shell reports: 128 plus the number for a signal.
+    #[must_use]
+    pub fn shell_code(&self) -> u8 {
+        match self {
+            ExitStatus::Code(code) => *code,
+            ExitStatus::Signal(name) => {
+                128 + (1..=64_u8).find(|number| signal_name((*number).into()) == *name).unwrap_or(0)
+            }
+        }
+    }
+}
+
+pub(crate) fn signal_name(signal: i32) -> String {
+    const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM \
+        STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
+    let name = NAMES.split(' ').nth((signal as usize).wrapping_sub(1));
+    name.map_or_else(|| format!("signal {signal}"), |name| format!("SIG{name}"))
 }
 
 /// Something that one process of a command did.
@@ -516,6 +545,10 @@ pub struct Response {
     pub reached_points: Vec<CodePoint>,
     /// The preemptions and stalls that have begun, if the node has a [`DelayScript`].
     pub delays: Vec<ThreadDelay>,
+    /// The answer to [`Request::dump`], for each of its nodes.
+    pub dumps: Vec<NodeDump>,
+    /// The last process that has crashed during the request.
+    pub crash: Option<Crash>,
     /// Warnings that this node has not reported before.
     pub warnings: Vec<Warning>,
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not

@@ -59,18 +59,23 @@ fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
         .mode(metadata.mode() & 0o777 | 0o600)
         .custom_flags(libc::O_NOFOLLOW)
         .open(to)?;
-    let mut end = 0;
-    while end < metadata.len() {
-        let start = match seek(&source, SeekFrom::Data(end)) {
+    copy_contents(&source, &mut target)
+}
+
+/// Copies the data of a file to an empty one, and skips its holes.
+pub(crate) fn copy_contents(source: &File, target: &mut File) -> io::Result<()> {
+    let (length, mut end) = (source.metadata()?.len(), 0);
+    while end < length {
+        let start = match seek(source, SeekFrom::Data(end)) {
             Err(Errno::NXIO) => break,
             result => result?,
         };
-        end = seek(&source, SeekFrom::Hole(start))?;
-        seek(&source, SeekFrom::Start(start))?;
-        seek(&target, SeekFrom::Start(start))?;
-        io::copy(&mut (&source).take(end - start), &mut target)?;
+        end = seek(source, SeekFrom::Hole(start))?;
+        seek(source, SeekFrom::Start(start))?;
+        seek(&*target, SeekFrom::Start(start))?;
+        io::copy(&mut source.take(end - start), target)?;
     }
-    target.set_len(metadata.len())
+    target.set_len(length)
 }
 
 #[cfg(test)]

@@ -30,6 +30,7 @@
 mod client;
 mod cpus;
 mod disk;
+mod dump_report;
 mod error;
 mod fault;
 mod frame;
@@ -41,6 +42,8 @@ mod random;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 #[path = "arch/x86_64/mod.rs"]
 mod arch;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod dump;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod keep;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

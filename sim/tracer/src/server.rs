@@ -1,6 +1,7 @@
 //! The main loop of the tracer process.
 
 use crate::arch::Vdso;
+use crate::dump;
 use crate::error::{During, Error};
 use crate::ipc::{self, Input, Reply, Request, Response};
 use crate::keep::Keep;
@@ -69,6 +70,7 @@ impl Server {
         interrupts::install()?;
         let keep = settings.keep.as_deref().map(Keep::open).transpose()?;
         let log = settings.syscall_log.as_deref().map(SyscallLog::create).transpose()?;
+        settings.cores.iter().for_each(dump::enable_hang_core);
         let status = Status::from_file("/proc/self/status").during("read /proc")?;
         let shared = Shared {
             log: log.map(RefCell::new),
@@ -83,6 +85,11 @@ impl Server {
     }
 
     fn handle(&mut self, request: Request) -> Reply {
+        if let Some(request) = &request.dump {
+            let dumps =
+                dump::dump_nodes(self.shared.settings.cores.as_ref(), &self.nodes, request)?;
+            return Ok(Response { dumps, ..Response::default() });
+        }
         let node = match (self.nodes.entry(request.node), request.inputs.first()) {
             (Entry::Occupied(node), _) => node.into_mut(),
             (Entry::Vacant(slot), Some(Input::Boot(boot))) => {

@@ -9,6 +9,7 @@ pub(crate) mod doctor;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod guide;
+pub(crate) mod inspect;
 pub(crate) mod list;
 pub(crate) mod maelstrom;
 pub(crate) mod man;

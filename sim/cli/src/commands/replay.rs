@@ -96,7 +96,7 @@ pub(crate) fn replay(
     session.select_pending_panel();
     if options.headless {
         let theme = Theme { depth: ColorDepth::None, ascii: options.ascii };
-        let frame = squall_replay::render_frame(session.recording(), session.view(), size, theme);
+        let frame = session.render(size, theme);
         console.print(&squall_replay::frame_to_text(&frame))?;
         return Ok(Exit::Fine);
     }

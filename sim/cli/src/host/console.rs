@@ -296,7 +296,7 @@ pub(crate) fn exit_on_stuck_handler(stuck: HangReport) {
 }
 
 /// Calls `f` with a console backed by this process's real streams, clock and environment.
-pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> Exit) -> Exit {
+pub(crate) fn with_process_console(f: impl FnOnce(&mut Console<'_>) -> u8) -> u8 {
     signals::install_handlers();
     let started = Instant::now();
     let (stdout, stderr) = (std::io::stdout(), std::io::stderr());

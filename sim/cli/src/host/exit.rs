@@ -80,6 +80,8 @@ pub(crate) enum CliError {
     Scenario(ScenarioError),
     /// Standard output was closed by its reader.
     BrokenPipe,
+    /// The command that `inspect` ran on a node ended with this code, which is not 0.
+    CommandFailed(u8),
 }
 
 impl From<ScenarioError> for CliError {
@@ -117,6 +119,7 @@ impl CliError {
             CliError::Usage(message) => message,
             CliError::Scenario(error) => error.to_string(),
             CliError::BrokenPipe => "the output was closed".to_string(),
+            CliError::CommandFailed(code) => format!("the command ended with status {code}"),
         }
     }
 
@@ -124,6 +127,7 @@ impl CliError {
     pub(crate) fn report(self, console: &mut Console<'_>) -> Exit {
         let line = match self {
             CliError::BrokenPipe => return Exit::Fine,
+            CliError::CommandFailed(_) => return Exit::Violated,
             CliError::Usage(message) => format!("squall: {}", to_single_line(&message)),
             CliError::Scenario(error) => error.to_string(),
         };

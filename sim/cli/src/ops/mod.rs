@@ -4,6 +4,7 @@ pub(crate) mod determinism;
 pub(crate) mod explanation;
 pub(crate) mod failing_run;
 pub(crate) mod inputs;
+pub(crate) mod inspection;
 pub(crate) mod limits;
 pub(crate) mod recording;
 pub(crate) mod repro_file;

@@ -4,6 +4,7 @@ use crate::catalogue::Catalogue;
 use crate::host::console;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
+use crate::ops::inputs::SelectedScenario;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::{inputs, repro_file};
 use crate::options::SourceArgs;
@@ -41,8 +42,7 @@ pub(crate) fn load_run<'a>(
 ) -> Result<LoadedRun<'a>, CliError> {
     let name = source.source.as_str();
     let args = format!("{}{}", shell_quote_path(name), source.isolation.format_flag());
-    let is_fixed_run = name.ends_with(".trace") || name.ends_with(repro_file::EXTENSION);
-    if is_fixed_run && (source.seed.is_some() || !source.sets.is_empty()) {
+    if is_stored_run(name) && (source.seed.is_some() || !source.sets.is_empty()) {
         let message = format!("{name} already determines the run: omit --seed and --set");
         return Err(CliError::Usage(message));
     }
@@ -67,6 +67,27 @@ pub(crate) fn load_run<'a>(
         let code = Some((subject, repro.repro.origin));
         return Ok(LoadedRun { recording, args, code, is_shrunk });
     }
+    let (selected, seed) = select_seed(catalogue, source)?;
+    let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
+    let recording = record_with_progress(subject, plan, console)?;
+    let sets: String =
+        source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
+    let origin = repro_file::build_origin(&selected, seed, &source.sets);
+    let args = format!("{args} --seed {seed}{sets}");
+    Ok(LoadedRun { recording, args, code: Some((subject, origin)), is_shrunk: false })
+}
+
+/// Returns true if the argument names a trace or a repro, and not a scenario.
+pub(crate) fn is_stored_run(name: &str) -> bool {
+    name.ends_with(".trace") || name.ends_with(repro_file::EXTENSION)
+}
+
+/// Returns the one scenario and the seed that the arguments name.
+pub(crate) fn select_seed<'a>(
+    catalogue: &'a Catalogue,
+    source: &SourceArgs,
+) -> Result<(SelectedScenario<'a>, u64), CliError> {
+    let name = source.source.as_str();
     let Some(seed) = &source.seed else {
         // Report an unknown scenario name before complaining about the missing seed.
         inputs::load_documents(catalogue, name)?;
@@ -74,18 +95,11 @@ pub(crate) fn load_run<'a>(
         return Err(CliError::Usage(message));
     };
     let seed = inputs::parse_seed(seed)?;
-    let selected = inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets)?;
-    let [selected] = selected.as_slice() else {
-        let message = format!("{name} matches several scenarios; name one");
-        return Err(CliError::Usage(message));
-    };
-    let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-    let recording = record_with_progress(subject, plan, console)?;
-    let sets: String =
-        source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let origin = repro_file::build_origin(selected, seed, &source.sets);
-    let args = format!("{args} --seed {seed}{sets}");
-    Ok(LoadedRun { recording, args, code: Some((subject, origin)), is_shrunk: false })
+    let mut selected = inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets)?;
+    match selected.pop() {
+        Some(scenario) if selected.is_empty() => Ok((scenario, seed)),
+        _ => Err(CliError::Usage(format!("{name} matches several scenarios; name one"))),
+    }
 }
 
 /// Returns the path and contents of the repro file next to a trace, if it exists and has the same

@@ -78,7 +78,7 @@ pub(crate) fn announce_commands(
     }
 }
 
-fn format_command(command: &ProgramCommand) -> String {
+pub(crate) fn format_command(command: &ProgramCommand) -> String {
     let words: Vec<String> = command.words.iter().map(|word| shell_quote(word)).collect();
     escape_newlines(&format!("{}: {}", command.kind, words.join(" ")))
 }

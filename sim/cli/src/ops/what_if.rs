@@ -4,12 +4,16 @@
 //! Invariant: an existing file is never overwritten.
 
 use crate::host::exit::CliError;
+use crate::ops::inspection::{
+    DEFAULT_COMMAND_TIMEOUT, DEFAULT_DUMP_LIMIT, INSPECT_DIRECTORY, format_moment,
+};
 use crate::ops::recording::{default_watchdog, record_run};
 use crate::ops::repro_file;
 use crate::output::formatting::shell_quote;
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use squall_engine::event::Event;
-use squall_engine::ids::EventId;
+use squall_engine::ids::{EventId, NodeId};
+use squall_engine::inspection::{DumpTarget, InspectionAction, InspectionRequest};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::subject::{Planner, Subject};
@@ -145,6 +149,37 @@ impl Runner for ReplayRunner<'_> {
                 ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
             }
         })
+    }
+
+    fn inspect(
+        &mut self,
+        recording: &Recording,
+        at: EventId,
+        node: Option<NodeId>,
+        command: &str,
+    ) -> Result<Vec<String>, String> {
+        let action = if command.is_empty() {
+            let directory = INSPECT_DIRECTORY.to_string();
+            InspectionAction::Dump(DumpTarget::new(directory, DEFAULT_DUMP_LIMIT.count()))
+        } else {
+            let words = ["sh", "-c", command].map(String::from).to_vec();
+            InspectionAction::Command { words, timeout: DEFAULT_COMMAND_TIMEOUT }
+        };
+        let mut request = InspectionRequest::new(at, action);
+        request.nodes.extend(node);
+        let result = self.executor().inspect(recording.header.plan.clone(), &request);
+        let inspection = result.map_err(|error| error.to_string())?;
+        let mut lines = vec![format_moment(&inspection)];
+        if !command.is_empty() {
+            let host = node.map(|node| format!("{} ", recording.name(node))).unwrap_or_default();
+            let status = inspection.exit_code.map(|code| format!("exit code {code}"));
+            lines.push(format!("{host}$ {command}  ({})", status.unwrap_or_else(|error| error)));
+        }
+        for output in [&inspection.stdout, &inspection.stderr] {
+            lines.extend(String::from_utf8_lossy(output).lines().map(String::from));
+        }
+        lines.extend(inspection.lines);
+        Ok(lines)
     }
 
     fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String> {

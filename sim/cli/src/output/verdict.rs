@@ -54,6 +54,10 @@ pub(crate) struct VerdictInput<'a> {
     pub(crate) shrink_command: Option<&'a str>,
     /// The command that explains the failure, if the run came from a repro.
     pub(crate) explain_command: Option<&'a str>,
+    /// The command that inspects the run, if its nodes are real programs.
+    pub(crate) inspect_command: Option<&'a str>,
+    /// The commands that open the core of a crashed program, or why there is none.
+    pub(crate) core_notes: &'a [String],
     /// An optional caveat that is printed below the verdict.
     pub(crate) note: Option<&'a str>,
 }
@@ -127,7 +131,15 @@ fn format_next_commands(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<Str
         RunVerdict::AsExpected | RunVerdict::Violated | RunVerdict::Otherwise => {
             let smaller = input.shrink_command.map(|smaller| ("smaller", smaller));
             let why = input.explain_command.map(|why| ("why", why));
-            [again, watch].into_iter().chain(smaller).chain(why).collect()
+            let inspect = input.inspect_command.map(|inspect| ("inspect", inspect));
+            let cores = input.core_notes.iter().map(|note| ("core", note.as_str()));
+            [again, watch]
+                .into_iter()
+                .chain(inspect)
+                .chain(cores)
+                .chain(smaller)
+                .chain(why)
+                .collect()
         }
         RunVerdict::Undecided | RunVerdict::OutOfSteps => vec![again, watch],
     };

@@ -10,6 +10,7 @@ pub mod event;
 pub mod fault_points;
 pub mod harness;
 pub mod host;
+pub mod inspection;
 pub mod logs;
 pub mod machine;
 pub mod monitor;

@@ -28,6 +28,7 @@ mod sessions;
 mod shutdown;
 mod stats;
 mod steps;
+mod stopping;
 mod storm;
 mod system;
 mod text;

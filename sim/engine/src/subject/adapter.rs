@@ -8,10 +8,12 @@ use super::{Decisions, PlanError, Report, RunOptions, RunOutput, Subject};
 use crate::api::decider::{Decider, SeededDecider};
 use crate::api::event::Event;
 use crate::api::host::{Host, NativeHost};
+use crate::api::inspection::{InspectionRequest, StoppedRun};
 use crate::api::logs::{LogFilter, LogRecord, connect_libraries};
 use crate::api::monitor::Properties;
 use crate::api::protocol::{Links, Measure, Protocol, ProtocolConstants};
 use crate::base::digest::Digest;
+use crate::base::handler_tracker::HandlerTracker;
 use crate::base::ids::{EventId, NodeId};
 use crate::base::misuse::blame_protocol;
 use crate::base::readable::{self, Names};
@@ -93,7 +95,33 @@ impl<P: Protocol> ProtocolSubject<P> {
             decisions,
             choice_points,
             thread_delays: Vec::new(),
+            core_notes: Vec::new(),
         })
+    }
+
+    /// Runs the nodes on `host` up to the moment of `request`, and calls `visit` there, unless the
+    /// run ends earlier. Returns the last event.
+    ///
+    /// # Errors
+    /// Returns an error if the plan's configuration or operations do not belong to the protocol.
+    pub fn stop_on<H: Host<P>>(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        tracker: Option<Rc<dyn HandlerTracker>>,
+        host: H,
+        visit: &mut dyn FnMut(&mut dyn StoppedRun),
+    ) -> Result<EventId, PlanError> {
+        let mut sim = create_sim(plan, host)?;
+        if let Some(tracker) = &tracker {
+            sim.set_handler_tracker(tracker.clone());
+        }
+        sim.stop_at(request.event, request.time, &mut |stopped| {
+            // A large dump may take longer than a handler.
+            tracker.iter().for_each(|tracker| tracker.checks_history());
+            visit(stopped);
+        });
+        Ok(sim.last_event())
     }
 }
 

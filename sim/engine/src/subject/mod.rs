@@ -16,6 +16,7 @@ pub use thread_delays::{DelayScript, ThreadDelay};
 #[doc(hidden)]
 pub use crate::compat::subject::*;
 
+use crate::api::inspection::{Inspection, InspectionRequest};
 use crate::base::handler_tracker::HandlerTracker;
 use crate::config::plan::Plan;
 use crate::config::scenario::protocol_info::ProtocolInfo;
@@ -180,6 +181,21 @@ pub trait Subject: Send + Sync {
         false
     }
 
+    /// Runs a plan up to an event, and dumps its real programs or runs a command among them. A
+    /// subject that wraps another must forward this method.
+    ///
+    /// # Errors
+    /// Returns an error if the nodes are not real programs, or if the request cannot be met.
+    fn inspect(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        tracker: Option<Rc<dyn HandlerTracker>>,
+    ) -> Result<Inspection, PlanError> {
+        let _ = (request, tracker);
+        Err(no_programs_error(plan))
+    }
+
     /// Returns the commands that a run of `plan` starts. Most protocols start none.
     fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
         let _ = plan;
@@ -225,6 +241,11 @@ pub trait Subject: Send + Sync {
         let _ = plan;
         false
     }
+}
+
+fn no_programs_error(plan: &Plan) -> PlanError {
+    let advice = "`squall replay` shows their state, and `squall run --break` stops in a debugger";
+    PlanError(format!("the nodes of {} are not real programs; {advice}", plan.name))
 }
 
 /// A command that a run starts.

@@ -2,6 +2,7 @@
 
 use super::{Subject, ThreadDelay};
 use crate::api::crash_points::CrashSurvey;
+use crate::api::inspection::DumpTarget;
 use crate::api::logs::LogFilter;
 use crate::base::handler_tracker::HandlerTracker;
 use crate::config::plan::{Plan, PlannedOperation};
@@ -45,6 +46,9 @@ pub struct OutputPaths {
     pub keep: Option<String>,
     /// The file that receives the syscall log.
     pub strace: Option<String>,
+    /// Where the core goes, if the run hangs or fails because a signal killed a process.
+    #[serde(default)]
+    pub cores: Option<DumpTarget>,
 }
 
 impl OutputPaths {
@@ -56,7 +60,7 @@ impl OutputPaths {
             && let Some(config) = plan.config.as_object_mut()
         {
             let mut take = |key: &str| config.remove(key)?.as_str().map(str::to_string);
-            paths = OutputPaths { keep: take("keep"), strace: take("strace") };
+            paths = OutputPaths { keep: take("keep"), strace: take("strace"), cores: None };
         }
         paths
     }
@@ -73,7 +77,11 @@ impl OutputPaths {
     /// Returns these paths, with each missing one taken from `fallback`.
     #[must_use]
     pub fn or(self, fallback: OutputPaths) -> OutputPaths {
-        OutputPaths { keep: self.keep.or(fallback.keep), strace: self.strace.or(fallback.strace) }
+        OutputPaths {
+            keep: self.keep.or(fallback.keep),
+            strace: self.strace.or(fallback.strace),
+            cores: self.cores.or(fallback.cores),
+        }
     }
 }
 
@@ -176,12 +184,17 @@ pub struct RunOutput {
     /// [`DelayScript`](super::DelayScript).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub thread_delays: Vec<ThreadDelay>,
+    /// For people: the commands that open the cores in [`OutputPaths::cores`], or why none was
+    /// written for a crash.
+    #[serde(default)]
+    pub core_notes: Vec<String>,
 }
 
 impl RunOutput {
     /// Creates a run output from a report and, if they were recorded, the decisions.
     #[must_use]
     pub fn new(report: Report, decisions: Option<Decisions>) -> RunOutput {
-        RunOutput { report, decisions, choice_points: None, thread_delays: Vec::new() }
+        let (thread_delays, core_notes) = Default::default();
+        RunOutput { report, decisions, choice_points: None, thread_delays, core_notes }
     }
 }

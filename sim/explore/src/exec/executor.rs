@@ -11,6 +11,7 @@ use crate::store::repro::{Origin, Repro};
 use crate::store::trace_file::{TraceError, TraceFile};
 use squall_engine::event::Event;
 use squall_engine::handler_tracker::HandlerTracker;
+use squall_engine::inspection::{Inspection, InspectionRequest};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::sim::ChoicePoint;
@@ -49,6 +50,7 @@ pub struct Executor<'a> {
     /// Whether the next run obeys `config.keep` and `config.strace`.
     keep_next: bool,
     next_output_paths: OutputPaths,
+    core_notes: Vec<String>,
     /// The tracker that replaces the watchdog in the next run.
     breakpoint: Option<Rc<dyn HandlerTracker>>,
 }
@@ -67,6 +69,7 @@ impl<'a> Executor<'a> {
             watchdog: Box::new(watchdog),
             keep_next: false,
             next_output_paths: OutputPaths::default(),
+            core_notes: Vec::new(),
             breakpoint: None,
         }
     }
@@ -95,6 +98,30 @@ impl<'a> Executor<'a> {
     /// Makes the next run of real programs, and no later one, save its output at `paths`.
     pub fn save_next_run(&mut self, paths: OutputPaths) {
         self.next_output_paths = paths;
+    }
+
+    /// Returns and clears the [`core_notes`](squall_engine::subject::RunOutput::core_notes) of the
+    /// runs so far.
+    pub fn take_core_notes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.core_notes)
+    }
+
+    /// Calls [`Subject::inspect`] under the watchdog.
+    ///
+    /// # Errors
+    /// See that method.
+    pub fn inspect(
+        &mut self,
+        mut plan: Plan,
+        request: &InspectionRequest,
+    ) -> Result<Inspection, PlanError> {
+        OutputPaths::take_from_plan(self.subject, &mut plan);
+        let nodes = Roster::new(&plan.cluster, &self.subject.facts().kinds).node_names();
+        let watchdog: &mut Watchdog = (*self.watchdog).borrow_mut();
+        let tracker = watchdog.begin_run(&format!("{}, seed {}", plan.name, plan.seed), nodes);
+        let result = self.subject.inspect(&plan, request, Some(tracker));
+        watchdog.end_run();
+        result
     }
 
     /// Makes the next run stop at `breakpoint`, which must also be a reader of that run. The
@@ -240,6 +267,7 @@ impl<'a> Executor<'a> {
             return Ok((FinishedRun { wall_ns, panicked_at, ..run }, Recording::default()));
         };
         let output = output?;
+        self.core_notes.extend(output.core_notes);
         let verdict = RunVerdict::from_outcome(&output.report.outcome, &plan);
         let panicked_at = panicked.map(|panicked| panicked.place);
         let RunOutput { report, decisions, choice_points, thread_delays, .. } = output;

@@ -12,6 +12,8 @@ use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use squall_engine::crash_points::CrashSurvey;
+use squall_engine::handler_tracker::HandlerTracker;
+use squall_engine::inspection::{Inspection, InspectionRequest};
 use squall_engine::logs::LogFilter;
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -22,6 +24,7 @@ use squall_engine::subject::{
 };
 use squall_engine::trace::Reader;
 use std::process::Command;
+use std::rc::Rc;
 use std::time::Duration;
 
 #[doc(hidden)]
@@ -131,10 +134,12 @@ fn run_requested_plan(
     options.choice_points = request.choice_points;
     options.crash_survey = request.crash_survey;
     options.output_paths = request.output_paths;
-    let (run, recording) = Executor::untimed(subject, watchdog).run_with(request.plan, options)?;
+    let mut executor = Executor::untimed(subject, watchdog);
+    let (run, recording) = executor.run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
     output.choice_points = recording.choice_points;
     output.thread_delays = recording.thread_delays;
+    output.core_notes = executor.take_core_notes();
     Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture })
 }
 
@@ -223,6 +228,16 @@ impl Subject for Isolated {
 
     fn commands(&self, plan: &Plan) -> Vec<squall_engine::subject::ProgramCommand> {
         self.subject.commands(plan)
+    }
+
+    // An inspection of real programs runs no code of a user's protocol, so it needs no worker.
+    fn inspect(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        tracker: Option<Rc<dyn HandlerTracker>>,
+    ) -> Result<Inspection, PlanError> {
+        self.subject.inspect(plan, request, tracker)
     }
 
     fn capabilities(&self) -> Capabilities {

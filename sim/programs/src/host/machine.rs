@@ -297,7 +297,7 @@ impl Machine {
         self.request(run, vec![input], true)
     }
 
-    fn new_request(&self) -> Request {
+    pub(super) fn new_request(&self) -> Request {
         let mut request = Request::default();
         request.node = self.id.index() as u32;
         request.clock.monotonic = self.clock.monotonic + self.monotonic_offset;

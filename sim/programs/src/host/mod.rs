@@ -1,6 +1,8 @@
 //! The [`Host`] implementation for real programs, which owns the tracer and all other state of a
 //! run.
 
+pub(crate) mod branch;
+pub(crate) mod dumps;
 mod faults;
 mod interleaving;
 mod local_faults;

@@ -1,5 +1,6 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
+use super::branch::CommandTap;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, tracer_settings};
 use super::{ClusterProgress, Machine};
@@ -19,7 +20,10 @@ use squall::engine::sim::{CrashLosses, ProtocolWarning};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
-use squall_tracer::ipc::{CrashStates, JobId, Packet, Request, Response, Warning};
+use squall_tracer::ipc::{
+    CoreSettings, Crash, CrashStates, DumpRequest, JobId, NodeDump, Packet, Request, Response,
+    Warning,
+};
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::path::Path;
@@ -52,6 +56,11 @@ pub(crate) struct Run {
     client_target: Option<(String, u16)>,
     health: RefCell<Health>,
     interleaving: RefCell<Interleaving>,
+    /// The command that `squall inspect` runs, once that has started.
+    pub(super) command_tap: RefCell<Option<CommandTap>>,
+    /// The latest process that a signal such as SIGSEGV has killed.
+    pub(super) last_crash: RefCell<Option<(NodeId, Crash)>>,
+    pub(super) writes_cores: bool,
     /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
     /// removes its supervisor from this map at its first event.
     pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
@@ -89,6 +98,7 @@ impl Run {
         plan: &Plan,
         config: &Config,
         options: TracerOptions,
+        cores: Option<CoreSettings>,
         stdout: StdoutUse,
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
@@ -108,10 +118,13 @@ impl Run {
         let TracerOptions { syscall_log, has_change_steps, has_name_server } = options;
         settings.syscall_log = syscall_log;
         settings.has_name_faults |= has_name_server;
-        settings.disk.can_lose_power |= has_change_steps;
+        let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
+        settings.disk.can_lose_power |= has_change_steps || is_inspected;
+        settings.cores = cores;
         let tracer = Tracer::start(&settings).map_err(|error| setup_error(&error))?;
         let handle = tracer.handle().map_err(|error| setup_error(&error))?;
-        let writes_files = settings.keep.is_some() || settings.syscall_log.is_some();
+        let writes_files =
+            settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
         let cleanup = writes_files.then(|| {
             let handle = handle.clone();
             cleanup::defer(move || handle.terminate())
@@ -132,6 +145,9 @@ impl Run {
             client_target: client_target(plan, config),
             health: RefCell::default(),
             interleaving: RefCell::new(Interleaving::new(stdout)),
+            command_tap: RefCell::default(),
+            last_crash: RefCell::default(),
+            writes_cores: settings.cores.is_some(),
             supervisors: RefCell::default(),
             cluster: RefCell::new(ClusterProgress::new(plan, config, &roster)),
             last_job: Cell::new(0),
@@ -189,6 +205,12 @@ impl Run {
             self.record_tracer_error(node, &error);
             Response::default()
         });
+        if let Some(tap) = &mut *self.command_tap.borrow_mut() {
+            tap.intercept(node, &mut response);
+        }
+        if let Some(crash) = response.crash.take() {
+            self.last_crash.replace(Some((node, crash)));
+        }
         if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
             self.abort(&error);
         }
@@ -214,6 +236,15 @@ impl Run {
             self.record_tracer_error(NodeId::node(request.node), &error);
             CrashStates::default()
         })
+    }
+
+    /// Asks the tracer for a dump. After a failure, [`Run::error`] has the reason.
+    pub(super) fn dump(&self, dump: DumpRequest) -> Option<Vec<NodeDump>> {
+        let mut request = Request::default();
+        request.dump = Some(dump);
+        let result = self.tracer.borrow_mut().request(&request);
+        let record = |error: Error| self.error.get_or_init(|| PlanError(error.to_string()));
+        Some(result.map_err(record).ok()?.dumps)
     }
 
     /// Returns what the crashes lost, or `None` if there was none or no node has written.

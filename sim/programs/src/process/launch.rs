@@ -14,7 +14,7 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
 /// expanded for `node`.
-pub(super) fn command(words: &[String], program: &Program, node: NodeId, run: &Run) -> Command {
+pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &Run) -> Command {
     let expand = |text: &String| placeholders::expand(text, node, run);
     let mut command = Command::default();
     command.words = words.iter().map(expand).collect();

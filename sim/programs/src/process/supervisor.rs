@@ -269,6 +269,7 @@ impl Supervisor {
     fn spawn(&mut self, run: &Run, words: &[String], has_stdin: bool) -> JobId {
         let mut command = launch::command(words, &self.config, self.node, run);
         command.has_stdin = has_stdin;
+        command.is_program = words == self.config.command;
         let id = run.next_job_id();
         self.inputs.push(Input::Spawn(id, Box::new(command)));
         id

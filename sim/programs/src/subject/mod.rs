@@ -1,15 +1,19 @@
 //! The [`Subject`] through which the command line plans and runs a protocol of real programs.
 
 mod checksums;
+mod inspect;
 mod plan_config;
 mod unused_properties;
 
-use crate::host::{ProgramHost, ProgramProtocol, Run, prelude};
+use crate::config::Config;
+use crate::host::{ProgramHost, ProgramProtocol, Run, dumps, prelude};
 use crate::validate::InvalidSetting;
 use crate::{doctor, health, needs, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
+use squall::engine::handler_tracker::HandlerTracker;
+use squall::engine::inspection::{Inspection, InspectionRequest};
 use squall::engine::plan::{Plan, merge_config};
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::protocol_info::PANIC;
@@ -17,10 +21,11 @@ use squall::engine::scenario::schema::{KeyDoc, TableDoc};
 use squall::engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
 use squall::engine::sim::ProtocolWarning;
 use squall::engine::subject::{
-    Capabilities, Finding, PlanError, ProgramCommand, ProtocolSubject, RunOptions, RunOutput,
-    Subject,
+    Capabilities, Finding, OutputPaths, PlanError, ProgramCommand, ProtocolSubject, RunOptions,
+    RunOutput, Subject,
 };
 use squall::prelude::*;
+use squall_tracer::ipc::CoreSettings;
 use std::path::Path;
 use std::rc::Rc;
 use unused_properties::omit_unused_properties;
@@ -111,25 +116,12 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         if let Some(subject) = workload_subject::<P>(plan) {
             return subject.run_with(plan, options);
         }
-        require_installed(self.needs(plan))?;
-        let SplitPlan { plan, mut tracing, delay_script, .. } = SplitPlan::new(plan)?;
-        let config = plan_config::parse::<P>(&plan.config)?;
-        let mut programs = P::programs(&config);
-        programs.keep = options.output_paths.keep.clone().or(programs.keep);
-        let strace = options.output_paths.strace.as_ref().map(Into::into);
-        tracing.syscall_log = strace.or(tracing.syscall_log);
-        let run = Rc::new(Run::start(&plan, &programs, tracing, P::STDOUT)?);
-        run.interleaving().script = delay_script;
-        if let Some(tracker) = &options.tracker {
-            tracker.set_diagnosis(run.diagnosis());
-        }
-        if run.has_prelude {
-            prelude::run(&run, &plan, &programs, options.tracker.as_deref());
-        }
-        if let Some(error) = run.error() {
-            return Err(error);
-        }
-        run.cluster().begin_run();
+        let StartedRun { plan, config, programs, run } = start_run::<P>(
+            plan,
+            &options.output_paths,
+            Purpose::Verdict,
+            options.tracker.as_deref(),
+        )?;
         let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
         let mut output = self.0.run_on(&plan, options, host)?;
         let outcome = &mut output.report.outcome;
@@ -164,7 +156,20 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         outcome.oversights.extend(retry_warning(outcome));
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
         output.thread_delays = std::mem::take(&mut run.interleaving().delays);
+        output.core_notes = dumps::report_crash(&run, outcome);
         Ok(output)
+    }
+
+    fn inspect(
+        &self,
+        plan: &Plan,
+        request: &InspectionRequest,
+        tracker: Option<Rc<dyn HandlerTracker>>,
+    ) -> Result<Inspection, PlanError> {
+        match workload_subject::<P>(plan) {
+            Some(subject) => subject.inspect(plan, request, tracker),
+            None => inspect::inspect(&self.0, plan, request, tracker),
+        }
     }
 
     squall::engine::forward_to_run_with!();
@@ -223,7 +228,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn needs(&self, plan: &Plan) -> Vec<Finding> {
-        declared_needs(&plan.config).iter().map(|(name, need)| need.finding(name)).collect()
+        check_needs(plan)
     }
 
     fn check_host(&self, plan: &Plan) -> Vec<Finding> {
@@ -238,6 +243,59 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     fn is_slow(&self, plan: &Plan) -> bool {
         plan.config["slow"] == true
     }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Verdict,
+    /// The run ends with a dump, which has the durable files and the cores of failed programs.
+    Dump,
+}
+
+/// A run at time 0.
+struct StartedRun<P: ProgramProtocol> {
+    plan: Plan,
+    config: P::Config,
+    programs: Config,
+    run: Rc<Run>,
+}
+
+/// Starts the tracer, and runs the prelude if the plan has one.
+fn start_run<P: ProgramProtocol>(
+    plan: &Plan,
+    paths: &OutputPaths,
+    purpose: Purpose,
+    tracker: Option<&dyn HandlerTracker>,
+) -> Result<StartedRun<P>, PlanError> {
+    require_installed(check_needs(plan))?;
+    let SplitPlan { plan, mut tracing, delay_script, .. } = SplitPlan::new(plan)?;
+    let config = plan_config::parse::<P>(&plan.config)?;
+    let mut programs = P::programs(&config);
+    programs.keep = paths.keep.clone().or(programs.keep);
+    tracing.syscall_log = paths.strace.as_ref().map(Into::into).or(tracing.syscall_log);
+    let cores = paths.cores.as_ref().map(|target| {
+        let mut cores = CoreSettings::default();
+        (cores.directory, cores.size_limit) = (target.directory.clone().into(), target.size_limit);
+        cores.includes_failed_exits = purpose == Purpose::Dump;
+        cores
+    });
+    let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT)?);
+    run.interleaving().script = delay_script;
+    if let Some(tracker) = tracker {
+        tracker.set_diagnosis(run.diagnosis());
+    }
+    if run.has_prelude {
+        prelude::run(&run, &plan, &programs, tracker);
+    }
+    if let Some(error) = run.error() {
+        return Err(error);
+    }
+    run.cluster().begin_run();
+    Ok(StartedRun { plan, config, programs, run })
+}
+
+fn check_needs(plan: &Plan) -> Vec<Finding> {
+    declared_needs(&plan.config).iter().map(|(name, need)| need.finding(name)).collect()
 }
 
 fn require_installed(needs: Vec<Finding>) -> Result<(), PlanError> {

@@ -104,6 +104,7 @@ enum Action {
     WhatIf,
     SwitchRun,
     SaveRepro,
+    Inspect,
     Group,
     Open,
     Help,
@@ -142,6 +143,8 @@ impl KeyBinding {
 
 use Action as A;
 use Key::{Char, Ctrl};
+
+pub(crate) const INSPECT_KEY: Key = Char('i');
 
 static KEYMAP: &[KeyBinding] = &[
     bind(&[Char('j'), Key::Down], "j ↓", A::Step(1), "next event; 5j moves five events", "time")
@@ -269,6 +272,13 @@ static KEYMAP: &[KeyBinding] = &[
         "b",
         A::SwitchRun,
         "switch between a what-if and its original run",
+        "branch",
+    ),
+    bind(
+        &[INSPECT_KEY],
+        "i",
+        A::Inspect,
+        "inspect a real program here, or run a command on it",
         "branch",
     ),
     bind(&[Char('S')], "S", A::SaveRepro, "save this run as a repro", "branch"),
@@ -450,8 +460,8 @@ fn perform_action(recording: &Recording, view: &mut View, action: Action, page: 
             view.rebuild_rows(recording);
         }
         A::Tab(by) => navigation::cycle_panel(view, by),
-        // `handle_digit` has already handled the panel number.
-        A::Panel => {}
+        // `handle_digit` has already handled the panel number, and the session opens the inspector.
+        A::Panel | A::Inspect => {}
         A::Open => (view.panel, view.popup) = (Panel::Event, true),
         A::Maximize => view.alone = !view.alone,
         A::Help => view.help = Some(0),

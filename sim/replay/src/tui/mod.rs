@@ -1,6 +1,7 @@
 //! The interactive terminal replay: key handling, navigation, screen state and rendering.
 
 pub(crate) mod frame;
+pub(crate) mod inspector;
 pub(crate) mod key_notation;
 pub(crate) mod keys;
 pub(crate) mod lane_groups;

@@ -2,9 +2,14 @@
 //! it.
 
 use crate::recording::Recording;
-use crate::tui::keys::{Key, KeyOutcome, handle_key, select_pending_panel};
+use crate::tui::frame::{Theme, render_frame};
+use crate::tui::inspector::Inspector;
+use crate::tui::keys::{INSPECT_KEY, Key, KeyOutcome, handle_key, select_pending_panel};
 use crate::tui::view::View;
-use crate::what_if::{Runner, SavedPlan, WhatIfChange, WhatIfRun, format_no_runner_message};
+use crate::what_if::{
+    Runner, SavedPlan, WhatIfChange, WhatIfRun, crash_target, format_no_runner_message,
+};
+use ratatui::buffer::Buffer;
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use std::mem::discriminant;
@@ -17,6 +22,7 @@ pub struct Session<'a> {
     runner: Option<&'a mut dyn Runner>,
     /// The command that reopens the original run with a runner available.
     command: Option<String>,
+    inspector: Option<Inspector>,
 }
 
 /// An open run and its view state.
@@ -49,6 +55,7 @@ impl<'a> Session<'a> {
             current: 0,
             runner,
             command: None,
+            inspector: None,
         }
     }
 
@@ -78,8 +85,54 @@ impl<'a> Session<'a> {
     /// Applies a key press to the current view, and returns the action that the caller must still
     /// perform.
     pub fn handle_key(&mut self, key: Key, page: u16) -> KeyOutcome {
-        let (recording, view) = self.recording_and_view_mut();
+        if !matches!(key, Key::Ctrl('c' | 'l' | 'z'))
+            && let Some(inspector) = self.inspector.take()
+        {
+            self.inspector = inspector.handle_key(key);
+            return KeyOutcome::Show;
+        }
+        let OpenRun { recording, view, .. } = &mut self.runs[self.current];
+        if key == INSPECT_KEY && view.input.is_none() && view.help.is_none() {
+            (self.inspector, view.playing) = (Some(Inspector::Prompt(String::new())), 0);
+        }
         handle_key(recording, view, key, page)
+    }
+
+    /// Renders the current screen: that of [`render_frame`], or the result of an inspection.
+    #[must_use]
+    pub fn render(&self, size: (u16, u16), theme: Theme) -> Buffer {
+        let (recording, view) = (self.recording(), self.view());
+        match &self.inspector {
+            Some(Inspector::Result(page)) => page.render(size, theme),
+            Some(Inspector::Prompt(text)) => {
+                let node = crash_target(recording, view.cursor);
+                let name = node.map_or("all nodes", |node| recording.name(node));
+                let remark = Some(format!("inspect {name} (Enter, or a command): {text}"));
+                render_frame(recording, &View { remark, ..view.clone() }, size, theme)
+            }
+            _ => render_frame(recording, view, size, theme),
+        }
+    }
+
+    pub(crate) fn is_inspection_requested(&self) -> bool {
+        matches!(self.inspector, Some(Inspector::Requested(_)))
+    }
+
+    fn run_requested_inspection(&mut self) {
+        let is_requested = |it: &mut Inspector| matches!(it, Inspector::Requested(_));
+        let Some(Inspector::Requested(command)) = self.inspector.take_if(is_requested) else {
+            return;
+        };
+        let OpenRun { recording, view, .. } = &self.runs[self.current];
+        let (at, node) = (view.cursor, crash_target(recording, view.cursor));
+        let result = match &mut self.runner {
+            Some(runner) => runner.inspect(recording, at, node, &command),
+            None => Err(format_no_runner_message(recording, self.command.as_deref(), at)),
+        };
+        match result {
+            Ok(lines) => self.inspector = Some(Inspector::for_result(&lines)),
+            Err(why) => self.show_message(why),
+        }
     }
 
     /// Treats a pending digit as a panel number, after no further key has arrived in time. Returns
@@ -91,6 +144,7 @@ impl<'a> Session<'a> {
     /// Performs the actions that need the runner or switch runs. Returns all other actions to the
     /// caller.
     pub fn perform_action(&mut self, outcome: KeyOutcome) -> KeyOutcome {
+        self.run_requested_inspection();
         match outcome {
             KeyOutcome::Run(change) => self.run_what_if(&change),
             KeyOutcome::Other => self.switch_run(),

@@ -196,8 +196,7 @@ impl Viewer<'_, '_> {
             let size = (frame.area().width, frame.area().height);
             self.page = size.1.saturating_sub(14).max(4);
             self.session.recording_and_view_mut().1.small = is_small_screen(size);
-            let (recording, view) = (self.session.recording(), self.session.view());
-            let frame_buffer = render_frame(recording, view, size, self.options.look);
+            let frame_buffer = self.session.render(size, self.options.look);
             frame.buffer_mut().content.clone_from(&frame_buffer.content);
         })?;
         Ok(())
@@ -235,7 +234,9 @@ impl Viewer<'_, '_> {
         let Some(key) = key else { return Ok(Some(false)) };
         self.idle_ticks = 0;
         let outcome = self.session.handle_key(key, self.page);
-        if matches!(outcome, KeyOutcome::Run(_) | KeyOutcome::Story | KeyOutcome::Keep) {
+        if matches!(outcome, KeyOutcome::Run(_) | KeyOutcome::Story | KeyOutcome::Keep)
+            || self.session.is_inspection_requested()
+        {
             self.session.recording_and_view_mut().1.remark = Some("running …".to_string());
             self.draw(screen)?;
             self.session.recording_and_view_mut().1.remark = None;

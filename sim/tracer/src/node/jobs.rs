@@ -41,6 +41,7 @@ impl Node {
         let sandbox = self.sandbox.as_mut().ok_or("the node is down").during("start a command")?;
         let spawned = sandbox.spawn(command)?;
         self.sdk_files.add_command(command);
+        self.failed.program = command.is_program.then_some(id).or(self.failed.program);
         let outputs = [(Stream::Stdout, spawned.stdout), (Stream::Stderr, spawned.stderr)];
         for (stream, pipe) in &outputs {
             let stat = rustix::fs::fstat(pipe).during("inspect a pipe")?;

@@ -159,6 +159,9 @@ impl Node {
 
     /// Lets the kernel execute a syscall that ends a thread or its process.
     pub(super) fn exit(&mut self, tid: Tid, call: Call, ends_process: bool) -> Result<(), Failure> {
+        if ends_process {
+            self.record_exit_code(tid, call.arguments[0] as u8);
+        }
         let Thread { ref mut tracee, pid, .. } = *self.thread_mut(tid);
         if tracee.is_at_entry() {
             tracee.resume(0, false)?;

@@ -5,6 +5,7 @@ mod code_points;
 mod delay_script;
 mod descriptors;
 mod dispatch;
+mod dumps;
 mod epoll;
 mod faults;
 mod file_changes;
@@ -90,6 +91,7 @@ pub(crate) struct Node {
     is_wiped: bool,
 
     jobs: BTreeMap<JobId, jobs::Job>,
+    failed: dumps::FailedProcesses,
     pub(crate) sdk_files: sdk::SdkFiles,
     pub(crate) report_files: ReportFiles,
     pub(crate) processes: BTreeMap<Tid, process::Process>,
@@ -161,6 +163,7 @@ impl Node {
             has_power: false,
             is_wiped: false,
             jobs: BTreeMap::new(),
+            failed: dumps::FailedProcesses::default(),
             sdk_files: sdk::SdkFiles::default(),
             report_files: ReportFiles::default(),
             processes: BTreeMap::new(),

@@ -14,7 +14,7 @@ use std::net::Ipv4Addr;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lineage {
     /// The name of the process's executable, as in `/proc/PID/comm`.
-    name: String,
+    pub(super) name: String,
     /// See [`ProcessExit::command`].
     command: u64,
     /// Whether [`ProcessEvent::Started`] has been reported for the process's current program.

@@ -56,10 +56,12 @@ impl Node {
             let ellipsis = if text.chars().count() > FRAME_CHARS_MAX { "…" } else { "" };
             eprint!("\n  {text:.FRAME_CHARS_MAX$}{ellipsis}");
         }
+        let core = crate::dump::write_hang_core(self.threads[&tid].tracee.host_tid);
         let is_handled = self.handle_transparent_stop(tid, stop)?;
         if is_handled {
             self.advise_on_spin(tid, turn)?.iter().for_each(|line| eprint!("\n{line}"));
         }
+        core.iter().for_each(|line| eprint!("\n{line}"));
         eprint!("\0");
         Ok(is_handled)
     }

@@ -107,6 +107,13 @@ impl Tracee {
         Ok(registers)
     }
 
+    /// Returns the x87 and SSE registers, in the layout of `FXSAVE`.
+    pub(crate) fn floating_point_registers(&self) -> Result<[u8; 512], Failure> {
+        let mut registers = [0; _];
+        self.request(libc::PTRACE_GETFPREGS, 0, registers.as_mut_ptr() as u64)?;
+        Ok(registers)
+    }
+
     pub(crate) fn set_registers(&self, registers: &Registers) -> Result<(), Failure> {
         self.request(libc::PTRACE_SETREGS, 0, registers.0.as_ptr() as u64).map(drop)
     }

@@ -111,6 +111,12 @@ impl Binary {
         addresses.into_iter().filter_map(|address| self.offset_of(address)).collect()
     }
 
+    pub(super) fn find_variable(&self, name: &str) -> Option<u64> {
+        let (symbols, names) = self.elf.symbol_table().ok()??;
+        let mut symbols = symbols.iter();
+        Some(symbols.find(|it| names.get(it.st_name as usize).ok() == Some(name))?.st_value)
+    }
+
     /// Returns a copy of `base` for each inlined call at `address`, and one for the function.
     pub(super) fn symbolise(&self, address: u64, base: &Frame) -> Vec<Frame> {
         let mut frames = self.dwarf_frames(address, base).unwrap_or_default();

@@ -39,7 +39,7 @@ pub(super) struct GoTable {
     data: &'static [u8],
     flags_offset: usize,
     /// The address of the first Go function.
-    text: u64,
+    pub(super) text: u64,
 }
 
 #[derive(Clone, Copy)]

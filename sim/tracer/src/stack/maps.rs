@@ -51,6 +51,12 @@ impl Mapping {
         self.range.contains(&address).then_some(address)
     }
 
+    /// Whether the mapping has a file that a debugger could open, unlike shared memory.
+    pub(crate) fn has_file(&self) -> bool {
+        let is_memory = self.path.starts_with("/dev/") || self.path.ends_with(" (deleted)");
+        self.path.starts_with('/') && !(self.is_shared && is_memory)
+    }
+
     /// Whether this is the patched vDSO or the code to which it jumps. Neither uses the stack.
     pub(crate) fn is_clock(&self) -> bool {
         self.path == CLOCK_PATH || self.path == "[vdso]"

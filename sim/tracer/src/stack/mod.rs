@@ -3,6 +3,7 @@
 
 mod binary;
 mod go;
+mod goroutines;
 mod maps;
 mod unwind;
 
@@ -70,14 +71,22 @@ impl ProcessCode {
 
     /// Returns the stack that begins at `registers`, in the memory of `tracee`.
     pub(crate) fn stack_at(&self, tracee: &Tracee, registers: &Registers) -> Vec<Frame> {
-        let mut cursor = unwind::Cursor::new(registers);
-        let mut frames = self.symbolise(cursor.pc(), false);
-        for _ in 1..DEPTH_MAX {
-            match cursor.caller(self, tracee) {
-                Some(caller) if self.mapping_at(caller.pc()).is_some() => cursor = caller,
-                _ => break,
-            }
-            frames.extend(self.symbolise(cursor.pc(), cursor.is_after_call));
+        self.symbolise_all(&self.unwind(tracee, registers))
+    }
+
+    /// Returns the address in each frame, and whether that is a return address.
+    fn unwind(&self, tracee: &Tracee, registers: &Registers) -> Vec<(u64, bool)> {
+        let first = unwind::Cursor::new(registers);
+        let cursors = std::iter::successors(Some(first), |cursor| {
+            cursor.caller(self, tracee).filter(|caller| self.mapping_at(caller.pc()).is_some())
+        });
+        cursors.take(DEPTH_MAX).map(|cursor| (cursor.pc(), cursor.is_after_call)).collect()
+    }
+
+    fn symbolise_all(&self, addresses: &[(u64, bool)]) -> Vec<Frame> {
+        let mut frames = Vec::new();
+        for (address, is_after_call) in addresses {
+            frames.extend(self.symbolise(*address, *is_after_call));
         }
         frames
     }

@@ -2,6 +2,8 @@
 
 use super::arguments::Format;
 use super::table;
+pub(crate) use crate::ipc::signal_name;
+
 use crate::arch::Call;
 use crate::error::{During, Error};
 use crate::node::Tid;
@@ -62,13 +64,6 @@ impl fmt::Display for Outcome {
             Err(errno) => write!(f, "-1 {errno}"),
         }
     }
-}
-
-pub(crate) fn signal_name(signal: i32) -> String {
-    const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM \
-        STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
-    let name = NAMES.split(' ').nth((signal as usize).wrapping_sub(1));
-    name.map_or_else(|| format!("signal {signal}"), |name| format!("SIG{name}"))
 }
 
 #[cfg(test)]

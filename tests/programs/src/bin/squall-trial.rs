@@ -29,9 +29,10 @@ fn main() -> ExitCode {
     match arguments.as_slice() {
         ["run", file, seed] if *seed != "--json" => run(file, seed, None),
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
-        ["run" | "sweep" | "merge" | "shrink" | "explain" | "worker", ..] => {
-            squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()]))
-        }
+        [
+            "run" | "sweep" | "merge" | "shrink" | "explain" | "worker" | "inspect" | "replay",
+            ..,
+        ] => squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()])),
         ["sleep"] => sleep(),
         ["tick", _] => loop {
             thread::sleep(Duration::from_millis(10));

@@ -26,6 +26,7 @@ mod harness;
 mod health;
 mod http;
 mod imports;
+mod inspect;
 mod isolation;
 mod keep;
 mod lifecycle;
@@ -60,6 +61,7 @@ const MODULES: &[&[Test]] = &[
     health::TESTS,
     http::TESTS,
     imports::TESTS,
+    inspect::TESTS,
     isolation::TESTS,
     keep::TESTS,
     lifecycle::TESTS,

@@ -1,9 +1,11 @@
 //! Command-line arguments of `squall run`.
 
 use crate::host::exit::CliError;
+use crate::ops::inspection::DEFAULT_DUMP_LIMIT;
 use crate::ops::limits::job_count;
 use crate::options::{LimitArgs, LogArgs, heading};
 use squall_engine::ids::EventId;
+use squall_engine::units::Bytes;
 use squall_explore::breakpoint::parse_event;
 use std::time::Duration;
 
@@ -45,6 +47,10 @@ pub(crate) struct RunArgs {
     /// Log every syscall of real programs to this file.
     #[arg(long, value_name = "FILE", help_heading = heading::FILES)]
     pub(super) strace: Option<String>,
+    /// The size limit for the core of a real program that crashes or hangs; 0B writes none.
+    #[arg(long, value_name = "SIZE", default_value_t = DEFAULT_DUMP_LIMIT)]
+    #[arg(help_heading = heading::FILES)]
+    pub(super) dump_limit: Bytes,
     /// Save the run as a repro: a .json file that `run` can repeat even if the scenario changes.
     #[arg(long, value_name = "FILE", help_heading = heading::FILES)]
     pub(super) pin: Option<String>,

@@ -2,7 +2,10 @@
 
 use super::RunArgs;
 use crate::host::exit::CliError;
-use squall_engine::subject::OutputPaths;
+use crate::ops::inspection::CORES_DIRECTORY;
+use squall_engine::inspection::DumpTarget;
+use squall_engine::plan::Plan;
+use squall_engine::subject::{OutputPaths, Subject};
 use std::fs::File;
 
 /// Returns the absolute paths that the options name, or else those that the scenario has
@@ -21,6 +24,18 @@ pub(super) fn prepare_output_paths(
         configured.strace = Some(absolute);
     }
     Ok(configured)
+}
+
+/// Like [`prepare_output_paths`], with the paths that `plan` configures and a directory for cores.
+pub(super) fn prepare_single_run_paths(
+    options: &RunArgs,
+    subject: &dyn Subject,
+    plan: &mut Plan,
+) -> Result<OutputPaths, CliError> {
+    let mut paths = prepare_output_paths(options, OutputPaths::take_from_plan(subject, plan))?;
+    let limit = options.dump_limit.count();
+    paths.cores = (limit > 0).then(|| DumpTarget::new(CORES_DIRECTORY.to_string(), limit));
+    Ok(paths)
 }
 
 fn to_absolute(option: &str, path: &str) -> Result<String, CliError> {

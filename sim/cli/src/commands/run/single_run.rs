@@ -1,7 +1,7 @@
 //! `squall run` with one seed or one repro: executes the run, prints its verdict and writes the
 //! requested files.
 
-use super::output_paths::prepare_output_paths;
+use super::output_paths::prepare_single_run_paths;
 use super::replayable::ReplayableRun;
 use super::slow_property::find_slow_property;
 use super::stale_repro::StaleRepro;
@@ -52,6 +52,7 @@ pub(super) fn run_single_seed(
         subject,
         rerun_command,
         replay_command,
+        inspect_command: format_command(program, "inspect", name, &seed_flag, options),
         more_seeds_command,
         shrink_command,
         explain_command,
@@ -78,6 +79,7 @@ pub(super) fn run_repro(
         subject,
         rerun_command: command("run"),
         replay_command: command("replay"),
+        inspect_command: command("inspect"),
         more_seeds_command: None,
         shrink_command: command("shrink"),
         explain_command: Some(command("explain")),
@@ -98,6 +100,7 @@ struct RunCase<'a> {
     subject: &'a dyn Subject,
     rerun_command: String,
     replay_command: String,
+    inspect_command: String,
     more_seeds_command: Option<String>,
     /// The `squall shrink` command. Suggested only if the reported run is not shrunk.
     shrink_command: String,
@@ -122,8 +125,7 @@ fn run_plan(
     validate::reject_unsupported_options(case.subject, options)?;
     let mut breakpoint = options.break_at.map(|event| Breakpoint::new(event, case.subject, &plan));
     breakpoint.iter().for_each(|breakpoint| executor.break_in_next_run(breakpoint));
-    let paths =
-        prepare_output_paths(options, OutputPaths::take_from_plan(case.subject, &mut plan))?;
+    let paths = prepare_single_run_paths(options, case.subject, &mut plan)?;
     let mut trace =
         options.trace.as_ref().map(|path| TraceFile::create(path, &plan, &kinds)).transpose()?;
     print_heading(
@@ -276,6 +278,8 @@ fn print_verdict(
             shrink_command: (!is_shrunk).then_some(&case.shrink_command),
             explain_command: case.explain_command.as_deref(),
             note: note.as_deref(),
+            inspect_command: subject.capabilities().saves_files.then_some(&case.inspect_command),
+            core_notes: &executor.take_core_notes(),
         };
         for line in format_verdict(&page, console.paint) {
             console.print_line(&line)?;

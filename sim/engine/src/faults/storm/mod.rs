@@ -605,6 +605,12 @@ impl Storm {
         self.faults.iter().any(|state| state.active.is_some())
     }
 
+    /// Makes every fault that has not begun be skipped. Active faults end as planned.
+    pub(crate) fn stop_new_faults(&mut self) {
+        self.calm_start = Some(Time::ZERO);
+        self.waiting.clear();
+    }
+
     /// Ends every fault and prevents new faults from starting. Called when the run is extended.
     pub(crate) fn end_all(&mut self, system: &mut dyn System) {
         if self.calm_start.is_none() {

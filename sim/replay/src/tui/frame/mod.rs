@@ -70,6 +70,22 @@ pub fn render_frame(
     buffer
 }
 
+/// Renders a screen that has only a heading and lines of text.
+pub(crate) fn render_text_page(
+    heading: &str,
+    lines: &[String],
+    (width, height): (u16, u16),
+    theme: Theme,
+) -> Buffer {
+    let mut buffer = Buffer::empty(Rect::new(0, 0, width, height));
+    let mut canvas = Canvas { buffer: &mut buffer, theme };
+    canvas.draw_rule(0, 0, width, heading);
+    let rows: Vec<Row> = lines.iter().map(|line| vec![plain_span(line)]).collect();
+    canvas.draw_rows(Rect::new(1, 1, width.saturating_sub(2), height.saturating_sub(1)), &rows);
+    theme.apply_ascii_fallback(&mut buffer);
+    buffer
+}
+
 /// Converts a rendered frame to plain text, with one line per row.
 #[must_use]
 pub fn frame_to_text(buffer: &Buffer) -> String {

@@ -1,0 +1,133 @@
+//! Runs a user's command on a node of a stopped run, which continues without new faults.
+
+use super::Run;
+use crate::config::{Config, kind_of};
+use crate::executable::{check_installed, locate_on_user_path};
+use crate::process::launch_command;
+use squall::engine::inspection::{Inspection, StoppedRun};
+use squall::engine::subject::PlanError;
+use squall::prelude::*;
+use squall_tracer::ipc::{Input, JobId, Response, Stream};
+
+/// How long the run continues after the command, so that a program can react to a signal.
+const LINGER: Span = Span::millis(100);
+const MAX_OUTPUT: usize = 64 << 20;
+/// The directories in which a node does not see the host's files.
+const PRIVATE_DIRECTORIES: [&str; 4] = ["/run", "/srv", "/tmp", "/var"];
+
+/// What the command and the programs of its node have printed.
+pub(super) struct CommandTap {
+    node: NodeId,
+    job: JobId,
+    stdout: Vec<u8>,
+    stderr: Vec<u8>,
+    /// The output of the node's other commands.
+    others: Vec<u8>,
+    exit_code: Option<u8>,
+}
+
+impl CommandTap {
+    /// Removes everything about the command from a response, so that no check judges the command.
+    pub(super) fn intercept(&mut self, node: NodeId, response: &mut Response) {
+        if node != self.node {
+            return;
+        }
+        for output in &response.output {
+            let target = match (output.job == self.job, output.stream) {
+                (true, Stream::Stdout) => &mut self.stdout,
+                (true, Stream::Stderr) => &mut self.stderr,
+                (false, Stream::Stdout | Stream::Stderr) => &mut self.others,
+                _ => continue,
+            };
+            target.extend_from_slice(&output.bytes);
+        }
+        if let Some((_, status)) = response.exits.iter().find(|(job, _)| *job == self.job) {
+            self.exit_code = Some(status.shell_code());
+        }
+        response.output.retain(|output| output.job != self.job);
+        response.exits.retain(|(job, _)| *job != self.job);
+        response.processes.retain(|(job, _)| *job != self.job);
+    }
+}
+
+/// Runs `words` on `node`, and stores the output and the exit code in `result`.
+pub(crate) fn run_command(
+    run: &Run,
+    config: &Config,
+    stopped: &mut dyn StoppedRun,
+    (node, words, timeout): (NodeId, &[String], Span),
+    result: &mut Inspection,
+) -> Result<(), PlanError> {
+    let name = run.roster.name(node);
+    let is_down = !stopped.is_up(node) || !run.machine(node).is_booted();
+    if is_down || stopped.is_paused(node) {
+        let (state, event) = (if is_down { "down" } else { "paused" }, result.event);
+        let advice = "choose another event with --at, or omit the command to get its files";
+        return Err(PlanError(format!("{name} is {state} at {event}; {advice}")));
+    }
+    let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
+    let mut command = launch_command(&[], &program, node, run);
+    command.words = words.to_vec();
+    if let Some(word) = command.words.first_mut().filter(|word| !word.contains('/')) {
+        *word = find_program(word)?;
+    }
+    let (job, (stdout, stderr, others)) = (run.next_job_id(), Default::default());
+    run.command_tap.replace(Some(CommandTap {
+        node,
+        job,
+        stdout,
+        stderr,
+        others,
+        exit_code: None,
+    }));
+    run.machine(node).defer_inputs(vec![Input::Spawn(job, Box::new(command))]);
+    stopped.stop_faults();
+    stopped.wake(node);
+    result.exit_code = wait_for_exit(run, stopped, node, timeout);
+    let end = stopped.now() + LINGER;
+    while result.exit_code.is_ok() && run.error().is_none() && stopped.step(end) {}
+    let tap = run.command_tap.take().expect("the tap was installed above");
+    (result.stdout, result.stderr) = (tap.stdout, tap.stderr);
+    let others = String::from_utf8_lossy(&tap.others);
+    result.lines = others.lines().map(|line| format!("{name} | {line}")).collect();
+    Ok(())
+}
+
+/// Returns the word with which a node starts a program of its own `PATH`, or of the user's.
+fn find_program(name: &str) -> Result<String, PlanError> {
+    let Some(path) = locate_on_user_path(name) else {
+        return check_installed(name).map(|()| name.to_string());
+    };
+    match PRIVATE_DIRECTORIES.iter().find(|directory| path.starts_with(directory)) {
+        Some(private) => {
+            Err(PlanError(format!("{name} is in {private}, which nodes do not share")))
+        }
+        None => Ok(path.to_string_lossy().into_owned()),
+    }
+}
+
+fn wait_for_exit(
+    run: &Run,
+    stopped: &mut dyn StoppedRun,
+    node: NodeId,
+    timeout: Span,
+) -> Result<u8, String> {
+    let deadline = stopped.now() + timeout;
+    loop {
+        if let Some(tap) = &*run.command_tap.borrow() {
+            if let Some(code) = tap.exit_code {
+                return Ok(code);
+            } else if tap.stdout.len() + tap.stderr.len() + tap.others.len() > MAX_OUTPUT {
+                return Err(format!("the command printed more than {} MiB", MAX_OUTPUT >> 20));
+            }
+        }
+        if let Some(PlanError(message)) = run.error() {
+            return Err(message);
+        } else if !run.machine(node).is_booted() {
+            let name = run.roster.name(node);
+            return Err(format!("{name} went down before the command ended; try an earlier --at"));
+        } else if !stopped.step(deadline) {
+            return Err(format!("the command did not end within {timeout} of simulated time"));
+        }
+    }
+}

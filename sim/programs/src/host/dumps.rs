@@ -1,0 +1,125 @@
+//! Asks the tracer for the cores, stacks and files of nodes, and formats them for people.
+
+use super::Run;
+use crate::process::describe_exit;
+use squall::engine::inspection::StoppedRun;
+use squall::engine::run::{Ending, Outcome};
+use squall::prelude::*;
+use squall_tracer::ipc::{Crash, DumpRequest, Frame, NodeDump, ProcessDump, Stack};
+
+/// The properties that the crash of a process can violate.
+const CRASH_PROPERTIES: [&str; 3] = ["runs", "drivers", "final-checks"];
+const MAX_FRAMES_IN_MESSAGE: usize = 8;
+/// The beginnings of the names of the functions through which a Rust program aborts.
+const RUST_RUNTIME: [&str; 7] =
+    ["std::", "core::", "<core::", "<&dyn core::", "__rust", "panic_abort::", "rust_"];
+
+/// Dumps nodes of a stopped run, and returns the report.
+pub(crate) fn dump_nodes(run: &Run, stopped: &dyn StoppedRun, nodes: &[NodeId]) -> Vec<String> {
+    let mut request = DumpRequest::default();
+    for node in nodes {
+        let (mut machine, clock) = (run.machine(*node), stopped.clock(*node));
+        machine.set_clock(clock.now, clock.wall);
+        request.nodes.push((node.index() as u32, machine.new_request().clock));
+    }
+    let (dumps, mut lines) = (run.dump(request).unwrap_or_default(), Vec::new());
+    for (node, dump) in nodes.iter().zip(&dumps) {
+        let name = run.roster.name(*node);
+        let state = match (stopped.is_up(*node), stopped.is_paused(*node)) {
+            (false, _) => " (down)",
+            (true, true) => " (paused)",
+            (true, false) => "",
+        };
+        lines.extend([String::new(), format!("{name}{state}")]);
+        format_node(dump, &mut lines);
+    }
+    lines
+}
+
+fn format_node(dump: &NodeDump, lines: &mut Vec<String>) {
+    for (label, path) in [("files", &dump.files), ("after a power loss", &dump.durable_files)] {
+        lines.extend(path.iter().map(|path| format!("  {label}: {}", path.display())));
+    }
+    lines.extend(dump.omissions.iter().map(|omission| format!("  not written: {omission}")));
+    for process in &dump.processes {
+        let ProcessDump { pid, arguments, .. } = process;
+        let exit = process.exit.as_ref().map(|(status, at)| {
+            format!(", which {} at {} ms", describe_exit(status), Time::from_nanos(*at))
+        });
+        let arguments = crate::preview::truncate(arguments, 100);
+        lines.push(String::new());
+        lines.push(format!("  process {pid}{}: {arguments}", exit.unwrap_or_default()));
+        format_stacks(&process.stacks, lines);
+        lines.extend(process.debugger_commands().iter().map(|command| format!("    $ {command}")));
+    }
+}
+
+/// Lists each distinct stack once, below the threads that have it.
+fn format_stacks(stacks: &[Stack], lines: &mut Vec<String>) {
+    const MAX_OWNERS: usize = 4;
+    for (index, stack) in stacks.iter().enumerate() {
+        let is_same = |other: &&Stack| other.frames == stack.frames;
+        if stacks[..index].iter().any(|other| is_same(&other)) {
+            continue;
+        }
+        let owners: Vec<&str> = stacks.iter().filter(is_same).map(|it| &*it.owner).collect();
+        let (named, rest) = owners.split_at(owners.len().min(MAX_OWNERS));
+        let more = if rest.is_empty() { String::new() } else { format!(", {} more", rest.len()) };
+        lines.push(format!("    {}{more}", named.join(", ")));
+        lines.extend(stack.frames.iter().map(|frame| format!("      {frame}")));
+    }
+}
+
+/// If a process crashed in a run that fails with a crash's property, adds the stack to the message
+/// and writes the core. Returns the lines that say how to open the core.
+pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
+    let (Ending::Violated(violation), Some((node, crash))) =
+        (&mut outcome.ending, run.last_crash.take())
+    else {
+        return Vec::new();
+    };
+    if !CRASH_PROPERTIES.contains(&&*violation.property) {
+        return Vec::new();
+    }
+    let Crash { name, signal, at, stack, .. } = &crash;
+    let (host, at) = (run.roster.name(node), Time::from_nanos(*at));
+    let stack = summarize_stack(stack);
+    violation.sentence += &format!("; `{name}` on {host} got {signal} at {at} ms in {stack}");
+    if !run.writes_cores {
+        return Vec::new();
+    }
+    let mut request = DumpRequest::default();
+    (request.nodes, request.only_exits) = (vec![(node.index() as u32, Default::default())], true);
+    let mut lines = Vec::new();
+    for dump in run.dump(request).unwrap_or_default() {
+        lines.extend(dump.processes.iter().flat_map(ProcessDump::debugger_commands));
+        lines.extend(dump.omissions.iter().map(|omission| format!("not written: {omission}")));
+    }
+    lines.extend(run.error().map(|error| format!("not written: {error}")));
+    lines
+}
+
+/// Formats the innermost frames on one line, up to `main` and without those of libc and std.
+fn summarize_stack(stack: &[Frame]) -> String {
+    let is_runtime = |frame: &&Frame| {
+        let function = frame.function.as_deref().unwrap_or_default();
+        frame.file.contains("/libc.so") || RUST_RUNTIME.iter().any(|it| function.starts_with(it))
+    };
+    let mut frames: Vec<&Frame> = stack.iter().filter(|frame| !is_runtime(frame)).collect();
+    let is_main = |frame: &&Frame| {
+        frame.function.as_deref().and_then(|name| name.rsplit([':', '.']).next()) == Some("main")
+    };
+    frames.truncate(frames.iter().position(is_main).map_or(usize::MAX, |index| index + 1));
+    if frames.is_empty() {
+        frames.extend(stack);
+    }
+    let format = |frame: &&Frame| {
+        let mut frame = Frame::clone(frame);
+        if let Some(source) = &mut frame.source {
+            source.path.drain(..source.path.rfind('/').map_or(0, |slash| slash + 1));
+        }
+        frame.to_string()
+    };
+    let texts: Vec<String> = frames.iter().take(MAX_FRAMES_IN_MESSAGE).map(format).collect();
+    texts.join(", called by ")
+}

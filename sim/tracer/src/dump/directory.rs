@@ -1,0 +1,129 @@
+//! The directory of a dump: private to the user, limited in size, and complete once it is visible.
+
+use crate::ipc::CoreSettings;
+use crate::ptrace::interrupts;
+use std::fs::{self, DirBuilder, File};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+/// The file that identifies a dump, and keeps its secrets out of Git.
+const MARKER: (&str, &str) =
+    (".gitignore", "# A dump of squall, which the next one replaces.\n*\n");
+
+/// Creates files below a directory, within a size limit.
+pub(crate) struct Writer {
+    root: PathBuf,
+    /// The number of bytes that may still be written.
+    remaining: u64,
+    omissions: Vec<String>,
+}
+
+impl Writer {
+    pub(crate) fn new(root: PathBuf, size_limit: u64) -> Writer {
+        Writer { root, remaining: size_limit, omissions: Vec::new() }
+    }
+
+    pub(crate) fn has(&self, path: &Path) -> bool {
+        self.root.join(path).exists()
+    }
+
+    /// Creates a directory and its parents, and returns its full path.
+    pub(super) fn create_directory(&self, path: &Path) -> io::Result<PathBuf> {
+        let path = self.root.join(path);
+        DirBuilder::new().recursive(true).mode(0o700).create(&path).map(|()| path)
+    }
+
+    /// Creates the parents of a file, and returns the file's full path.
+    pub(super) fn prepare(&self, path: &Path) -> io::Result<PathBuf> {
+        self.create_directory(path.parent().unwrap_or(path))?;
+        Ok(self.root.join(path))
+    }
+
+    /// Creates a file for which `write` reserves its bytes with [`Writer::reserve`]. If they do not
+    /// fit, omits the whole file and returns false.
+    pub(super) fn write_file(
+        &mut self,
+        path: &Path,
+        write: &mut dyn FnMut(&mut File, &mut Writer) -> io::Result<()>,
+    ) -> io::Result<bool> {
+        let (full_path, remaining) = (self.prepare(path)?, self.remaining);
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&full_path)?;
+        match write(&mut file, self) {
+            Err(error) if error.kind() == ErrorKind::QuotaExceeded && error.get_ref().is_some() => {
+                self.remaining = remaining;
+                self.omissions.push(format!("{}: it exceeds --dump-limit", path.display()));
+                fs::remove_file(full_path).map(|()| false)
+            }
+            result => result.map(|()| true),
+        }
+    }
+
+    pub(super) fn reserve(&mut self, bytes: u64) -> io::Result<()> {
+        if interrupts::is_terminated() {
+            return Err(io::Error::other("the tracer was terminated"));
+        }
+        let exceeded = || io::Error::new(ErrorKind::QuotaExceeded, "the size limit is reached");
+        self.remaining = self.remaining.checked_sub(bytes).ok_or_else(exceeded)?;
+        Ok(())
+    }
+
+    /// Returns the files that were omitted since the last call. A long list is cut.
+    pub(crate) fn take_omissions(&mut self) -> Vec<String> {
+        const MAX_LISTED: usize = 5;
+        let mut omissions = std::mem::take(&mut self.omissions);
+        if omissions.len() > MAX_LISTED {
+            let rest = omissions.split_off(MAX_LISTED - 1).len();
+            omissions.push(format!("{rest} more files"));
+        }
+        omissions
+    }
+}
+
+/// A dump that is written beside its final path. Dropping it removes what was not published.
+pub(crate) struct Directory {
+    target: PathBuf,
+    pub(crate) writer: Writer,
+}
+
+impl Directory {
+    pub(crate) fn create(settings: &CoreSettings) -> io::Result<Directory> {
+        let path = &settings.directory;
+        let target = path.canonicalize().or_else(|_| std::path::absolute(path))?;
+        if !is_replaceable(&target)? {
+            return Err(io::Error::other("it has files that are not from an earlier dump"));
+        }
+        let parent = target.parent().ok_or(ErrorKind::InvalidInput)?;
+        fs::create_dir_all(parent)?;
+        let partial = parent.join(format!(".squall-dump-{}", std::process::id()));
+        DirBuilder::new().mode(0o700).create(&partial)?;
+        let mut directory = Directory { target, writer: Writer::new(partial, settings.size_limit) };
+        let (name, text) = MARKER;
+        directory
+            .writer
+            .write_file(name.as_ref(), &mut |file, _| file.write_all(text.as_bytes()))?;
+        Ok(directory)
+    }
+
+    pub(crate) fn publish(self) -> io::Result<()> {
+        if self.target.exists() && is_replaceable(&self.target)? {
+            fs::remove_dir_all(&self.target)?;
+        }
+        fs::rename(&self.writer.root, &self.target)
+    }
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.writer.root);
+    }
+}
+
+/// Whether a directory is missing, empty or an earlier dump.
+fn is_replaceable(path: &Path) -> io::Result<bool> {
+    let is_empty = match fs::read_dir(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => true,
+        entries => entries?.next().is_none(),
+    };
+    Ok(is_empty || fs::read_to_string(path.join(MARKER.0)).is_ok_and(|text| text == MARKER.1))
+}

@@ -1,0 +1,70 @@
+//! Finds the stacks of the goroutines that are not on a thread. This needs the symbol
+//! `runtime.allgs`, which a stripped program lacks.
+
+use super::ProcessCode;
+use super::binary::Binary;
+use crate::arch::Registers;
+use crate::ipc::{Frame, Stack};
+use crate::ptrace::{Ptr, Tracee};
+
+const GOROUTINES_MAX: u64 = 10_000;
+// The indices of words in Go's `runtime.g`.
+const SAVED_SP: usize = 7;
+const SAVED_PC: usize = 8;
+/// The id is the later word in Go 1.23 and 1.24. The word before the id begins with the status.
+const ID_CANDIDATES: [usize; 2] = [20, 19];
+/// The statuses `_Grunnable`, `_Gwaiting` and `_Gpreempted`.
+const OFF_THREAD: [u64; 3] = [1, 4, 9];
+/// The bits of the status other than `_Gscan`.
+const STATUS_MASK: u64 = 0xfff;
+
+impl ProcessCode {
+    pub(crate) fn has_go(&self) -> bool {
+        let mut binaries = self.mappings.iter().filter_map(|it| Binary::load(self.host_pid, it));
+        binaries.any(|binary| binary.go.is_some())
+    }
+
+    /// Returns the stacks of the waiting and runnable goroutines, except the runtime's own.
+    pub(crate) fn goroutine_stacks(&self, tracee: &Tracee) -> Vec<Stack> {
+        let goroutines = self.read_goroutines(tracee).unwrap_or_default();
+        // The first goroutine has the id 1.
+        let is_id = |index: &usize| goroutines.first().is_some_and(|main| main[*index] == 1);
+        let Some(id) = ID_CANDIDATES.into_iter().find(is_id) else { return Vec::new() };
+        let is_in_runtime = |frame: &Frame| {
+            frame.function.as_ref().is_some_and(|function| function.starts_with("runtime."))
+        };
+        let (mut stacks, mut known) = (Vec::new(), Vec::new());
+        for words in goroutines.iter().filter(|it| OFF_THREAD.contains(&(it[id - 1] & STATUS_MASK)))
+        {
+            let mut registers = Registers::default().with_stack_pointer(words[SAVED_SP]);
+            registers.0[libc::RIP as usize] = words[SAVED_PC];
+            // Many goroutines have the same stack, and symbolising it is the slow part.
+            let addresses = self.unwind(tracee, &registers);
+            let index =
+                known.iter().position(|(other, _)| *other == addresses).unwrap_or_else(|| {
+                    known.push((addresses.clone(), self.symbolise_all(&addresses)));
+                    known.len() - 1
+                });
+            let frames = &known[index].1;
+            if !frames.iter().all(is_in_runtime) {
+                let owner = format!("goroutine {}", words[id]);
+                stacks.push(Stack { owner, frames: frames.clone() });
+            }
+        }
+        stacks
+    }
+
+    /// Returns the first words of each `runtime.g`.
+    fn read_goroutines(&self, tracee: &Tracee) -> Option<Vec<[u64; 21]>> {
+        let list = self.mappings.iter().find_map(|mapping| {
+            let binary = Binary::load(self.host_pid, mapping)?;
+            let text = binary.go.as_ref()?.text;
+            let bias = mapping.address_of(binary.offset_of(text)?)?.wrapping_sub(text);
+            Some(binary.find_variable("runtime.allgs")?.wrapping_add(bias))
+        })?;
+        let [start, count]: [u64; 2] = tracee.read(Ptr::new(list)).ok()?;
+        let pointers =
+            tracee.read_array(Ptr::new(start), count.min(GOROUTINES_MAX) as usize).ok()?;
+        pointers.into_iter().map(|address| tracee.read(Ptr::new(address)).ok()).collect()
+    }
+}
