@@ -42,6 +42,10 @@ const FIND_SPLIT_WORDS: &str = "(() => { \
         } \
     return broken.join(' '); })()";
 
+/// JavaScript that measures how much room an event's text has before the diagram scrolls.
+const MEASURE_TEXT_ROOM: &str = "String(document.getElementById('scroll').clientWidth \
+    - document.querySelector('svg .here text:last-of-type').getAttribute('x'))";
+
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let [page, rest @ ..] = arguments.as_slice() else {
@@ -56,6 +60,10 @@ fn main() {
     browser.set_viewport(size, rest.get(2).is_some_and(|argument| argument == "dark"));
     browser.open(&page);
     check_interactions(&mut browser, size);
+    if size.0 >= 1280 {
+        let room: f64 = browser.evaluate(MEASURE_TEXT_ROOM).parse().expect("a width");
+        assert!(room >= 400.0, "only {room} px of an event's text are visible");
+    }
     assert_eq!(browser.evaluate(FIND_SPLIT_WORDS), "", "words are split across lines");
     if let Some(path) = rest.first() {
         browser.save_screenshot(path);

@@ -256,8 +256,8 @@ fn overloaded_cluster_names_the_server_that_lags() {
     let (_, outcome) = squall::check::<Raft>().scenario(text).seed(1).outcomes().next().unwrap();
     assert_eq!(
         outcome.violation().unwrap().sentence,
-        "never became true during the 300ms calm: n3 has been at applied index 1 since #13928, \
-         while n2 reached 98 at #21438; n3 is still busy or paused; n2's log ends at index 98 of \
-         term 2"
+        "the property never became true during the 300ms calm: n3 has been at applied index 1 \
+         since #13928, while n2 reached 98 at #21438; n3 is still busy or paused; n2's log ends at \
+         index 98 of term 2"
     );
 }

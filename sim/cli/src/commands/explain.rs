@@ -188,6 +188,8 @@ fn format_story(
             lines.push(if mark == ">" { paint.bold(&line) } else { line });
             prefix.clear();
         }
+        let quote = |line| format!("{:indent$}| {line}", "").trim_end().to_string();
+        lines.extend(step.stack_trace().map(quote));
     }
     lines.extend(explanation.aftermath.iter().flat_map(|text| paint.wrap_message(text, 4)));
     lines

@@ -6,6 +6,7 @@ pub(crate) mod failing_run;
 pub(crate) mod inputs;
 pub(crate) mod inspection;
 pub(crate) mod limits;
+mod load_progress;
 pub(crate) mod recording;
 pub(crate) mod repro_file;
 pub(crate) mod run_progress;

@@ -5,6 +5,7 @@ use crate::host::console;
 use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::ops::inputs::SelectedScenario;
+use crate::ops::load_progress::LoadProgress;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::ops::{inputs, repro_file};
 use crate::options::SourceArgs;
@@ -47,7 +48,7 @@ pub(crate) fn load_run<'a>(
         return Err(CliError::Usage(message));
     }
     if name.ends_with(".trace") {
-        let mut recording = read_trace(name)?;
+        let mut recording = read_trace(name, console)?;
         recording.set_log_filter(log_filter::active());
         return Ok(LoadedRun { recording, args, code: None, is_shrunk: false });
     }
@@ -110,14 +111,16 @@ pub(crate) fn find_sibling_repro(trace: &str, plan: &Plan) -> Option<(String, St
     (repro.plan == *plan).then_some((path, repro))
 }
 
-fn read_trace(path: &str) -> Result<Recording, CliError> {
+fn read_trace(path: &str, console: &mut Console<'_>) -> Result<Recording, CliError> {
     let open_error = |error| {
         CliError::Usage(
             format_read_error(Path::new(path), &error) + &inputs::missing_file_hint(path),
         )
     };
     let file = File::open(path).map_err(open_error)?;
-    squall_replay::read_trace(file).map_err(|error| CliError::Usage(format!("{path}: {error}")))
+    let (size, clock) = (file.metadata().map_or(0, |metadata| metadata.len()), console.clock);
+    let source = LoadProgress::new(file, size, clock, |status| console.show_progress(status));
+    squall_replay::read_trace(source).map_err(|error| CliError::Usage(format!("{path}: {error}")))
 }
 
 /// Runs a plan and returns its recording.
@@ -136,7 +139,7 @@ fn record_with_progress(
 ) -> Result<Recording, CliError> {
     let (clock, is_terminal) = (console.clock, console.err_is_terminal);
     let show = show_on_stderr(console.err, is_terminal);
-    let mut progress = RunProgress::for_programs(subject, &plan, clock, is_terminal, show);
+    let mut progress = RunProgress::for_recording(subject, &plan, clock, is_terminal, show);
     record(subject, plan, clock, progress.as_mut().map(|progress| progress as _))
 }
 

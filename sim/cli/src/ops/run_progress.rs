@@ -1,4 +1,4 @@
-//! Shows how far a slow run of real programs has advanced in simulated time.
+//! Shows how far a slow run has advanced in simulated time.
 
 use crate::host::console::write_progress;
 use crate::output::formatting::format_duration;
@@ -39,6 +39,20 @@ impl<'a, F: FnMut(&str)> RunProgress<'a, F> {
         subject
             .capabilities()
             .expensive_runs
+            .then(|| Self::new(plan.seed, duration_ns, clock, is_terminal, show))
+    }
+
+    /// Like [`RunProgress::for_programs`], but also for Rust nodes on a terminal, because recording
+    /// a run is slow in any case.
+    pub(crate) fn for_recording(
+        subject: &dyn Subject,
+        plan: &Plan,
+        clock: &'a dyn Fn() -> Duration,
+        is_terminal: bool,
+        show: F,
+    ) -> Option<Self> {
+        let duration_ns = plan.scenario.duration.as_nanos();
+        (is_terminal || subject.capabilities().expensive_runs)
             .then(|| Self::new(plan.seed, duration_ns, clock, is_terminal, show))
     }
 

@@ -143,12 +143,12 @@ impl Runner for ReplayRunner<'_> {
         let mut run = executor.runner();
         let scope = Scope::Story;
         let explanation = explain(subject, plan, self.planner, scope, &mut run, &mut |_, _, _| {});
-        explanation.map(|explanation| explanation_to_findings(&explanation)).map_err(|error| {
-            match error {
+        explanation.map(|explanation| explanation_to_findings(self.subject, &explanation)).map_err(
+            |error| match error {
                 ShrinkError::Plan(error) => error.to_string(),
                 ShrinkError::Nothing(ending) => format!("the run ended `{ending}`"),
-            }
-        })
+            },
+        )
     }
 
     fn inspect(
@@ -205,7 +205,10 @@ fn unused_file_name(at: EventId) -> String {
 }
 
 /// Converts an explanation into the form that the replay displays.
-pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
+pub(crate) fn explanation_to_findings(
+    subject: &dyn Subject,
+    explanation: &Explanation,
+) -> Findings {
     let tried = || {
         explanation
             .ingredients
@@ -231,9 +234,10 @@ pub(crate) fn explanation_to_findings(explanation: &Explanation) -> Findings {
             && !part.is_needed()
             && explanation.story.iter().any(is_kept)
     };
+    let is_opaque = subject.capabilities().opaque_messages;
     let steps = explanation.story.iter().map(|step| StoryStep {
         event: step.event,
-        sentence: step.describe(),
+        sentence: if is_opaque { step.describe_for_program() } else { step.describe() },
         need: need(step),
     });
     let part = |ingredient: &Ingredient| RemovalTrial {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use squall_engine::event::Event;
 use squall_engine::ids::EventId;
 use squall_engine::trace::{LogRecord, Reader, RunState};
-use squall_explore::story::format_event_location;
+use squall_explore::story::{describe_program_event, format_event_location};
 use squall_explore::text::truncate_middle;
 use std::io::{self, Write};
 
@@ -20,6 +20,8 @@ pub(crate) struct EventLog<'a> {
     pub(crate) only_logs: bool,
     /// Whether to flush every line, so that none is lost if the run hangs.
     pub(crate) flush: bool,
+    /// Whether the nodes are real programs.
+    pub(crate) has_programs: bool,
     /// The first write error. Nothing more is written once it is set.
     pub(crate) error: Option<io::Error>,
 }
@@ -54,8 +56,8 @@ impl EventLog<'_> {
             format_event_location(event, state)
         );
         let used_width = prefix.chars().count() + cause.chars().count();
-        let text =
-            truncate_middle(&event.words(), self.paint.max_width().saturating_sub(used_width));
+        let text = if self.has_programs { describe_program_event(event) } else { event.describe() };
+        let text = truncate_middle(&text, self.paint.max_width().saturating_sub(used_width));
         let cause = if cause.is_empty() { cause } else { self.paint.dim(&cause) };
         let line = format!("{prefix}{text}{cause}");
         writeln!(self.out, "{}", sanitize(line.trim_end(), self.paint))?;

@@ -46,13 +46,17 @@ pub(crate) fn format_fault_count(total: u64, kind: &str) -> String {
     }
 }
 
-/// Formats a per-second rate with two significant digits, such as `630,000/s`. Returns `None` if no
-/// time has passed.
+/// Formats a rate with two significant digits, such as `630,000/s`, or `12/min` or `40/h` if it is
+/// low. Returns `None` if no time has passed.
 pub(crate) fn format_rate(count: u64, nanos: u64) -> Option<String> {
-    let exact = (u128::from(count) * 1_000_000_000).checked_div(u128::from(nanos))?;
-    let exact = u64::try_from(exact).unwrap_or(u64::MAX);
+    let per =
+        |seconds: u128| (u128::from(count) * seconds * 1_000_000_000).checked_div(nanos.into());
+    let mut units = [(1, "s"), (60, "min")].into_iter();
+    let (seconds, name) =
+        units.find(|(seconds, _)| count == 0 || per(*seconds) >= Some(2)).unwrap_or((3_600, "h"));
+    let exact = u64::try_from(per(seconds)?).unwrap_or(u64::MAX);
     let unit = 10u64.pow(exact.checked_ilog10().unwrap_or(0).saturating_sub(1));
-    Some(format!("{}/s", format_number((exact + unit / 2) / unit * unit)))
+    Some(format!("{}/{name}", format_number((exact + unit / 2) / unit * unit)))
 }
 
 /// Formats a distribution, such as `p50 12.3 ms, p99 80 ms, max 1.2 s`. Returns `None` if there are
@@ -92,6 +96,8 @@ mod tests {
         assert_eq!(format_number(999), "999");
         assert_eq!(format_rate(1_204, 1_900_000).as_deref(), Some("630,000/s"));
         assert_eq!(format_rate(7, 1_000_000_000).as_deref(), Some("7/s"));
+        assert_eq!(format_rate(3, 10_000_000_000).as_deref(), Some("18/min"));
+        assert_eq!(format_rate(1, 90_000_000_000).as_deref(), Some("40/h"));
         assert_eq!(format_rate(7, 0), None);
         assert_eq!(format_count(2, "crash"), "2 crashes");
         assert_eq!(format_count(2, "registry"), "2 registries");

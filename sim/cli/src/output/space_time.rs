@@ -94,10 +94,13 @@ fn step_label(step: &Step) -> String {
 fn program_step_label(step: &Step) -> String {
     let text = truncate_middle(&step.text, 2 * LABEL_WIDTH);
     match step.kind {
+        StepKind::Timer | StepKind::Other => {
+            let bare = Step { changes: Vec::new(), remarks: Vec::new(), ..step.clone() };
+            truncate_middle(&bare.describe_for_program(), 2 * LABEL_WIDTH)
+        }
         _ if step.role.as_ref().is_some_and(|role| !role.is_empty()) => step_label(step),
         StepKind::Delivery | StepKind::Answer => text,
         StepKind::Loss => format!("{text} lost"),
-        StepKind::Other if text.is_empty() => step.describe(),
         _ => step_label(step),
     }
 }

@@ -2,10 +2,11 @@
 
 use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
-use crate::output::formatting::{format_count, format_duration, format_fault_count, format_number};
+use crate::output::formatting::{format_count, format_duration, format_number};
 use crate::output::json::{VERSION, distribution_to_json, with_crashes};
 use crate::output::verdict::{
-    crash_items, format_event_count, format_operation_counts, format_paragraph, format_row,
+    crash_items, format_event_count, format_injected_faults, format_operation_counts,
+    format_paragraph, format_row,
 };
 use serde_json::{Value, json};
 use squall_engine::scenario::Waiver;
@@ -108,6 +109,13 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
     let chance = |(name, [_, taken]): (&String, &[u64; 2])| format_share(name, *taken);
     let injected = coverage.kinds.iter().filter(|(_, injected)| **injected > 0);
     let clients = coverage.answered.is_some();
+    let mut data_loss = crash_items(tally.crash_losses());
+    if let Some(last) = data_loss.last_mut() {
+        *last += "; only runs that write files count";
+    }
+    let format_faults = |(kind, count): (&String, &u64)| {
+        format_injected_faults(*count, kind, tally.crash_losses().is_some())
+    };
     vec![
         (
             "operations",
@@ -117,8 +125,8 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
                 Vec::new()
             },
         ),
-        ("faults", injected.map(|(kind, injected)| format_fault_count(*injected, kind)).collect()),
-        ("crashes", crash_items(tally.crash_losses())),
+        ("faults", injected.map(format_faults).collect()),
+        ("data loss", data_loss),
         ("injected", taken.map(chance).collect()),
         ("reached", reached.map(point).collect()),
         ("never", coverage.uncovered().iter().map(MissingCoverage::to_string).collect()),

@@ -15,6 +15,7 @@ use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::{Ending, Outcome};
 use squall_engine::scenario::Waiver;
+use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
@@ -24,6 +25,7 @@ use squall_engine::sim::{
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::repro::Origin;
+use squall_explore::shrink::SettingChange;
 use squall_explore::story::Story;
 use squall_explore::text::{truncate_middle, wrap_words};
 use squall_explore::{FinishedRun, RunVerdict};
@@ -58,6 +60,8 @@ pub(crate) struct VerdictInput<'a> {
     pub(crate) inspect_command: Option<&'a str>,
     /// The commands that open the core of a crashed program, or why there is none.
     pub(crate) core_notes: &'a [String],
+    /// The settings in which the run of a repro differs from its scenario.
+    pub(crate) changed: &'a [SettingChange],
     /// An optional caveat that is printed below the verdict.
     pub(crate) note: Option<&'a str>,
 }
@@ -237,9 +241,10 @@ fn format_violation(
 fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     let run = input.run;
     let mut rows = vec![("operations", operation_items(run)), ("faults", fault_items(run))];
-    rows.push(("crashes", crash_items(run.report.outcome.stats.crash_losses())));
+    rows.push(("data loss", crash_items(run.report.outcome.stats.crash_losses())));
     let format_varied = |(key, value): &(String, String)| format!("{key} = {value}");
     rows.push(("varied", run.plan.varied.iter().map(format_varied).collect()));
+    rows.push(("changed", input.changed.iter().map(ToString::to_string).collect()));
     rows.extend(property_rows(input));
     rows.push(("untriggered", run.report.outcome.unfired.clone()));
     rows.push(("injected", fault_point_items(run)));
@@ -345,7 +350,7 @@ fn format_counts_and_latency(
 fn fault_items(run: &FinishedRun) -> Vec<String> {
     let mut items = Vec::new();
     if !run.plan.faults.is_empty() {
-        items = describe_injections(&run.report.outcome);
+        items = describe_injections(&run.plan, &run.report.outcome);
     }
     let overrides = &run.plan.overrides;
     let dropped = overrides.iter().filter(|it| it.fate == NamedDelivery::Drop).count();
@@ -419,10 +424,13 @@ fn history_properties(input: &VerdictInput<'_>) -> Vec<(&'static str, String)> {
     order.into_iter().chain(isolation).collect()
 }
 
-/// Says how many crashes of real programs lost data.
+/// Says how often a node of real programs lost data when it crashed. The count differs from that of
+/// the crash faults: one fault can hit several nodes or none, other faults also kill programs, and
+/// runs in which no program writes are left out.
 pub(crate) fn crash_items(losses: Option<CrashLosses>) -> Vec<String> {
     let Some(losses) = losses else { return Vec::new() };
-    let [total, lossy, torn] = [losses.total, losses.lossy, losses.torn].map(format_number);
+    let total = format_count(losses.total, "node crash");
+    let [lossy, torn] = [losses.lossy, losses.torn].map(format_number);
     vec![format!("{lossy} of {total} lost or tore unsynced data"), format!("{torn} tore a write")]
 }
 
@@ -515,15 +523,15 @@ const MAX_FAULTS_LISTED: usize = 3;
 
 /// Lists the injected faults, either individually (`partition n1 | n2, n3 (640 ms to 1.2 s)`) or by
 /// kind (`12 partitions`). Faults that were skipped or had no effect are counted by reason.
-fn describe_injections(outcome: &Outcome) -> Vec<String> {
+fn describe_injections(plan: &Plan, outcome: &Outcome) -> Vec<String> {
     let (injected, others): (Vec<&Injection>, Vec<&Injection>) =
         outcome.strikes.iter().partition(|injection| outcome.why_not_injected(injection).is_none());
     let mut items = match injected.len() {
         0 => vec!["none occurred".to_string()],
         1..=MAX_FAULTS_LISTED => {
-            injected.iter().map(|injection| format_injection(injection)).collect()
+            injected.iter().map(|injection| format_injection(plan, injection)).collect()
         }
-        _ => count_by_kind(&injected),
+        _ => count_by_kind(&injected, outcome.stats.crash_losses().is_some()),
     };
     let mut reasons: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     for injection in others {
@@ -539,18 +547,29 @@ fn describe_injections(outcome: &Outcome) -> Vec<String> {
     items
 }
 
-fn format_injection(injection: &Injection) -> String {
+fn format_injection(plan: &Plan, injection: &Injection) -> String {
     let Injection { kind, whom: targets, .. } = injection;
     let from = format_duration(injection.at.as_nanos());
-    match injection.until {
-        Some(until) => {
-            format!("{kind} {targets} ({from} to {})", format_duration(until.as_nanos()))
-        }
-        None => format!("{kind} {targets} (from {from})"),
+    let time = match injection.until {
+        Some(until) => format!("{from} to {}", format_duration(until.as_nanos())),
+        None => format!("from {from}"),
+    };
+    match plan.faults.get(injection.number as usize).and_then(Fault::magnitude) {
+        Some(magnitude) => format!("{kind} {targets} ({magnitude}; {time})"),
+        None => format!("{kind} {targets} ({time})"),
     }
 }
 
-fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
+/// Counts the faults of one kind. Next to a count of node crashes, crash faults are called so.
+pub(crate) fn format_injected_faults(count: u64, kind: &str, has_node_crashes: bool) -> String {
+    if has_node_crashes && kind == "crash" {
+        format_count(count, "crash fault")
+    } else {
+        format_fault_count(count, kind)
+    }
+}
+
+fn count_by_kind(injections: &[&Injection], has_node_crashes: bool) -> Vec<String> {
     let mut kinds: Vec<(&str, u64)> = Vec::new();
     for injection in injections {
         match kinds.iter_mut().find(|(kind, _)| *kind == injection.kind) {
@@ -558,7 +577,8 @@ fn count_by_kind(injections: &[&Injection]) -> Vec<String> {
             None => kinds.push((&injection.kind, 1)),
         }
     }
-    kinds.into_iter().map(|(kind, number)| format_fault_count(number, kind)).collect()
+    let format = |(kind, number)| format_injected_faults(number, kind, has_node_crashes);
+    kinds.into_iter().map(format).collect()
 }
 
 /// The columns that every phase table has, after the phase name.

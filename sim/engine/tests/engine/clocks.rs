@@ -16,7 +16,7 @@ fn clock_is_continuous_when_drift_changes() {
         expect![[r#"
             100 n1 timer "t" · now 100ms
             100 n2 timer "t" · now 100ms
-            150 + clock n1 ("slow")
+            150 + clock n1: drift -50% ("slow")
             200 n2 timer "t" · now 200ms
             250 n1 timer "t" · now 200ms
             300 n2 timer "t" · now 300ms
@@ -37,7 +37,7 @@ fn fast_clock_fires_timers_early() {
            set scenario.duration=320ms"#,
         expect![[r#"
             30 n1 timer "u" · now 30ms
-            40 + clock n1, n2, n3 ("fast")
+            40 + clock n1, n2, n3: drift 300% ("fast")
             55 n1 timer "t" · now 100ms
             287.5 n1 timer "u" · now 1030ms
         "#]],
@@ -53,9 +53,9 @@ fn overlapping_drifts_are_summed_and_clamped() {
            fault { name = "b", at = "0s", for = "20ms", nodes = "n1", clock = { drift = "-90%" } }
            fault { name = "c", at = "0s", for = "10ms", nodes = "n1", clock = { drift = "80%" } }"#,
         expect![[r#"
-            0 + clock n1 ("a")
-            0 + clock n1 ("b")
-            0 + clock n1 ("c")
+            0 + clock n1: drift -90% ("a")
+            0 + clock n1: drift -90% ("b")
+            0 + clock n1: drift 80% ("c")
             10 - clock ends: n1 ("a")
             10 - clock ends: n1 ("c")
             20 - clock ends: n1 ("b")
@@ -76,7 +76,7 @@ fn clock_stays_monotonic_when_slowed_during_handler() {
            n1 timer v: note now
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-90%" } }"#,
         expect![[r#"
-            10 + clock n1 ("slow")
+            10 + clock n1: drift -90% ("slow")
             50 n1 now 50ms
             50 n1 sends a to n1
             50 n1 timer "t" · now 50ms
@@ -94,7 +94,7 @@ fn timer_set_after_work_uses_current_clock_rate() {
            n1 timer t: note now
            fault { name = "slow", at = "10ms", nodes = "n1", clock = { drift = "-50%" } }"#,
         expect![[r#"
-            10 + clock n1 ("slow")
+            10 + clock n1: drift -50% ("slow")
             50 n1 sets timer "t"
             110 n1 timer "t" · now 60ms
         "#]],
@@ -108,7 +108,7 @@ fn timer_set_after_work_uses_current_clock_rate() {
         expect![[r#"
             5 + pause n1 ("still")
             5 n1 is paused
-            10 + clock n1 ("slow")
+            10 + clock n1: drift -50% ("slow")
             105 - pause ends: n1 ("still")
             105 n1 goes on
             150 n1 sets timer "t"
@@ -134,7 +134,7 @@ fn clock_drifts_while_node_is_paused_or_down() {
             20 n1 is paused
             20 + crash n2 ("down")
             20 n2 crashes
-            30 + clock n1, n2 ("fast")
+            30 + clock n1, n2: drift 100% ("fast")
             40 - clock ends: n1, n2 ("fast")
             80 - pause ends: n1 ("still")
             80 n1 goes on
@@ -152,7 +152,7 @@ fn clock_slowdown_does_not_delay_expired_timer() {
            n1 timer t: note now; send n2 a
            fault { name = "slow", at = "20ms", nodes = "n1", clock = { drift = "-90%" } }"#,
         expect![[r#"
-            20 + clock n1 ("slow")
+            20 + clock n1: drift -90% ("slow")
             40 n1 is idle
             40 n1 timer "t" · now 40ms
             41 n2 gets a from n1
@@ -172,11 +172,11 @@ fn wall_clock_jumps_do_not_affect_monotonic_clock() {
            set scenario.duration=45ms"#,
         expect![[r#"
             10 n1 timer "t" · wall 10ms · now 10ms
-            15 + clock n1 ("ahead")
+            15 + clock n1: offset 30s ("ahead")
             20 n1 timer "t" · wall 30s · now 20ms
             25 - clock ends: n1 ("ahead")
             30 n1 timer "t" · wall 30ms · now 30ms
-            35 + clock n1 ("jump")
+            35 + clock n1: jump -20s ("jump")
             36 - clock ends: n1 ("jump")
             40 n1 timer "t" · wall 0s · now 40ms
         "#]],
@@ -194,7 +194,7 @@ fn strobe_fault_shifts_wall_clock_for_half_of_each_period() {
            set scenario.duration=29ms"#,
         expect![[r#"
             3 n1 timer "t" · wall 3ms
-            5 + clock n1, n2, n3 ("strobe")
+            5 + clock n1, n2, n3: strobe by 2s period 10ms ("strobe")
             8 n1 timer "t" · wall 2008ms
             13 n1 timer "t" · wall 13ms
             16 n2 wall 16ms
@@ -219,7 +219,7 @@ fn clock_faults_end_with_fault_phase() {
            set scenario.duration=300ms
            set scenario.calm=200ms"#,
         expect![[r#"
-            50 + clock n1, n2, n3 ("all")
+            50 + clock n1, n2, n3: drift -50%, offset 1s, strobe by 9s period 1s ("all")
             100 calm
             100 - clock ends: n1, n2, n3 ("all")
             115 n1 timer "t" · wall 90ms

@@ -178,7 +178,7 @@ fn link_is_degraded_only_while_fault_is_active() {
             5 n1 timer "t"
             6 n2 gets a from n1
             6 n3 gets a from n1
-            10 + degrade n1 -> n2 ("bad")
+            10 + degrade n1 -> n2: duplication 100%, latency constant 3ms ("bad")
             15 n1 timer "t"
             16 n3 gets a from n1
             18 n2 gets a from n1
@@ -197,7 +197,7 @@ fn link_fault_on_node_affects_all_its_links() {
         r#"* start: all a
            fault { name = "bad", at = "0s", nodes = "n2", degrade = { loss = "100%" } }"#,
         expect![[r#"
-            0 + degrade n2 <-> all ("bad")
+            0 + degrade n2 <-> all: loss 100% ("bad")
             0 n1 a from n1 to n2 lost
             0 n2 a from n2 to n1 lost
             0 n2 a from n2 to n3 lost
@@ -215,7 +215,7 @@ fn link_fault_between_nodes_affects_both_directions() {
            fault { name = "bad", at = "0s",
            + degrade = { between = ["n1", ["n2", "n3"]], loss = "100%" } }"#,
         expect![[r#"
-            0 + degrade n1 <-> n2, n3 ("bad")
+            0 + degrade n1 <-> n2, n3: loss 100% ("bad")
             0 n1 a from n1 to n2 lost
             0 n1 a from n1 to n3 lost
             0 n2 a from n2 to n1 lost
@@ -232,7 +232,7 @@ fn lag_adds_to_latency() {
         r#"n1 start: send n2 a; send n3 a
            fault { name = "spike", at = "0s", for = "5ms", lag = { to = "n2", by = "20ms" } }"#,
         expect![[r#"
-            0 + lag all -> n2 ("spike")
+            0 + lag all -> n2: by 20ms ("spike")
             1 n3 gets a from n1
             5 - lag ends: all -> n2 ("spike")
             21 n2 gets a from n1

@@ -155,7 +155,7 @@ fn overlapping_slow_faults_apply_largest_factor() {
            set disk.sync=2ms
            set scenario.duration=120ms"#,
         expect![[r#"
-            5 + slow n1
+            5 + slow n1: cpu 20x, disk 3x
             10 n3 timer "t"
             11 n1 gets a from n3
             11 n2 gets a from n3
@@ -167,7 +167,7 @@ fn overlapping_slow_faults_apply_largest_factor() {
             37 n1 synced
             37 n1 sends done to n3
             38 n3 gets done from n1
-            55 + slow n1 ("half")
+            55 + slow n1: cpu 1.5x ("half")
             60 n3 timer "t"
             61 n1 gets a from n3
             61 n2 gets a from n3

@@ -3,7 +3,10 @@
 //!
 //! Every step is an event from the run, and is listed after all of its causes.
 
-use crate::results::story::{Selection, format_change, is_deferred_effect, is_routine_effect};
+use crate::results::story::{
+    Selection, describe_program_event, describe_program_timer, describe_timer_effect,
+    format_change, is_deferred_effect, is_routine_effect,
+};
 use crate::text::to_single_line;
 use serde::{Deserialize, Serialize};
 use squall_engine::event::{Event, EventKind};
@@ -86,7 +89,8 @@ pub struct Step {
     pub causes: Vec<EventId>,
     /// For a delivered or lost message, the event that sent it.
     pub sent_by: Option<EventId>,
-    /// The result of the step's operation, its repetitions and its log records.
+    /// The result of the step's operation, its repetitions and its log records. A stack trace is
+    /// one remark that ends with a line break.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub remarks: Vec<String>,
 }
@@ -241,6 +245,7 @@ impl CausalHistoryReader {
         }
         for (id, step) in &mut steps {
             step.remarks = selection.remarks.get(id).cloned().unwrap_or_default();
+            step.remarks.extend(selection.stack_traces.get(id).map(|it| it.join("\n") + "\n"));
         }
         steps.into_values().collect()
     }
@@ -453,7 +458,9 @@ impl CausalHistoryReader {
             (_, Some(participant)) => name(participant).to_string(),
             (_, None) => "storm".to_string(),
         };
-        format!("{participant}  {}", event.words())
+        let has_programs = self.views.values().next().is_some_and(is_program);
+        let text = if has_programs { describe_program_event(event) } else { event.describe() };
+        format!("{participant}  {text}")
     }
 }
 
@@ -493,25 +500,40 @@ impl Step {
     #[must_use]
     pub fn describe_for_program(&self) -> String {
         self.describe_with(|step, input| match (step.kind, &step.place, &step.peer) {
+            (StepKind::Timer, Some(node), _) => {
+                let role = step.new_role().map(|role| format!(" and becomes {role}"));
+                format!("{node} {}{}", describe_program_timer(input), role.unwrap_or_default())
+            }
             _ if step.new_role().is_some() => step.describe_action(input),
+            (StepKind::Other, Some(node), _) => {
+                let effect = describe_timer_effect(input).map(|it| format!("{node} {it}"));
+                effect.unwrap_or_else(|| step.describe_action(input))
+            }
             (StepKind::Delivery, Some(to), Some(from)) => format!("{from} -> {to}: {input}"),
             (StepKind::Loss, Some(from), Some(to)) => format!("{from} -> {to}, lost: {input}"),
-            (StepKind::Timer, Some(node), _) => format!("{node} wakes up"),
             _ => step.describe_action(input),
         })
+    }
+
+    /// Returns the lines of the stack trace that a real program printed at this step, if any.
+    pub fn stack_trace(&self) -> impl Iterator<Item = &str> {
+        self.remarks.iter().filter(|remark| remark.ends_with('\n')).flat_map(|it| it.lines())
     }
 
     fn describe_with(&self, describe_action: fn(&Step, &str) -> String) -> String {
         let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
         let mut text = describe_action(self, input);
-        if !notes.is_empty() {
-            text = format!("{text} · {notes}");
+        let has_trace = self.stack_trace().next().is_some();
+        let is_repeated = |note: &str| has_trace && note.starts_with("prints ");
+        for note in notes.split(" · ").filter(|note| !note.is_empty() && !is_repeated(note)) {
+            text = format!("{text} · {note}");
         }
         let is_shown = |change: &&ViewChange| {
             self.new_role().is_none() || !matches!(change.field.as_str(), "term" | "epoch")
         };
         let changes = self.changes.iter().filter(is_shown).take(CHANGES_MAX).map(format_change);
-        let consequences: Vec<String> = changes.chain(self.remarks.iter().cloned()).collect();
+        let remarks = self.remarks.iter().filter(|remark| !remark.ends_with('\n'));
+        let consequences: Vec<String> = changes.chain(remarks.cloned()).collect();
         if consequences.is_empty() {
             text
         } else {

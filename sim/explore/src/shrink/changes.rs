@@ -39,7 +39,8 @@ fn format_value(value: &Value) -> String {
 }
 
 /// Returns every setting that differs between the two plans, sorted by key.
-pub(super) fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
+#[must_use]
+pub fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
     let mut changes = Vec::new();
     collect_changes("", &settings_as_json(before), &settings_as_json(after), &mut changes);
     changes

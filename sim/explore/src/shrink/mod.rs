@@ -31,7 +31,7 @@ mod triggers;
 #[doc(hidden)]
 pub use crate::compat::shrink::*;
 pub use crate::exec::executor::Run;
-pub use changes::SettingChange;
+pub use changes::{SettingChange, diff_settings};
 pub use limits::{RunMany, ShrinkLimits, StopReason};
 pub(crate) use network::has_constant_network;
 pub use obstacles::{Obstacle, ShrinkOutcome};

@@ -14,6 +14,7 @@ mod split;
 mod strategy;
 mod summary;
 mod validate;
+mod variants;
 mod workers;
 
 pub use baseline::{KnownFailures, KnownGroup};
@@ -28,7 +29,8 @@ pub use output_dir::{
 };
 pub use space::{RunSpace, Shard, Task};
 pub use split::{
-    FailureGroup, ShrinkOptions, SplitGroups, shrink_and_split, shrink_and_split_with_obstacles,
+    FailureGroup, MergedGroups, ShrinkOptions, SplitGroups, shrink_and_merge, shrink_and_split,
+    shrink_and_split_with_obstacles,
 };
 pub use strategy::{CrashPointResult, CrashPoints, RunFeedback, Strategy, StrategyKind};
 pub use summary::{SUMMARY_VERSION, Summary, SweepParams, SweepStatus, VariantSummary};

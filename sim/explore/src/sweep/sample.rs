@@ -2,6 +2,7 @@
 //! earlier versions gave it.
 
 use super::Sample;
+use super::variants::Circumstances;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
 use crate::results::fingerprint::legacy::LegacyCandidates;
@@ -16,15 +17,40 @@ use squall_engine::sorted::VecSet;
 use squall_engine::subject::{PlanError, Subject};
 use squall_engine::trace::Reader;
 
+/// How many of the larger runs that shrinking passed through are examined for their last step.
+const INTERMEDIATE_RUNS: usize = 12;
+
 /// A run of a failure group after shrinking.
 pub(super) struct ShrunkSample {
     pub(super) shrunk: ShrinkResult,
     pub(super) obstacles: Vec<Obstacle>,
     /// Whether the baseline contains this run under the fingerprint of an earlier version.
     pub(super) has_legacy_entry: bool,
+    /// The plans that reproduced the failure during shrinking, beginning with the original.
+    failing_plans: Vec<Plan>,
 }
 
 impl ShrunkSample {
+    /// Reruns the shrunk plan and a few of the larger ones, to compare the failure with others.
+    pub(super) fn examine(
+        &self,
+        subject: &dyn Subject,
+        run: &mut Run<'_>,
+    ) -> Option<Circumstances> {
+        let mut record = |plan: &Plan| {
+            let mut events = CausalHistoryReader::default();
+            Some((run(plan, Some(&mut events)).ok()?, events))
+        };
+        let (shrunk, events) = record(&self.shrunk.plan)?;
+        let mut circumstances = Circumstances::from_shrunk_run(&shrunk, &events);
+        let count = if subject.capabilities().expensive_runs { 1 } else { INTERMEDIATE_RUNS };
+        for plan in self.failing_plans.iter().step_by(self.failing_plans.len() / count + 1) {
+            let (larger, events) = record(plan)?;
+            circumstances.add_last_step(&larger, &events);
+        }
+        Some(circumstances)
+    }
+
     fn is_known(&self, known: &VecSet<Fingerprint>) -> bool {
         self.has_legacy_entry || known.contains(&self.shrunk.fingerprints.1)
     }
@@ -96,12 +122,14 @@ fn shrink_and_look_up(
     run: &mut Run<'_>,
 ) -> Option<ShrunkSample> {
     let (mut variants, mut is_first) = (LegacyCandidates::default(), true);
+    let mut failing_plans = Vec::new();
     let mut observed_run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
         let finished = run(plan, reader)?;
         let is_reproduced = finding.is_reproduced_by(&finished);
         if std::mem::take(&mut is_first) && !is_reproduced {
             return Err(PlanError("the run has changed".to_string()));
         }
+        failing_plans.extend(is_reproduced.then(|| plan.clone()));
         if is_reproduced && !known.is_empty() {
             let mut history = CausalHistoryReader::default();
             let finished = run(plan, Some(&mut history))?;
@@ -131,5 +159,5 @@ fn shrink_and_look_up(
             has_legacy_entry = !possible.is_disjoint(known) || known.contains(&unmerged);
         }
     }
-    Some(ShrunkSample { shrunk, obstacles, has_legacy_entry })
+    Some(ShrunkSample { shrunk, obstacles, has_legacy_entry, failing_plans })
 }

@@ -7,6 +7,7 @@
 use super::baseline::KnownFailures;
 use super::findings::{Finding, Findings, Sample, ShrinkSummary, severity_key};
 use super::sample::{ShrunkSample, shrink_sample};
+use super::variants::{Circumstances, merge_variants};
 use super::workers::SweepEnvironment;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::results::fingerprint::Fingerprint;
@@ -46,6 +47,19 @@ pub struct SplitGroups {
     pub done: u64,
 }
 
+/// The failure groups of a sweep after shrinking, with one group for the variants of each bug.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct MergedGroups {
+    /// The failure groups, most severe first, each with its variants. The runs of a group include
+    /// those of its variants.
+    pub groups: Vec<(FailureGroup, Vec<FailureGroup>)>,
+    /// Number of runs whose shrinking did not finish before the time limit.
+    pub unshrunk: u64,
+    /// The notable obstacles to shrinking each group, indexed by the group's file stem.
+    pub obstacles: BTreeMap<String, Vec<Obstacle>>,
+}
+
 /// Configuration for shrinking the failures of a sweep.
 pub struct ShrinkOptions<'a> {
     /// Number of runs to shrink in parallel.
@@ -73,6 +87,56 @@ pub fn shrink_and_split_with_obstacles(
     options: &ShrinkOptions<'_>,
     on_progress: &mut dyn FnMut(u64, u64),
 ) -> (SplitGroups, BTreeMap<String, Vec<Obstacle>>) {
+    let (split, details) = shrink_groups(findings, options, on_progress);
+    (split, details.obstacles)
+}
+
+/// Like [`shrink_and_split`], but then merges the groups that are variants of one bug.
+pub fn shrink_and_merge(
+    findings: &Findings,
+    options: &ShrinkOptions<'_>,
+    on_progress: &mut dyn FnMut(u64, u64),
+) -> MergedGroups {
+    let (SplitGroups { groups, wanted, done }, GroupDetails { obstacles, circumstances }) =
+        shrink_groups(findings, options, on_progress);
+    MergedGroups {
+        groups: merge_variants(groups, &circumstances),
+        unshrunk: wanted - done,
+        obstacles,
+    }
+}
+
+/// What shrinking has found out about each group, indexed by the group's file stem.
+#[derive(Default)]
+struct GroupDetails {
+    obstacles: BTreeMap<String, Vec<Obstacle>>,
+    circumstances: BTreeMap<String, Circumstances>,
+}
+
+/// A shrunk run, with its circumstances if there is another run to compare it with.
+type ExaminedSample = (ShrunkSample, Option<Circumstances>);
+
+impl GroupDetails {
+    /// Records the details of `group`, which shows the run `own` of the shrunk runs `all`.
+    fn add(&mut self, group: &Finding, own: &ExaminedSample, all: &[Option<ExaminedSample>]) {
+        self.obstacles.insert(group.stem.clone(), own.0.obstacles.clone());
+        let Some(mut circumstances) = own.1.clone() else { return };
+        for (sample, other) in all.iter().flatten() {
+            if let Some(other) = other
+                && group.fingerprint() == Some(sample.shrunk.fingerprints.1)
+            {
+                circumstances.add_last_steps_of(other);
+            }
+        }
+        self.circumstances.insert(group.stem.clone(), circumstances);
+    }
+}
+
+fn shrink_groups(
+    findings: &Findings,
+    options: &ShrinkOptions<'_>,
+    on_progress: &mut dyn FnMut(u64, u64),
+) -> (SplitGroups, GroupDetails) {
     let groups = findings.groups_with_samples();
     let tasks = list_shrink_tasks(&groups);
     let shared = SharedState {
@@ -90,20 +154,20 @@ pub fn shrink_and_split_with_obstacles(
     });
     let mut shrunk = std::mem::take(&mut *lock(&shared.shrunk));
     let done =
-        shrunk.values().filter(|sample| sample.shrunk.ended != StopReason::Stopped).count() as u64;
+        shrunk.values().filter(|(it, _)| it.shrunk.ended != StopReason::Stopped).count() as u64;
     let changed = shared.done.load(Ordering::Relaxed) - shrunk.len() as u64;
     let mut split: Vec<FailureGroup> = Vec::new();
-    let mut obstacles = BTreeMap::new();
+    let mut details = GroupDetails::default();
     for (index, (finding, samples)) in groups.iter().enumerate() {
-        let results: Vec<Option<ShrunkSample>> =
+        let results: Vec<Option<ExaminedSample>> =
             (0..samples.len()).map(|sample| shrunk.remove(&(index, sample))).collect();
-        let legacy = results.iter().flatten().filter(|sample| sample.has_legacy_entry);
-        let legacy: Vec<Fingerprint> = legacy.map(|sample| sample.shrunk.fingerprints.1).collect();
-        let plans = results.iter().map(|sample| Some(sample.as_ref()?.shrunk.clone())).collect();
+        let legacy = results.iter().flatten().filter(|(sample, _)| sample.has_legacy_entry);
+        let legacy: Vec<Fingerprint> = legacy.map(|(it, _)| it.shrunk.fingerprints.1).collect();
+        let plans = results.iter().map(|sample| Some(sample.as_ref()?.0.shrunk.clone())).collect();
         for mut group in split_group(finding, samples, plans) {
             let position = samples.iter().position(|it| Arc::ptr_eq(&it.repro, &group.repro));
             if let Some(sample) = position.and_then(|position| results[position].as_ref()) {
-                obstacles.insert(group.finding.stem.clone(), sample.obstacles.clone());
+                details.add(&group.finding, sample, &results);
             }
             // A group shrunk by an earlier sweep has already been compared with that sweep's
             // baseline.
@@ -117,7 +181,7 @@ pub fn shrink_and_split_with_obstacles(
         }
     }
     split.sort_by_key(|group| severity_key(&group.finding));
-    (SplitGroups { groups: split, wanted: tasks.len() as u64 - changed, done }, obstacles)
+    (SplitGroups { groups: split, wanted: tasks.len() as u64 - changed, done }, details)
 }
 
 /// A group index and the index of a sample within the group.
@@ -150,7 +214,7 @@ struct SharedState<'a, 'b> {
     tasks: &'a [ShrinkTask],
     next: AtomicUsize,
     done: AtomicU64,
-    shrunk: Mutex<BTreeMap<ShrinkTask, ShrunkSample>>,
+    shrunk: Mutex<BTreeMap<ShrinkTask, ExaminedSample>>,
 }
 
 /// Shrinks queued runs until the queue is empty or the host requests a stop.
@@ -172,7 +236,12 @@ fn run_shrink_worker(shared: &SharedState<'_, '_>, thread: usize) {
         if let Some(shrunk) =
             shrink_sample(subject, sample, &baseline_fingerprints, limits, &mut run)
         {
-            lock(&shared.shrunk).insert(*task, shrunk);
+            let has_peer = shared.tasks.iter().any(|other| {
+                other != task && shared.groups[other.0].0.scenario == sample.finding.scenario
+            });
+            let is_comparable = has_peer && shrunk.shrunk.ended != StopReason::Stopped;
+            let circumstances = is_comparable.then(|| shrunk.examine(subject, &mut run)).flatten();
+            lock(&shared.shrunk).insert(*task, (shrunk, circumstances));
         }
         shared.done.fetch_add(1, Ordering::Relaxed);
     }

@@ -1,35 +1,112 @@
 //! Describes HTTP/1 requests and responses.
 
+use flate2::read::{GzDecoder, ZlibDecoder};
 use httparse::Status;
+use std::io::Read;
 
-/// How many bytes at the start of a message are decoded.
-const MAX_PREFIX: usize = 2000;
+/// How many bytes at the start of a message or a body are decoded.
+const MAX_PREFIX: usize = 4000;
+
+/// The start of a body whose later segments cannot be read alone, because it is chunked or
+/// compressed.
+pub(super) struct Body {
+    is_chunked: bool,
+    is_compressed: bool,
+    /// The first bytes of the body, as they were sent.
+    raw: Vec<u8>,
+}
+
+impl Body {
+    /// Returns the body of the message that `bytes` begins, if it needs decoding.
+    pub(super) fn detect(bytes: &[u8]) -> Option<Body> {
+        parse(bytes).map(|(_, body)| body).filter(|body| body.is_chunked || body.is_compressed)
+    }
+
+    /// Appends a segment, and describes the text that it adds.
+    pub(super) fn describe_segment(&mut self, bytes: &[u8]) -> String {
+        let known = self.decode().len();
+        self.raw.extend(bytes.iter().take(MAX_PREFIX.saturating_sub(self.raw.len())));
+        match to_words(self.decode().get(known..).unwrap_or_default()) {
+            Some(text) => format!("… {}", super::shorten(&text)),
+            None if self.is_chunked && bytes == b"0\r\n\r\n" => "… end of body".to_string(),
+            None => format!("{} bytes of a longer message", bytes.len()),
+        }
+    }
+
+    fn decode(&self) -> Vec<u8> {
+        let body = if self.is_chunked { join_chunks(&self.raw) } else { self.raw.clone() };
+        if self.is_compressed { decompress(&body) } else { body }
+    }
+}
+
+/// Returns true if `bytes` begins a request or a response.
+pub(super) fn is_message(bytes: &[u8]) -> bool {
+    parse(bytes).is_some()
+}
 
 /// Returns the start line of an HTTP message, and its body on the same line if that is text.
 pub(super) fn describe(bytes: &[u8]) -> Option<String> {
+    let (first, body) = parse(bytes)?;
+    Some(match to_words(&body.decode()) {
+        Some(text) => format!("{first} {text}"),
+        None => first,
+    })
+}
+
+/// Describes the start of a gzip stream of text, such as the body of an HTTP/2 response.
+pub(super) fn describe_gzip(bytes: &[u8]) -> Option<String> {
+    let text = is_gzip(bytes).then(|| to_words(&decompress(bytes)))??;
+    Some(format!("(gzip) {text}"))
+}
+
+/// Splits a message into its start line without the version, and its body.
+fn parse(bytes: &[u8]) -> Option<(String, Body)> {
     let bytes = &bytes[..bytes.len().min(MAX_PREFIX)];
+    let line_end = bytes.iter().position(|byte| *byte == b'\r')?;
+    let first = std::str::from_utf8(&bytes[..line_end]).ok()?;
+    let first = ["HTTP/1.1", "HTTP/1.0"]
+        .into_iter()
+        .find_map(|version| first.strip_prefix(version).or_else(|| first.strip_suffix(version)))?;
     let head_end = bytes.windows(4).position(|window| window == b"\r\n\r\n");
     let (head, body) = bytes.split_at(head_end.map_or(bytes.len(), |end| end + 4));
-    let head = String::from_utf8_lossy(head);
-    let (first, headers) = head.split_once("\r\n")?;
-    if !first.starts_with("HTTP/1.") && !first.ends_with("HTTP/1.1") {
-        return None;
-    }
-    let first = first.trim_start_matches("HTTP/1.1 ").trim_start_matches("HTTP/1.0 ");
-    let first = first.trim_end_matches(" HTTP/1.1").trim();
-    let is_chunked = headers.to_ascii_lowercase().lines().any(|header| {
-        header.starts_with("transfer-encoding:") && header.trim_end().ends_with("chunked")
-    });
-    let body = if is_chunked { join_chunks(body) } else { body.to_vec() };
-    let body = String::from_utf8_lossy(&body);
-    // Omit HTML and binary bodies, which are unreadable in a one-line preview.
+    let head = String::from_utf8_lossy(head).to_ascii_lowercase();
+    let has_coding = |coding: &str| {
+        let names = ["transfer-encoding:", "content-encoding:"];
+        head.lines()
+            .any(|line| names.iter().any(|it| line.starts_with(it)) && line.contains(coding))
+    };
+    let body = Body {
+        is_chunked: has_coding("chunked"),
+        is_compressed: has_coding("gzip") || has_coding("deflate"),
+        raw: body.to_vec(),
+    };
+    Some((first.trim().to_string(), body))
+}
+
+/// Puts a body on one line. Omits HTML and binary bodies, which are unreadable in a preview.
+fn to_words(body: &[u8]) -> Option<String> {
+    let body = String::from_utf8_lossy(body);
     let is_plain = body.chars().all(|it| !it.is_control() || it.is_whitespace())
         && !body.trim_start().starts_with('<');
-    let mut words = vec![first];
-    if is_plain {
-        words.extend(body.split_whitespace());
-    }
-    Some(words.join(" "))
+    let words: Vec<&str> = body.split_whitespace().collect();
+    (is_plain && !words.is_empty()).then(|| words.join(" "))
+}
+
+fn is_gzip(bytes: &[u8]) -> bool {
+    bytes.starts_with(&[0x1f, 0x8b])
+}
+
+/// Decompresses the start of a gzip or zlib stream, which may end anywhere.
+fn decompress(bytes: &[u8]) -> Vec<u8> {
+    let decoder: Box<dyn Read> = if is_gzip(bytes) {
+        Box::new(GzDecoder::new(bytes))
+    } else {
+        Box::new(ZlibDecoder::new(bytes))
+    };
+    let mut body = Vec::new();
+    // An incomplete stream ends with an error, after the bytes that could be decoded.
+    let _ = decoder.take(MAX_PREFIX as u64).read_to_end(&mut body);
+    body
 }
 
 /// Removes the framing of a chunked body, which may end anywhere.
@@ -60,5 +137,38 @@ mod tests {
             assert_eq!(describe(message.as_bytes()), Some(format!("503 Unavailable {expected}")));
         }
         assert_eq!(describe(chunked.as_bytes()).as_deref(), Some("503 Unavailable"));
+    }
+
+    fn gzip(text: &str) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        let mut encoder =
+            flate2::read::GzEncoder::new(text.as_bytes(), flate2::Compression::fast());
+        encoder.read_to_end(&mut bytes).unwrap();
+        bytes
+    }
+
+    #[test]
+    fn compressed_body_is_decoded() {
+        let head = b"HTTP/1.1 200 OK\r\nContent-Encoding: gzip\r\n".as_slice();
+        let body = gzip("no leader");
+        let whole = [head, b"\r\n", &body].concat();
+        assert_eq!(describe(&whole).as_deref(), Some("200 OK no leader"));
+        let framing = format!("Transfer-Encoding: chunked\r\n\r\n{:x}\r\n", body.len());
+        let truncated = [head, framing.as_bytes(), &body[..body.len() - 8]].concat();
+        assert_eq!(describe(&truncated).as_deref(), Some("200 OK no leader"));
+        assert_eq!(describe(&[head, b"\r\nnot gzip"].concat()).as_deref(), Some("200 OK"));
+        assert_eq!(describe_gzip(&body).as_deref(), Some("(gzip) no leader"));
+    }
+
+    #[test]
+    fn body_continues_in_later_segments() {
+        let head = b"PUT /a HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n3\r\none\r\n";
+        let mut body = Body::detect(head).unwrap();
+        let segments: [&[u8]; 3] = [b"a\r\ntwo t", b"hree \r\n", b"0\r\n\r\n"];
+        let texts = segments.map(|segment| body.describe_segment(segment));
+        assert_eq!(texts, ["… two t", "… hree", "… end of body"]);
+        let mut body = Body::detect(b"HTTP/1.0 200 OK\r\ncontent-encoding: gzip\r\n\r\n").unwrap();
+        assert_eq!(body.describe_segment(&gzip("ok")), "… ok");
+        assert!(Body::detect(b"GET / HTTP/1.0\r\nAccept-Encoding: gzip\r\n\r\n").is_none());
     }
 }

@@ -1,5 +1,6 @@
 //! One-line previews of network payloads and log output, for traces and messages.
 
+mod bodies;
 mod http1;
 mod http2;
 mod postgres;
@@ -42,8 +43,8 @@ fn describe_error(response: &[u8]) -> String {
 
 /// Describes a payload as RESP, HTTP or plain text, or else by its length and first bytes in hex.
 pub(crate) fn describe(bytes: &[u8]) -> String {
-    let preview =
-        describe_redis(bytes).or_else(|| http1::describe(bytes)).or_else(|| describe_text(bytes));
+    let decoders = [describe_redis, http1::describe, http1::describe_gzip, describe_text];
+    let preview = decoders.into_iter().find_map(|describe| describe(bytes));
     preview.map_or_else(|| hex_dump(bytes), |preview| shorten(&preview))
 }
 

@@ -1,8 +1,9 @@
-//! Decodes the TCP streams that a node sends, to label HTTP/2 and PostgreSQL segments in traces.
+//! Decodes the TCP streams that a node sends, to label HTTP and PostgreSQL segments in traces.
 //!
 //! These protocols are stateful, so each byte is decoded once, in order, when it is first sent.
 //! Streams are decoded even when tracing is off, so that tracing does not change a message's text.
 
+use super::bodies::Bodies;
 use super::http2::Http2;
 use super::postgres::Postgres;
 use squall::sorted::VecMap;
@@ -15,7 +16,7 @@ use std::rc::Rc;
 
 /// The maximum number of streams that are decoded for one node. The least recently used stream is
 /// evicted.
-const MAX_STREAMS: usize = 1024;
+pub(super) const MAX_STREAMS: usize = 1024;
 /// How many recent labels a stream keeps, to describe retransmitted segments.
 const MAX_RECENT_LABELS: usize = 64;
 /// How many bytes at the start of a frame are decoded.
@@ -60,7 +61,8 @@ pub(crate) enum Meaning {
     Data,
 }
 
-type Label = (Rc<str>, Meaning);
+/// The description of a segment, and what it carries if its whole stream is decoded.
+type Label = (Rc<str>, Option<Meaning>);
 
 /// The descriptions of a message's packets, by packet index. `Eq` and `Hash` ignore the
 /// descriptions, so that they do not affect the hash (digest) by which runs are compared.
@@ -78,7 +80,7 @@ impl Labels {
 
     /// Returns what the packet at `index` carries, or `None` if its protocol is not decoded.
     pub(crate) fn meaning(&self, index: usize) -> Option<Meaning> {
-        self.0.iter().find(|(labelled, _)| *labelled == index).map(|(_, (_, meaning))| *meaning)
+        self.0.iter().find(|(labelled, _)| *labelled == index).and_then(|(_, label)| label.1)
     }
 }
 
@@ -94,11 +96,12 @@ impl Hash for Labels {
     fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
-/// The HTTP/2 and PostgreSQL streams that one node sends, keyed by source and destination address.
+/// The HTTP and PostgreSQL streams that one node sends, keyed by source and destination address.
 #[derive(Default)]
 pub(crate) struct Streams {
     streams: VecMap<(SocketAddrV4, SocketAddrV4), Stream>,
     segments: u64,
+    bodies: Bodies,
 }
 
 impl Streams {
@@ -109,12 +112,15 @@ impl Streams {
         for (index, packet) in packets.iter().enumerate() {
             let Packet::Tcp(segment) = packet else { continue };
             let ends = (packet.source(), packet.destination());
+            let (sequence, payload) = (segment.sequence(), packet.payload());
             if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::SynAck) {
                 self.streams.remove(&ends);
-            } else if !packet.payload().is_empty()
-                && let Some(label) = self.label_payload(ends, segment.sequence(), packet.payload())
-            {
-                labels.push((index, label));
+                self.bodies.remove(ends);
+            } else if !payload.is_empty() {
+                let label = self.label_payload(ends, sequence, payload);
+                let label =
+                    label.or_else(|| Some((self.bodies.label(ends, sequence, payload)?, None)));
+                labels.extend(label.map(|label| (index, label)));
             }
         }
         Labels(labels)
@@ -183,7 +189,7 @@ impl Stream {
             self.recent.push_back((self.next..end, label.clone()));
             self.next = end;
             if repeated == 0 {
-                return Some((label, meaning));
+                return Some((label, Some(meaning)));
             }
         }
         let earlier = self.recent.iter().filter(|(old, _)| old.start < end && sequence < old.end);
@@ -192,7 +198,7 @@ impl Stream {
             labels.push(format!("{} bytes", payload.len()));
         }
         let label = format!("retransmits {}", labels.join(", "));
-        Some((super::truncate(&label, MAX_LABEL_CHARS).into(), meaning))
+        Some((super::truncate(&label, MAX_LABEL_CHARS).into(), Some(meaning)))
     }
 
     /// Appends `bytes` to the stream, and describes the frames that are now complete. Raises

@@ -9,24 +9,36 @@ use std::fmt::Write;
 
 const ROW_HEIGHT: usize = 18;
 const MIN_LANE_WIDTH: usize = 46;
-const FIRST_LANE_X: usize = 150;
+/// The width that the lanes share, which leaves 65 characters of text in a window of 1,300 px.
+const LANES_WIDTH: usize = 330;
+/// Lanes are never closer than this, so that an arrow between neighbours can be seen.
+const NARROWEST_LANE: usize = 16;
+const FIRST_LANE_X: usize = 160;
 /// Width of a character, in pixels.
 const CHAR_WIDTH: usize = 8;
 /// Maximum number of operations in the history figure.
 const MAX_BARS: usize = 40;
 
-/// Horizontal distance between lanes, in pixels, wide enough for the longest lane name.
+/// The horizontal layout of the lanes.
 #[derive(Clone, Copy)]
-struct LaneSpacing(usize);
+struct LaneSpacing {
+    /// The distance between two lanes, in pixels.
+    pitch: usize,
+    /// The number of header rows. Names that are wider than a lane take turns in the rows.
+    label_rows: usize,
+}
 
 impl LaneSpacing {
     fn from_recording(recording: &Recording) -> LaneSpacing {
         let names = recording.lanes.iter().map(|lane| lane.name.chars().count());
-        LaneSpacing((names.max().unwrap_or(0) * CHAR_WIDTH + 6).max(MIN_LANE_WIDTH))
+        let label_width = names.max().unwrap_or(0) * CHAR_WIDTH + 6;
+        let available = (LANES_WIDTH / recording.lanes.len().max(1)).max(NARROWEST_LANE);
+        let pitch = label_width.max(MIN_LANE_WIDTH).min(available);
+        LaneSpacing { pitch, label_rows: label_width.div_ceil(pitch) }
     }
 
     fn lane_x(self, lane: usize) -> usize {
-        FIRST_LANE_X + lane * self.0
+        FIRST_LANE_X + lane * self.pitch
     }
 }
 
@@ -35,7 +47,7 @@ impl LaneSpacing {
 pub(super) fn render_diagram(recording: &Recording, events: &[EventId], cursor: EventId) -> String {
     let height = (events.len() + 1) * ROW_HEIGHT;
     let spacing = LaneSpacing::from_recording(recording);
-    let text = spacing.lane_x(recording.lanes.len());
+    let text = spacing.lane_x(recording.lanes.len().saturating_sub(1)) + 3 * CHAR_WIDTH;
     let events = events.iter().filter_map(|id| recording.event(*id));
     let max_chars = events
         .clone()
@@ -49,10 +61,17 @@ pub(super) fn render_diagram(recording: &Recording, events: &[EventId], cursor: 
              height=\"{height}\" role=\"img\">\n"
         )
     };
-    let (mut names, mut rows) = (svg("lanes", ROW_HEIGHT), svg("diagram", height));
+    let header = spacing.label_rows * ROW_HEIGHT;
+    let (mut names, mut rows) = (svg("lanes", header), svg("diagram", height));
     for (index, lane) in recording.lanes.iter().enumerate() {
         let (x, name) = (spacing.lane_x(index), escape_markup(&lane.name));
-        let _ = writeln!(names, "<text x=\"{x}\" y=\"13\" text-anchor=\"middle\">{name}</text>");
+        let y = index % spacing.label_rows * ROW_HEIGHT + 13;
+        let _ = writeln!(
+            names,
+            "<line class=\"lane\" x1=\"{x}\" y1=\"{}\" x2=\"{x}\" y2=\"{header}\"/>\
+             <text x=\"{x}\" y=\"{y}\" text-anchor=\"middle\">{name}</text>",
+            y + 3
+        );
         let _ =
             writeln!(rows, "<line class=\"lane\" x1=\"{x}\" y1=\"0\" x2=\"{x}\" y2=\"{height}\"/>");
     }

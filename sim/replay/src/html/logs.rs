@@ -50,8 +50,13 @@ pub(super) fn event_log_lines(recording: &Recording, event: EventId) -> Vec<Stri
     notice.into_iter().chain(records[omitted..].iter().map(format_record)).collect()
 }
 
-/// Renders the records of an event as lines to append to its description.
+/// Renders the records of an event as lines to append to its description. A stack trace is shown
+/// whole, and in place of the other records.
 pub(super) fn render_event_logs(recording: &Recording, event: EventId) -> String {
+    if let Some(trace) = recording.story().and_then(|story| story.stack_traces.get(&event)) {
+        let lines: Vec<String> = trace.iter().map(|line| escape_markup(line)).collect();
+        return format!("<pre class=\"quiet\">{}</pre>", lines.join("\n"));
+    }
     let render =
         |line: &String| format!("<br><span class=\"quiet\">{}</span>", escape_markup(line));
     event_log_lines(recording, event).iter().map(render).collect()

@@ -20,7 +20,7 @@ use crate::tui::view::View;
 use serde_json::{Value, json};
 use squall_check::markup::{escape_markup, format_count, is_unsafe_char};
 use squall_engine::ids::EventId;
-use squall_engine::plan::Plan;
+use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::Ending;
 use squall_engine::sim::Progress;
 use squall_explore::repro::Origin;
@@ -84,7 +84,7 @@ pub fn render_html(
     if !recording.outcome.standings.is_empty() {
         push_section(&mut page, "Properties", &render_property_table(recording));
     }
-    if !recording.outcome.strikes.is_empty() {
+    if !recording.outcome.strikes.is_empty() || !plan.overrides.is_empty() {
         push_section(&mut page, "Faults", &render_fault_table(recording));
     }
     let theme = Theme { depth: ColorDepth::None, ascii: false };
@@ -278,13 +278,23 @@ fn render_fault_table(recording: &Recording) -> String {
     let mut table = String::from("<div class=\"wide\"><table>\n");
     for injection in &recording.outcome.strikes {
         let until = injection.until.map(|until| format!(" to {until}")).unwrap_or_default();
+        let text = recording.text(injection.event).map_or_else(|| injection.describe(), Into::into);
         let _ = writeln!(
             table,
             "<tr><td>{}</td><td>{}</td><td>{}{until} ms</td></tr>",
             injection.event,
-            escape_markup(&injection.describe()),
+            escape_markup(&text),
             injection.at
         );
+    }
+    for entry in &recording.header.plan.overrides {
+        let fate = match (entry.fate, entry.copy) {
+            (NamedDelivery::Drop, _) => "is dropped".to_string(),
+            (NamedDelivery::After(delay), None) => format!("arrives after {delay}"),
+            (NamedDelivery::After(_), Some(_)) => "arrives twice".to_string(),
+        };
+        let message = escape_markup(&entry.describe());
+        let _ = writeln!(table, "<tr><td></td><td>{message} {fate}</td><td></td></tr>");
     }
     table + "</table></div>\n"
 }

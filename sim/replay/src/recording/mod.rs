@@ -22,7 +22,7 @@ use squall_engine::sim::Violation;
 use squall_engine::subject::Report;
 use squall_engine::trace::{Header, Line, OperationRecord, Reader, Recorder, RunState, Sides};
 use squall_engine::view::View;
-use squall_explore::story::Selection;
+use squall_explore::story::{Selection, describe_program_event};
 use std::sync::OnceLock;
 
 /// A participant of the run, displayed as one column of the space-time diagram.
@@ -78,7 +78,12 @@ impl Recording {
     /// Returns a one-line description of `event`.
     #[must_use]
     pub fn describe_event(&self, event: &Event) -> String {
-        self.event_with_text(event).words()
+        let event = self.event_with_text(event);
+        if matches!(event.kind, EventKind::Timer | EventKind::Effect) && self.has_programs() {
+            describe_program_event(&event)
+        } else {
+            event.describe()
+        }
     }
 
     /// Returns a copy of `event` with its text filled in.

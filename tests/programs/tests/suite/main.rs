@@ -19,6 +19,7 @@ mod commands;
 mod crash_states;
 mod differential;
 mod disk;
+mod excerpts;
 mod exits;
 mod ext4;
 mod extension;
@@ -55,6 +56,7 @@ const MODULES: &[&[Test]] = &[
     crash_states::TESTS,
     differential::TESTS,
     disk::TESTS,
+    excerpts::TESTS,
     exits::TESTS,
     ext4::TESTS,
     extension::TESTS,

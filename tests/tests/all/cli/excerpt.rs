@@ -39,7 +39,7 @@ fn report_does_not_grey_out_role_change() {
 }
 
 #[test]
-fn stuck_operation_shows_last_progress_and_faults() {
+fn stuck_system_opens_at_last_change_before_later_requests() {
     let dir = TempDir::new("stuck-story");
     let path = dir.write_file(
         "stuck.toml",
@@ -48,7 +48,13 @@ fn stuck_operation_shows_last_progress_and_faults() {
          [[faults]]\nat = '1s'\nnodes = ['n1', 'n2']\ncrash = { for_good = true }\n",
     );
     let run = run_squall(&format!("run {path} --seed 1"));
-    assert!(marked_line(&run).contains(" -> "), "expected a message:\n{}", run.out);
+    let time = marked_line(&run).split_whitespace().nth(2).and_then(|it| it.parse::<f64>().ok());
+    assert!(
+        time.is_some_and(|ms| (1000.0..2000.0).contains(&ms)),
+        "the crash is at 1 s:\n{}",
+        run.out
+    );
+    assert!(!marked_line(&run).contains("c1"), "{}", run.out);
     for expected in ["storm", "crash n1, n2", "<- never completes", "lost: recipient is down", "×"]
     {
         assert!(run.out.contains(expected), "`{expected}` is missing:\n{}", run.out);
@@ -70,4 +76,12 @@ fn excerpt_shows_what_crash_lost_on_disk() {
     let run = run_squall("run raft/bugs/no-fsync-before-ack --seed 3");
     let is_loss = |line: &str| line.contains("crashes · loses ") && line.contains(": write to ");
     assert!(run.out.lines().any(is_loss), "{}", run.out);
+}
+
+#[test]
+fn fault_lines_give_their_magnitude() {
+    let run = run_squall("run rabbitmq/bugs/deliveries-not-sent-again --seed 31");
+    for expected in ["degrade rabbit1 <-> rabbit2: loss ", "degrade rabbit1 <-> rabbit2 (loss "] {
+        assert!(run.out.contains(expected), "`{expected}` is missing:\n{}", run.out);
+    }
 }

@@ -1,4 +1,4 @@
-//! Tests that a sweep forms one group for an anomaly that the checker has two names for.
+//! Tests that a sweep forms one group for one bug, although its runs fail in different ways.
 
 use super::harness::TempDir;
 use super::released::{read_json, run_squall};
@@ -18,6 +18,7 @@ fn one_bug_forms_one_group_and_its_dropped_message_is_a_fault() {
     let repro = dir.path().join(format!("{}.json", group["stem"].as_str().expect("a name")));
     let output = run_squall(&format!("run {}", repro.display()));
     assert!(output.out.contains("faults      1 dropped message\n"), "{}", output.out);
+    assert!(output.out.contains("changed     cluster."), "{}", output.out);
 }
 
 #[test]
@@ -40,4 +41,34 @@ fn baseline_with_the_unmerged_signature_still_matches() {
         let group = &read_json(out.join("summary.json"))["groups"][0];
         assert_eq!(group["known"], is_known, "{}{}", output.out, output.err);
     }
+}
+
+#[test]
+fn variants_of_one_bug_share_a_group_but_not_a_baseline_entry() {
+    let dir = TempDir::new("variants");
+    let (known, out) = (dir.path().join("known.json"), dir.path().join("out"));
+    let sweep = |flags: &str| {
+        let output = run_squall(&format!(
+            "{SWEEP} --seeds 131..133 --set scenario.expect.violated=election-safety --baseline {} \
+             --out {}{flags}",
+            known.display(),
+            out.display()
+        ));
+        let groups = read_json(out.join("summary.json"))["groups"].clone();
+        let groups = groups.as_array().expect("a list").iter();
+        (groups.map(|group| group["known"] == true).collect::<Vec<bool>>(), output)
+    };
+    let (groups, output) = sweep(" --write-baseline");
+    assert_eq!(groups, [false], "{}", output.out);
+    assert!(output.out.contains("variant: linearizable/"), "{}", output.out);
+    assert_eq!(sweep("").0, [true]);
+    let junit = std::fs::read_to_string(out.join("junit.xml")).expect("the sweep wrote it");
+    assert!(!junit.contains("linearizable"), "{junit}");
+
+    let mut baseline = read_json(&known);
+    let entries = baseline["known"].as_array_mut().expect("a list");
+    assert_eq!(entries.len(), 2);
+    entries.pop();
+    dir.write_file("known.json", baseline.to_string());
+    assert_eq!(sweep("").0, [false, true]);
 }

@@ -25,6 +25,7 @@ use squall_explore::breakpoint::Breakpoint;
 use squall_explore::capture::Capture;
 use squall_explore::determinism::Observer;
 use squall_explore::repro::{Origin, StoredRepro};
+use squall_explore::shrink::{SettingChange, diff_settings};
 use squall_explore::trace_file::TraceFile;
 use squall_explore::watchdog::Watchdog;
 use squall_explore::{Executor, FinishedRun, Readers};
@@ -196,7 +197,9 @@ fn execute_first_run(
         (console.paint, subject.capabilities().expensive_runs || options.runs_once());
     let (out, json) = (&mut *console.out, options.json);
     let (prints, only_logs) = (options.events || options.logs, !options.events);
-    let mut log = prints.then_some(EventLog { out, paint, json, only_logs, flush, error: None });
+    let has_programs = subject.capabilities().external_processes;
+    let log = EventLog { out, paint, json, only_logs, flush, has_programs, error: None };
+    let mut log = prints.then_some(log);
     // An updating line would garble the events, which may reach the same terminal through a pipe.
     let in_place = console.err_is_terminal && !prints;
     let show = show_on_stderr(console.err, in_place);
@@ -240,6 +243,13 @@ fn check_stale_repro<'a>(
     StaleRepro::detect(executor, repro, run, &mut begin)
 }
 
+/// Returns the settings in which a shrunk plan differs from its scenario, if that still exists.
+fn changed_settings(case: &RunCase<'_>, plan: &Plan) -> Vec<SettingChange> {
+    let planner = repro_file::planner_from_origin(case.subject, &case.origin);
+    let original = planner.and_then(|planner| planner.plan(case.origin.seed.parse().ok()?).ok());
+    original.map(|original| diff_settings(&original, plan)).unwrap_or_default()
+}
+
 /// Prints the verdict of a run. For a stale repro, prints the verdict of its deciding rerun.
 fn print_verdict(
     case: &RunCase<'_>,
@@ -277,6 +287,7 @@ fn print_verdict(
             more_seeds_command: case.more_seeds_command.as_deref(),
             shrink_command: (!is_shrunk).then_some(&case.shrink_command),
             explain_command: case.explain_command.as_deref(),
+            changed: &if is_shrunk { changed_settings(case, &run.plan) } else { Vec::new() },
             note: note.as_deref(),
             inspect_command: subject.capabilities().saves_files.then_some(&case.inspect_command),
             core_notes: &executor.take_core_notes(),

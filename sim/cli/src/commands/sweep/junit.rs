@@ -6,7 +6,7 @@
 use super::exhaustive::describe_coverage;
 use super::output::has_unmet_expectations;
 use squall_check::markup::escape_markup;
-use squall_explore::sweep::{Finding, Summary, VariantSummary};
+use squall_explore::sweep::{Summary, VariantSummary};
 use squall_explore::{Failures, Gap, RunVerdict};
 use std::fmt::Write;
 
@@ -121,12 +121,15 @@ fn failure_test_case(
     (symptom, failures): (&String, &Failures),
 ) -> Option<TestCase> {
     let signature = failures.signature(symptom);
-    let matches_failure = |group: &&Finding| {
+    let property = signature.split('/').next();
+    let related = summary.groups.iter().filter(|group| {
         group.scenario == variant.scenario
-            && group.signature == signature
+            && group.signature.split('/').next() == property
             && group.cause == failures.cause
-    };
-    let mut groups = summary.groups.iter().filter(matches_failure).peekable();
+    });
+    // A signature without a group of its own is a variant of another one.
+    let has_group = related.clone().any(|group| group.signature == signature);
+    let mut groups = related.filter(|group| !has_group || group.signature == signature).peekable();
     let message = groups.peek().map_or(symptom.clone(), |group| group.sentence.clone());
     // The failure may belong to several groups. Omit it only if all of them are in the baseline.
     if groups.peek().is_some() && groups.all(|group| group.known) {

@@ -57,7 +57,8 @@ pub(crate) fn merge(
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
     let paths = output::host_paths(&merged, &options.out, console);
-    let divergence = copy_recorded_traces(&merged.groups, &rechecked, &dir)
+    let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
+    let divergence = copy_recorded_traces(&failures, &rechecked, &dir)
         .and_then(|others| output::write_results(catalogue, &merged, &others, &host, &paths));
     let dirs = options.dirs.iter().map(|name| shell_quote_path(name));
     let dirs = dirs.collect::<Vec<_>>().join(" ");
@@ -72,6 +73,7 @@ pub(crate) fn merge(
         limit: None,
         obstacles,
         faults: finished.faults,
+        variants: finished.variants,
     };
     print_sweep_report(&merged, &report_options, console)?;
     console.flush()?;

@@ -107,24 +107,26 @@ pub(crate) fn sweep(
     let finalizer = Finalizer { catalogue, host: &host, jobs, mode: settings.shrink_mode(shard) };
     let mut finished = finalizer.finalize(&progress.findings, console)?;
     let (obstacles, faults) = (take(&mut finished.obstacles), take(&mut finished.faults));
+    let variants = take(&mut finished.variants);
     let summary = summary_builder.build_summary(&progress, finished, state);
+    let failures = shrinking::with_variants(&summary.groups, &variants);
     let paths = output::host_paths(&summary, &options.out, console);
-    let written = output::write_results(catalogue, &summary, &summary.groups, &host, &paths);
+    let written = output::write_results(catalogue, &summary, &failures, &host, &paths);
     let written = written.and_then(|divergence| {
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
-            baseline::write_baseline(path, known, &summary.groups)?;
+            baseline::write_baseline(path, known, &failures)?;
         }
         Ok(divergence)
     });
     let command = options.format_rerun_command(&console.program);
     let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
     let report_options =
-        ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults };
+        ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults, variants };
     print_sweep_report(&summary, &report_options, console)?;
     if options.crash_points.is_some() {
         crash_points::report_crash_points(&points, &dir, options.json, console)?;
     }
-    output::warn_about_earlier_repros(&summary, &dir, out, console)?;
+    output::warn_about_earlier_repros(&failures, &dir, out, console)?;
     github::report_to_github(&summary, &report_options, &paths, console)?;
     // Check for write errors only now, so that the findings are printed even if writing failed.
     if let Some(cause) = written? {

@@ -117,9 +117,9 @@ pub(super) fn write_results(
     Ok(divergence)
 }
 
-/// Prints a notice if the output directory `out` holds repros that belong to no group of `summary`.
+/// Prints a notice if the output directory `out` holds repros that belong to none of `groups`.
 pub(super) fn warn_about_earlier_repros(
-    summary: &Summary,
+    groups: &[Finding],
     dir: &OutputDir,
     out: &str,
     console: &mut Console<'_>,
@@ -128,7 +128,7 @@ pub(super) fn warn_about_earlier_repros(
         let Some(stem) = name.strip_suffix(repro_file::EXTENSION) else { return false };
         // The other files of a group have its stem followed by `+` and a suffix.
         let is_own = |group: &Finding| format!("{stem}+").starts_with(&format!("{}+", group.stem));
-        stem.contains('+') && !summary.groups.iter().any(is_own) && dir.read_repro(stem).is_ok()
+        stem.contains('+') && !groups.iter().any(is_own) && dir.read_repro(stem).is_ok()
     };
     let entries = fs::read_dir(out).into_iter().flatten().flatten();
     let names = entries.filter_map(|entry| entry.file_name().into_string().ok());

@@ -78,8 +78,8 @@ impl ProgressReporter {
             }
             None => format_count(progress.runs, "run"),
         }];
-        parts.extend(format_rate(progress.runs, nanos));
-        if nanos > 0 {
+        if nanos > 0 && progress.runs > 0 {
+            parts.extend(format_rate(progress.runs, nanos));
             parts.push(format!("{} s simulated/s", format_ratio(simulated, nanos)));
         }
         parts.push(format_count(progress.findings.count(), "group"));

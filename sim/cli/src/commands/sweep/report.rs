@@ -2,6 +2,7 @@
 
 use super::exhaustive;
 use super::output::{has_unmet_expectations, sweep_exit_code};
+use super::shrinking::Variants;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
 use crate::options::LimitArgs;
@@ -40,6 +41,13 @@ pub(super) struct ReportOptions<'a> {
     pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
     /// The number of faults in each shrunk run, including dropped messages, by file stem.
     pub(super) faults: BTreeMap<String, u64>,
+    pub(super) variants: Variants,
+}
+
+impl ReportOptions<'_> {
+    fn variants_of(&self, group: &Finding) -> impl Iterator<Item = &Finding> {
+        self.variants.get(&group.stem).into_iter().flatten()
+    }
 }
 
 pub(super) fn print_sweep_report(
@@ -67,6 +75,12 @@ pub(super) fn print_sweep_report(
     }
     for (index, group) in summary.groups.iter().enumerate() {
         lines.extend(format_group(index, group, options.faults.get(&group.stem).copied(), paint));
+        for variant in options.variants_of(group) {
+            let (runs, file) =
+                (format_count(variant.runs, "run"), plan_file_path(variant, options.out));
+            lines.push(paint.dim(&format!("     variant: {} in {runs},", variant.signature)));
+            lines.push(paint.dim(&format!("       {}", shell_quote_path(&file))));
+        }
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
@@ -376,9 +390,18 @@ fn group_json(
     options: &ReportOptions<'_>,
     console: &Console<'_>,
 ) -> Value {
+    let variant_json = |variant: &Finding| {
+        json!({
+            "signature": variant.signature,
+            "fingerprint": variant.fingerprint(),
+            "runs": variant.runs,
+            "file": plan_file_path(variant, options.out),
+        })
+    };
     json!({
         "version": VERSION,
         "kind": "group",
+        "variants": options.variants_of(group).map(variant_json).collect::<Vec<Value>>(),
         "scenario": group.scenario,
         "signature": group.signature,
         "cause": group.cause,

@@ -9,8 +9,8 @@ use squall_explore::Executor;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
-    FailureGroup, Finding, Findings, ShrinkOptions, SplitGroups, SweepEnvironment,
-    shrink_and_split_with_obstacles,
+    FailureGroup, Finding, Findings, MergedGroups, ShrinkOptions, SweepEnvironment,
+    shrink_and_merge,
 };
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -34,6 +34,14 @@ pub(super) enum ShrinkMode {
     Deferred,
 }
 
+/// The other forms in which the bug of each group showed, indexed by the group's file stem.
+pub(super) type Variants = BTreeMap<String, Vec<Finding>>;
+
+/// Returns the groups, followed by their variants. Each has its own files and baseline entry.
+pub(super) fn with_variants(groups: &[Finding], variants: &Variants) -> Vec<Finding> {
+    groups.iter().chain(variants.values().flatten()).cloned().collect()
+}
+
 /// The final failure groups, and the number of runs that could not be shrunk in time.
 #[derive(Debug, Default)]
 pub(super) struct FinalGroups {
@@ -43,6 +51,7 @@ pub(super) struct FinalGroups {
     pub(super) obstacles: BTreeMap<String, Vec<Obstacle>>,
     /// The number of faults in each shrunk run, including dropped messages, by file stem.
     pub(super) faults: BTreeMap<String, u64>,
+    pub(super) variants: Variants,
 }
 
 impl Finalizer<'_> {
@@ -62,21 +71,28 @@ impl Finalizer<'_> {
         let subject =
             |plan: &squall_engine::plan::Plan| self.catalogue.subject(&plan.scenario.protocol);
         let shrinker = ShrinkOptions { jobs: self.jobs, subject: &subject, outside: &host };
-        let (SplitGroups { groups, wanted: total, done }, obstacles) =
-            shrink_and_split_with_obstacles(findings, &shrinker, &mut |done, total_runs| {
+        let MergedGroups { groups, unshrunk, obstacles, .. } =
+            shrink_and_merge(findings, &shrinker, &mut |done, total_runs| {
                 let runs = format_count(total_runs, "run");
                 console.show_progress(&format!("shrinking, {done} of {runs}"));
             });
         console.show_progress("");
-        let mut faults = BTreeMap::new();
-        for group in &groups {
+        let (mut faults, mut variants) = (BTreeMap::new(), Variants::new());
+        for (group, others) in &groups {
             self.write_group_repro(group)?;
+            for variant in others {
+                self.write_group_repro(variant)?;
+                variants
+                    .entry(group.finding.stem.clone())
+                    .or_default()
+                    .push(variant.finding.clone());
+            }
             if let (Some(shrunk), Some(plan)) = (&group.finding.shrunk, &group.smaller) {
                 faults.insert(group.finding.stem.clone(), shrunk.after.all_faults(plan));
             }
         }
-        let groups = groups.into_iter().map(|group| group.finding).collect();
-        Ok(FinalGroups { groups, unshrunk: total - done, obstacles, faults })
+        let groups = groups.into_iter().map(|(group, _)| group.finding).collect();
+        Ok(FinalGroups { groups, unshrunk, obstacles, faults, variants })
     }
 
     /// Writes up to `limit` of each group's shortest runs without shrinking them.

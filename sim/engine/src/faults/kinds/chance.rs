@@ -69,6 +69,10 @@ impl FaultBehaviour for EnablePoints {
         check_points(table, &self.0.points)
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(&self.0))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,
@@ -173,7 +177,7 @@ mod tests {
             chance = { points = ['fast-path'], enabled = '100%' }",
         );
         expect![[r#"
-            1s: chance n1
+            1s: chance n1: enabled 100%, points fast-path, taken 25%
             1s: n1 takes point 1 in 25%
             2s: chance ends: n1
             2s: n1 takes no points

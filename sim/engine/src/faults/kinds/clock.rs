@@ -66,6 +66,10 @@ impl FaultBehaviour for Clock {
         true
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,
@@ -213,13 +217,13 @@ mod tests {
             clock = { jump = '7s' }",
         );
         expect![[r#"
-            1s: clock n1
+            1s: clock n1: drift 10%, offset 5s
             1s: the clock of n1, 0s ahead, is set
             1s: the clock of n1 drifts by 100000000 ppb more
             2s: clock ends: n1
             2s: the clock of n1, 5s ahead, is set
             2s: the clock of n1 drifts by -100000000 ppb more
-            3s: clock n1
+            3s: clock n1: jump 7s
             3s: the clock of n1, 0s ahead, is set
             3s: the clock of n1 drifts by 0 ppb more
             4s: clock ends: n1

@@ -102,6 +102,10 @@ impl FaultBehaviour for Damage {
         true
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

@@ -58,6 +58,10 @@ impl FaultBehaviour for Degrade {
         TargetSpec::Links(self.ends())
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

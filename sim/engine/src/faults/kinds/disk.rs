@@ -92,6 +92,10 @@ impl FaultBehaviour for Disk {
         if self.loses_data() { &[BudgetCategory::Wiped] } else { &[] }
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,
@@ -216,7 +220,7 @@ mod tests {
             disk = { full = true }",
         );
         expect![[r#"
-            1s: disk n1
+            1s: disk n1: full
             1s: the disk of n1 is in trouble by 0
             2s: disk ends: n1
             2s: the disk of n1 is relieved by 0

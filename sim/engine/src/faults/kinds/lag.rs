@@ -27,6 +27,10 @@ impl FaultBehaviour for Lag {
         TargetSpec::Links(self.ends())
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,
@@ -104,9 +108,9 @@ mod tests {
             lag = { from = 'n1', to = ['n2', 'n3'], by = '5ms' }",
         );
         expect![[r#"
-            1s: lag n1 <-> all
+            1s: lag n1 <-> all: by 5ms
             2s: lag ends: n1 <-> all
-            3s: lag n1 -> n2, n3
+            3s: lag n1 -> n2, n3: by 5ms
             4s: lag ends: n1 -> n2, n3
         "#]]
         .assert_eq(&transcript);

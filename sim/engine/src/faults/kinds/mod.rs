@@ -22,6 +22,7 @@ mod hold;
 mod join;
 mod lag;
 mod links;
+mod magnitude;
 mod membership;
 mod partition;
 mod pause;

@@ -54,6 +54,10 @@ impl FaultBehaviour for Slow {
         if *self == Slow::default() { table.value_error(&[], MISSING_FACTOR_ERROR) } else { Ok(()) }
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,
@@ -147,9 +151,9 @@ mod tests {
             slow = { cpu = '3x', disk = '9x' }",
         );
         expect![[r#"
-            1s: slow n1
+            1s: slow n1: cpu 2x
             1s: n1 takes 2000/1000 of its time, its disk 1000/1000
-            2s: slow n1
+            2s: slow n1: cpu 3x, disk 9x
             2s: n1 takes 3000/1000 of its time, its disk 9000/1000
             3s: slow ends: n1
             3s: n1 takes 2000/1000 of its time, its disk 1000/1000

@@ -43,6 +43,10 @@ impl FaultBehaviour for ThreadStall {
         table.require_programs("stall")
     }
 
+    fn magnitude(&self) -> Option<String> {
+        super::magnitude::describe_table(serde_json::to_value(self))
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

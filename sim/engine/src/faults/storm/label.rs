@@ -2,6 +2,7 @@
 
 use super::Injection;
 use crate::config::scenario::budget::CHAOS_PREFIX;
+use crate::config::scenario::fault::Fault;
 use std::fmt;
 
 /// Formats a fault's name as a suffix, such as ` ("dies")`. A generated name is left out, because
@@ -20,6 +21,25 @@ impl fmt::Display for NameSuffix<'_> {
             return Ok(());
         }
         write!(f, " (\"{name}\")")
+    }
+}
+
+/// Formats a fault's parameters as a suffix, such as `: loss 30%`. The work is deferred to
+/// `Display`, so that runs without a trace skip it.
+pub(crate) struct MagnitudeSuffix<'a>(pub(crate) &'a Fault);
+
+impl fmt::Display for MagnitudeSuffix<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.magnitude().map_or(Ok(()), |text| write!(f, ": {text}"))
+    }
+}
+
+impl Fault {
+    /// Describes the fault's parameters, such as `loss 30%`. Returns `None` if it has only targets
+    /// and a duration.
+    #[must_use]
+    pub fn magnitude(&self) -> Option<String> {
+        self.behaviour().magnitude()
     }
 }
 

@@ -497,8 +497,7 @@ impl Storm {
         };
         let kind = fault.kind().name();
         let name = NameSuffix { name: &fault.name, kind };
-        let magnitude = fault.behaviour().magnitude().map(|text| format!(": {text}"));
-        let magnitude = magnitude.unwrap_or_default();
+        let magnitude = label::MagnitudeSuffix(fault);
         let text = format_args!("{kind} {target_text}{magnitude}{name}");
         let event = system.emit(EventKind::Begin { fault: index }, cause, *id, text);
         self.record_injection(system, index, event, target_text, None);

@@ -567,7 +567,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             Some(BlockedNodes { nodes, events }) => Some((nodes, events)),
             None => explain.as_ref().map(|explain| explain(&world)),
         };
-        let mut message = format!("never became true during the {calm} calm");
+        let mut message = format!("the property never became true during the {calm} calm");
         let mut witnesses = Vec::new();
         if let Some((reason, events)) = explanation {
             message = format!("{message}: {reason}");

@@ -338,7 +338,7 @@ fn cpu_slowdown_can_end_during_handler() {
            fault { name = "slow", at = "5ms", for = "10ms", nodes = "n1",
            + slow = { cpu = "10x" } }"#,
         expect![[r#"
-            5 + slow n1
+            5 + slow n1: cpu 10x
             10 n1 timer "t"
             15 - slow ends: n1
             24.5 n1 sends a to n2

@@ -41,7 +41,7 @@ fn failed_write_has_no_effect_and_halts_if_unhandled() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + disk n1 ("bad")
+            5 + disk n1: write_error 100% ("bad")
             11 n1 timer "t" · append Err(Failed) · truncate Err(Failed) · rename Err(Failed) · remove Err(Failed) · log Err(Failed) · x · ["f", "g"] · halts: its disk fails
             11 n1 crashes
             25 - disk ends: n1 ("bad")
@@ -59,7 +59,7 @@ fn full_disk_rejects_file_growth_until_faults_end() {
            n1 timer u: try append f z
            fault { name = "full", at = "5ms", nodes = "n1", disk = { full = true } }"#,
         expect![[r#"
-            5 + disk n1 ("full")
+            5 + disk n1: full ("full")
             10 n1 timer "t" · append Err(Full) · truncate Ok(()) · append Err(Full) ·
             500 calm
             500 - disk ends: n1 ("full")
@@ -81,7 +81,7 @@ fn failed_sync_leaves_writes_readable_but_not_durable() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + disk n1 ("bad")
+            5 + disk n1: sync_error 100% ("bad")
             11 n1 timer "t"
             12 n1 could not sync g
             12 n1 sync Err(Failed)
@@ -105,7 +105,7 @@ fn failed_sync_leaves_writes_readable_but_not_durable() {
            n1 not synced: halt
            fault { name = "bad", at = "5ms", nodes = "n1", disk = { sync_error = "100%" } }"#,
         expect![[r#"
-            5 + disk n1 ("bad")
+            5 + disk n1: sync_error 100% ("bad")
             10 n1 timer "t"
             11 n1 completes a sync its disk fails · halts: as the script says
             11 n1 crashes
@@ -124,7 +124,7 @@ fn falsely_acknowledged_sync_loses_data_on_crash() {
            fault { name = "die", at = "50ms", nodes = "n1",
            + crash = { down = "1ms", unsynced = "drop" } }"#,
         expect![[r#"
-            5 + disk n1 ("lie")
+            5 + disk n1: lie 100% ("lie")
             10 n1 timer "t"
             11 n1 believes to have synced
             11 n1 begins to sync
@@ -151,7 +151,7 @@ fn phantom_write_is_readable_until_crash() {
         expect![[r#"
             1 n1 synced
             1 n1 sets timer "t"
-            5 + disk n1 ("phantom")
+            5 + disk n1: phantom 100% ("phantom")
             11 n1 timer "t"
             12 n1 synced
             12 n1 ab
@@ -186,10 +186,10 @@ fn read_faults_return_errors_or_wrong_sector() {
             1 n1 synced
             1 n1 sets timer "t"
             1 n1 sets timer "u"
-            5 + disk n1 ("mixed")
+            5 + disk n1: misread 100% ("mixed")
             11 n1 timer "t" · read Ok(Some(600)) · slot Err(Corrupt) · log Err(Corrupt)
             15 - disk ends: n1 ("mixed")
-            25 + disk n1 ("bad")
+            25 + disk n1: read_error 100% ("bad")
             31 n1 timer "u" · halts: its disk fails
             31 n1 crashes
             45 - disk ends: n1 ("bad")
@@ -258,7 +258,7 @@ fn latency_and_stalls_slow_down_syncs() {
            + disk = { stall = { share = "100%", by = "30ms" } } }
            set scenario.duration=75ms"#,
         expect![[r#"
-            5 + disk n1 ("late")
+            5 + disk n1: latency 7ms ("late")
             10 n1 timer "t"
             18 n1 synced
             18 n1 sets timer "t"
@@ -266,7 +266,7 @@ fn latency_and_stalls_slow_down_syncs() {
             25 - disk ends: n1 ("late")
             31 n1 synced
             31 n1 sets timer "t"
-            32 + disk n1 ("stall")
+            32 + disk n1: stall by 30ms share 100% ("stall")
             36 n1 timer "t"
             36 - disk ends: n1 ("stall")
             67 n1 synced
@@ -392,7 +392,7 @@ fn verified_disk_detects_misdirected_reads_and_then_recovers() {
             1 n1 synced
             1 n1 sets timer "t"
             1 n1 sets timer "u"
-            5 + disk n1 ("mixed")
+            5 + disk n1: misread 100% ("mixed")
             11 n1 timer "t" · slot Err(Corrupt) · log Err(Corrupt)
             15 - disk ends: n1 ("mixed")
             21 n1 timer "u" · slot Ok(Some(4)) · log Ok(1)
@@ -408,7 +408,7 @@ fn disk_fault_can_end_during_handler() {
            fault { name = "hung", at = "5ms", for = "10ms", nodes = "n1",
            + disk = { latency = "30ms" } }"#,
         expect![[r#"
-            5 + disk n1 ("hung")
+            5 + disk n1: latency 30ms ("hung")
             10 n1 timer "t"
             15 - disk ends: n1 ("hung")
             41 n1 synced
@@ -425,7 +425,7 @@ fn disk_fault_can_end_during_handler() {
            fault { name = "bad", at = "5ms", for = "10ms", nodes = "n1",
            + disk = { write_error = "100%", sync_error = "100%" } }"#,
         expect![[r#"
-            5 + disk n1 ("bad")
+            5 + disk n1: sync_error 100%, write_error 100% ("bad")
             10 n1 timer "t" · append Err(Failed)
             11 n1 could not sync
             11 n1 sync Err(Failed)

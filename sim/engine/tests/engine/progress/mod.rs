@@ -92,9 +92,7 @@ fn endless_mutual_retry_is_reported_as_livelock() {
             progress/livelock:
             the Read of c1, called at 0.000 ms,
             got no response by 1500.000 ms:
-            the cluster repeated the same cycle 761 times:
-            a holder gets Lock (2 times);
-            a holder gets Refused (2 times)
+            the cluster repeated the same cycle 761 times, in which n1 or n2 (holder) gets Lock (2 times) and gets Refused (2 times)
         "#]],
     );
 }

@@ -84,25 +84,38 @@ impl Fingerprint {
         violation: &Violation,
         run: &CausalHistoryReader,
     ) -> Fingerprint {
-        let faults: VecSet<&str> = faults_before_violation(plan, violation, run)
-            .map(|(fault, _)| fault.kind().name())
-            .collect();
+        let faults = fault_kinds(plan, violation, run);
         let mut hasher = FixedHasher::new();
         hasher.write(signature.as_bytes());
         hasher.write_usize(faults.len());
         faults.iter().for_each(|kind| hasher.write(kind.as_bytes()));
-        if !is_missed_deadline(violation)
-            && let Some((event, role)) = run.event_and_role(violation.event)
-        {
-            for part in [step_kind(event), message_kind(run, event), role] {
-                hasher.write(part.as_bytes());
-            }
+        for part in last_step(violation, run).into_iter().flatten() {
+            hasher.write(part.as_bytes());
         }
         if let Some(message) = panic_message(violation) {
             hasher.write(strip_numbers(message).as_bytes());
         }
         Fingerprint(hasher.finish())
     }
+}
+
+/// Returns the kinds of fault that preceded a violation.
+pub(crate) fn fault_kinds(
+    plan: &Plan,
+    violation: &Violation,
+    run: &CausalHistoryReader,
+) -> VecSet<&'static str> {
+    faults_before_violation(plan, violation, run).map(|(fault, _)| fault.kind().name()).collect()
+}
+
+/// Returns the kind, the message and the new role of the step that shows a violation. A missed
+/// deadline has no such step.
+pub(crate) fn last_step<'a>(
+    violation: &Violation,
+    run: &'a CausalHistoryReader,
+) -> Option<[&'a str; 3]> {
+    let (event, role) = run.event_and_role(violation.event)?;
+    (!is_missed_deadline(violation)).then(|| [step_kind(event), message_kind(run, event), role])
 }
 
 /// Returns the faults that began or changed up to the violation or its last witness, each paired
@@ -170,7 +183,7 @@ impl FirstWords {
         }
     }
 
-    fn get<'a>(&'a self, event: &'a Event) -> &'a str {
+    pub(crate) fn get<'a>(&'a self, event: &'a Event) -> &'a str {
         let shown = || leading_letters(event.text.as_deref().unwrap_or_default());
         self.0.get(&event.id).map_or_else(shown, String::as_str)
     }

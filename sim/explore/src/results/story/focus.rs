@@ -1,6 +1,7 @@
 //! Finds the event at which an excerpt opens, and the events that mention the violation's values.
 
 use super::index::{EventIndex, tokens};
+use super::stuck::find_outage;
 use squall_engine::event::EventKind;
 use squall_engine::ids::EventId;
 use squall_engine::sorted::VecMap;
@@ -15,9 +16,17 @@ pub(super) fn find_focus(index: &EventIndex<'_>, mentions: &[Vec<EventId>]) -> E
         return violation.event;
     }
     if let Some(witness) = index.witnesses().last() {
+        let outage = find_outage(index, *witness);
+        if let Some(cause) = outage.as_ref().and_then(|outage| outage.find_cause(index)) {
+            return cause;
+        }
+        // Without a visible change, the first operation that failed shows where the system stopped.
+        let first = outage.map(|outage| outage.first_failure);
+        let witness = &first.filter(|id| index.events.contains_key(id)).unwrap_or(*witness);
         let is_stuck = index.get(*witness).kind == EventKind::Invoke;
         let mut progress = index.consequences(*witness).into_iter().filter(|id| {
             *id <= violation.event
+                && !index.get(*id).is_idle
                 && matches!(index.get(*id).kind, EventKind::Deliver { .. } | EventKind::Lost { .. })
         });
         return progress.next_back().filter(|_| is_stuck).unwrap_or(*witness);

@@ -2,8 +2,9 @@
 
 use super::format_event_location;
 use super::index::{EventIndex, input_kind, note_feature, notes};
-use super::record::BufferedEvent;
+use super::record::PROGRAM_OUTPUT;
 use super::select::Selection;
+use super::stack_trace::StackTrace;
 use crate::results::causal_history::ViewChange;
 use crate::text::{to_single_line, truncate_end, truncate_middle, wrap_words};
 use squall_check::markup::{format_count, format_number};
@@ -24,12 +25,18 @@ const VALUE_WIDTH: usize = 200;
 /// A list that is longer than this is reduced to its changed items.
 const SHORT_LIST_WIDTH: usize = 24;
 
+/// Words by which a line of start-up output stands out from the banner, in lower case.
+const ALARMING_WORDS: [&str; 9] =
+    ["error", "fail", "fatal", "panic", "corrupt", "truncat", "invalid", "discard", "torn"];
+
 /// A failure excerpt: a short list of the events that led to a violation.
 #[derive(Clone, Debug)]
 pub struct Story {
     focus: EventId,
     lines: Vec<StoryLine>,
     aftermath: Option<String>,
+    /// The lines of the stack traces that are shown, each with the event that printed it.
+    trace_lines: Vec<(EventId, String)>,
     /// The nodes in each role at the time of the violation, one string per role.
     pub roles: Vec<String>,
     /// Whether the rerun had the same digest as the original run.
@@ -56,7 +63,11 @@ impl Story {
         same: bool,
     ) -> Story {
         let lines = selection.events.iter().map(|id| build_line(index, *id)).collect();
-        Story { focus: selection.focus, lines, aftermath: selection.aftermath.clone(), roles, same }
+        let traces = index.stack_traces.iter().filter(|it| selection.events.contains(&it.anchor));
+        let trace_lines =
+            traces.flat_map(|it| &it.lines).map(|(id, line)| (*id, (*line).to_string())).collect();
+        let (focus, aftermath) = (selection.focus, selection.aftermath.clone());
+        Story { focus, lines, aftermath, trace_lines, roles, same }
     }
 
     /// Returns the event to look at first. See [`Selection::focus`].
@@ -69,6 +80,7 @@ impl Story {
     #[must_use]
     pub fn shows_output(&self, event: EventId, line: &str) -> bool {
         self.lines.iter().any(|it| it.id == event && it.logs.iter().any(|log| log == line))
+            || self.trace_lines.iter().any(|(id, text)| *id == event && text == line)
     }
 
     /// Formats the events in aligned columns, truncated to `width`. The line of the
@@ -82,9 +94,6 @@ impl Story {
         lines
     }
 }
-
-/// The log target of the lines that real programs print.
-const PROGRAM_OUTPUT: &str = "stdio";
 
 fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
     let event = index.get(id);
@@ -111,7 +120,7 @@ fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
         text: text.join(" · "),
         is_witness: index.violation.witnesses.contains(&id),
         consequences,
-        logs: latest_logs(event),
+        logs: [latest_logs(index, id), format_stack_traces(index, id)].concat(),
     }
 }
 
@@ -119,24 +128,59 @@ fn build_line(index: &EventIndex<'_>, id: EventId) -> StoryLine {
 pub(super) fn format_remarks(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
     let result = index.operation(id).and_then(|call| format_operation(call, id));
     let remarks = result.into_iter().chain(format_repetitions(index, id));
-    remarks.chain(latest_logs(index.get(id))).collect()
+    remarks.chain(latest_logs(index, id)).collect()
 }
 
-fn latest_logs(event: &BufferedEvent) -> Vec<String> {
-    let format = |record: &squall_engine::logs::LogRecord| {
-        if record.target == PROGRAM_OUTPUT { record.message.clone() } else { record.to_string() }
+/// Returns the lines of the stack traces that are shown with an event.
+pub(super) fn format_stack_traces(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
+    let traces = index.stack_traces.iter().filter(|trace| trace.anchor == id);
+    // A program may log the same exception many times at once.
+    let earlier = traces.clone().count().saturating_sub(2);
+    traces.skip(earlier).flat_map(StackTrace::format).collect()
+}
+
+/// Returns the lines that a program printed during an event, outside stack traces.
+fn own_output<'a>(index: &EventIndex<'a>, id: EventId) -> Vec<&'a str> {
+    let is_near = |trace: &&StackTrace<'_>| {
+        trace.lines[0].0 <= id && trace.lines.last().is_some_and(|(last, _)| id <= *last)
     };
-    let mut logs: Vec<String> =
-        event.logs.iter().rev().take(DETAILS_MAX).rev().map(format).collect();
-    let omitted = event.logs.len() - logs.len();
-    if omitted > 0 && event.logs[0].target == PROGRAM_OUTPUT {
-        // The first line of a stack trace has its message.
-        if omitted > 1 {
-            logs.insert(0, format!("({})", format_count(omitted as u64 - 1, "more line")));
-        }
-        logs.insert(0, format(&event.logs[0]));
-    } else if omitted > 0 {
-        logs.insert(0, format!("({omitted} earlier log records)"));
+    let traces: Vec<&StackTrace<'_>> = index.stack_traces.iter().filter(is_near).collect();
+    let is_own = |line: &&str| {
+        !line.trim().is_empty() && !traces.iter().any(|trace| trace.lines.contains(&(id, *line)))
+    };
+    let records = index.get(id).logs.iter().filter(|record| record.target == PROGRAM_OUTPUT);
+    records.map(|record| record.message.as_str()).filter(is_own).collect()
+}
+
+/// Returns true if a program printed more than a banner or a stack trace during an event.
+pub(super) fn has_own_output(index: &EventIndex<'_>, id: EventId) -> bool {
+    let is_boot = matches!(index.get(id).kind, EventKind::Start { .. });
+    own_output(index, id).into_iter().any(|line| !is_boot || is_alarming(line))
+}
+
+fn is_alarming(line: &str) -> bool {
+    let line = line.to_lowercase();
+    // Redis warns that a background save "may fail".
+    ALARMING_WORDS.iter().any(|word| line.contains(word)) && !line.contains("may fail")
+}
+
+/// Returns the latest log records of an event. Of a start-up that the program survives, returns
+/// only the lines that report a problem.
+fn latest_logs(index: &EventIndex<'_>, id: EventId) -> Vec<String> {
+    let event = index.get(id);
+    let mut output = own_output(index, id);
+    if matches!(event.kind, EventKind::Start { .. }) && id != index.violation.event {
+        output.retain(|line| is_alarming(line));
+    }
+    let records = event.logs.iter().filter(|record| record.target != PROGRAM_OUTPUT);
+    let mut logs: Vec<String> = output.iter().map(ToString::to_string).collect();
+    logs.extend(records.map(ToString::to_string));
+    let omitted = logs.len().saturating_sub(DETAILS_MAX);
+    if output.is_empty() && omitted > 0 {
+        logs.splice(..omitted, [format!("({omitted} earlier log records)")]);
+    } else if omitted > 2 {
+        // The first line of a long message says what it is about.
+        logs.splice(1..omitted, [format!("({})", format_count(omitted as u64 - 1, "more line"))]);
     }
     logs
 }
@@ -156,6 +200,10 @@ fn format_operation(call: &OperationRecord, event: EventId) -> Option<String> {
 /// Describes the repetitions that a timer, a loss or a note stands for.
 fn format_repetitions(index: &EventIndex<'_>, id: EventId) -> Option<String> {
     let event = index.get(id);
+    let mut messages = index.messages.range(..id).flat_map(|(_, messages)| messages);
+    if let Some(first) = messages.find(|it| it.event == id).and_then(|it| it.repeats) {
+        return Some(format!("repeats {first}"));
+    }
     let noted =
         notes(event).filter_map(|note| Some((note, index.features.get(&note_feature(note))?)));
     let (label, all) = match noted.min_by_key(|(_, events)| events.len()) {
@@ -186,8 +234,15 @@ pub(super) fn summarize_aftermath(index: &EventIndex<'_>, shown: EventId) -> Opt
     let skipped = violation.event.0.saturating_sub(shown.0);
     let mut kinds: BTreeMap<&str, u64> = BTreeMap::new();
     for (id, event) in index.handlers() {
-        if shown < id && id <= violation.event && event.place.is_some() {
+        let is_message = matches!(event.kind, EventKind::Deliver { .. } | EventKind::Lost { .. });
+        if id <= shown || violation.event < id || event.place.is_none() {
+            continue;
+        }
+        // The messages of programs have no kinds, so they are counted by link.
+        if !index.has_programs {
             *kinds.entry(input_kind(event)).or_default() += 1;
+        } else if is_message && !event.is_idle {
+            *kinds.entry(&event.location).or_default() += 1;
         }
     }
     let mut kinds: Vec<(&str, u64)> = kinds.into_iter().filter(|(_, count)| *count > 1).collect();
@@ -286,8 +341,11 @@ fn format_aligned(
         let first = truncate_middle(format!("{prefix}{text}").trim_end(), max_width);
         formatted.push(if is_focus { highlight(&first) } else { first });
         let indent = " ".repeat(ids + times + 10);
-        formatted
-            .extend(details.iter().map(|text| truncate_end(&format!("{indent}{text}"), max_width)));
+        for text in &details {
+            // An indented line is a stack frame, which ends with its file and line.
+            let truncate = if text.starts_with("|  ") { truncate_middle } else { truncate_end };
+            formatted.push(truncate(format!("{indent}{text}").trim_end(), max_width));
+        }
     }
     formatted
 }

@@ -1,6 +1,8 @@
 //! Queries on the buffered events of a run: causes, consequences, repetitions and rarity.
 
+use super::messages::{OperationMessages, attribute_messages};
 use super::record::{BufferedEvent, is_deferred_effect};
+use super::stack_trace::{StackTrace, find_stack_traces};
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::run::Outcome;
@@ -41,6 +43,10 @@ pub(super) struct EventIndex<'a> {
     pub(super) history: &'a [OperationRecord],
     /// See [`Outcome::is_detected_late`].
     pub(super) is_late: bool,
+    pub(super) has_programs: bool,
+    /// Empty unless the nodes are real programs.
+    pub(super) messages: OperationMessages,
+    pub(super) stack_traces: Vec<StackTrace<'a>>,
     pub(super) features: BTreeMap<Feature<'a>, Vec<EventId>>,
     pub(super) patterns: BTreeMap<Pattern<'a>, Vec<EventId>>,
     /// The events that each handler caused, directly or through a deferred effect.
@@ -55,12 +61,18 @@ impl<'a> EventIndex<'a> {
         outcome: &Outcome,
         history: &'a [OperationRecord],
     ) -> EventIndex<'a> {
+        let has_programs = events.values().any(|event| event.has_programs);
+        let messages =
+            if has_programs { attribute_messages(events, history) } else { BTreeMap::new() };
         let mut index = EventIndex {
             events,
             names,
             violation,
             history,
             is_late: outcome.is_detected_late(),
+            has_programs,
+            messages,
+            stack_traces: find_stack_traces(events, violation.event),
             features: BTreeMap::new(),
             patterns: BTreeMap::new(),
             effects: BTreeMap::new(),
@@ -183,7 +195,7 @@ pub(super) fn pattern(event: &BufferedEvent) -> Pattern<'_> {
 pub(super) fn input_kind(event: &BufferedEvent) -> &str {
     let text = event.text.as_str();
     let prefix = match event.kind {
-        EventKind::Timer => "timer ".len(),
+        EventKind::Timer if !event.has_programs => "timer ".len(),
         EventKind::Invoke => "invokes ".len(),
         EventKind::Lost { loss, .. } => loss.describe().len() + ": ".len(),
         _ => 0,

@@ -7,15 +7,21 @@
 mod focus;
 mod format;
 mod index;
+mod messages;
+mod programs;
 mod record;
 mod roles;
 mod select;
+mod stack_trace;
+mod stuck;
 
 pub use format::{FirstEvents, Story, WIDTH};
+pub use programs::describe_program_event;
 pub use record::StoryBuilder;
 pub use select::Selection;
 
 pub(crate) use format::format_change;
+pub(crate) use programs::{describe_program_timer, describe_timer_effect};
 pub(crate) use record::{is_deferred_effect, is_routine_effect};
 
 #[doc(hidden)]

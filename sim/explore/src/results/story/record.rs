@@ -3,6 +3,7 @@
 use super::format::Story;
 use super::format_event_location;
 use super::index::EventIndex;
+use super::programs::describe_program_event;
 use super::roles::{NodeRole, format_roles};
 use super::select::{Selection, Selector};
 use crate::results::causal_history::{ViewChange, diff_views, is_program};
@@ -24,6 +25,8 @@ const MAIN_WINDOW: u64 = 30_000;
 const WITNESS_WINDOW: u64 = 2_000;
 /// Maximum number of witnesses in an excerpt.
 const WITNESSES_MAX: usize = 20;
+/// The log target of the lines that real programs print.
+pub(super) const PROGRAM_OUTPUT: &str = "stdio";
 
 /// A trace reader that collects the events for a failure excerpt ([`Story`]).
 #[derive(Debug)]
@@ -38,6 +41,8 @@ pub struct StoryBuilder {
     has_gap: bool,
     roles: VecMap<NodeId, NodeRole>,
     names: VecMap<NodeId, String>,
+    /// Whether the view of a real program has been seen.
+    has_programs: bool,
 }
 
 /// An event with its consequences. Those of a deferred effect are stored with the event that ran
@@ -95,6 +100,7 @@ impl StoryBuilder {
             has_gap: false,
             roles: VecMap::new(),
             names: VecMap::new(),
+            has_programs: false,
         }
     }
 
@@ -195,14 +201,15 @@ impl Reader for StoryBuilder {
         if let Some(id) = event.place {
             self.names.entry(id).or_insert_with(|| state.name(id));
         }
-        let has_programs = self.views.values().next().is_some_and(is_program);
+        self.has_programs |= self.views.values().next().is_some_and(is_program);
+        let has_programs = self.has_programs;
         let buffered = BufferedEvent {
             at: event.at,
             kind: event.kind,
             place: event.place,
             cause: event.cause,
             location: format_event_location(event, state),
-            text: event.describe(),
+            text: if has_programs { describe_program_event(event) } else { event.describe() },
             notes: Vec::new(),
             role_change: None,
             changes: Vec::new(),
@@ -210,8 +217,9 @@ impl Reader for StoryBuilder {
             is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges")) && has_programs,
             has_programs,
         };
-        let note = (event.kind == EventKind::Effect && !is_routine_effect(&buffered.text))
-            .then(|| buffered.text.clone());
+        let is_routine = || is_routine_effect(event.text.as_deref().unwrap_or_default());
+        let note =
+            (event.kind == EventKind::Effect && !is_routine()).then(|| buffered.text.clone());
         self.events.insert(event.id, buffered);
         let changed = if is_in_window { self.track_view(event, state) } else { None };
         let has_handler = is_deferred_effect(event.kind) && self.events.contains_key(&event.cause);

@@ -4,10 +4,12 @@
 //! know no protocol: they rely on witnesses, causes, views, notes, and how rare an event is.
 
 use super::focus::{find_focus, find_mentions};
-use super::format::{format_remarks, summarize_aftermath};
+use super::format::{format_remarks, format_stack_traces, has_own_output, summarize_aftermath};
 use super::index::{EventIndex, Feature, input_kind, notes, pattern, tokens};
+use super::messages::{OperationMessage, content};
 use super::record::BufferedEvent;
 use super::roles::NodeRole;
+use super::stuck::find_outage;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
@@ -27,6 +29,9 @@ const SHORT_RUN_EVENTS: u64 = 20;
 const FEW_FAULTS: usize = 5;
 /// A feature is rare if at most this many events have it.
 const RARE: usize = 8;
+/// Maximum number of messages shown of an operation of real programs that went wrong, and of one
+/// that is only a witness.
+const OPERATION_MESSAGES_MAX: (usize, usize) = (20, 4);
 
 /// The events of a failure excerpt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,13 +41,15 @@ pub struct Selection {
     pub events: Vec<EventId>,
     /// The event to look at first. This is the violation's own event, unless the violation was
     /// detected at a deadline or at the end of the run. Then it is the event that did the damage,
-    /// or the last progress of a stuck operation.
+    /// or the last change of state before the system was stuck.
     pub focus: EventId,
     /// A summary of the events between the last selected one and a late detection.
     pub aftermath: Option<String>,
     /// For each selected event that has any: the result of its operation, its repetitions and its
     /// log records.
     pub remarks: BTreeMap<EventId, Vec<String>>,
+    /// For each selected event at which a real program panicked, the lines of its stack trace.
+    pub stack_traces: BTreeMap<EventId, Vec<String>>,
     /// The selected events that only fill the excerpt.
     pub(crate) filler: BTreeSet<EventId>,
 }
@@ -116,10 +123,13 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose(Rank::Required, handlers.collect::<Vec<_>>());
         self.propose(Rank::Required, evidence);
         if self.last.0 <= SHORT_RUN_EVENTS {
-            self.propose(Rank::Required, self.index.events.keys().copied());
+            let events = self.index.events.iter().filter(|(_, event)| !event.is_idle);
+            self.propose(Rank::Required, events.map(|(id, _)| *id));
         }
         self.propose_faults();
         self.propose_operations();
+        self.propose_operation_messages();
+        self.propose_stack_traces();
         self.propose_failed_attempts();
         self.propose_causes();
         self.propose_losses();
@@ -134,7 +144,9 @@ impl<'a, 'b> Selector<'a, 'b> {
         for (.., id) in self.proposals.iter().filter(|(rank, ..)| *rank < Rank::Filler) {
             filler.remove(id);
         }
-        Selection { events, focus: self.focus, aftermath, remarks, filler }
+        let traces = events.iter().map(|id| (*id, format_stack_traces(self.index, *id)));
+        let stack_traces = traces.filter(|(_, lines)| !lines.is_empty()).collect();
+        Selection { events, focus: self.focus, aftermath, remarks, stack_traces, filler }
     }
 
     /// Proposes events, best first. Rules of one rank take turns, so that none crowds out the rest.
@@ -253,6 +265,38 @@ impl<'a, 'b> Selector<'a, 'b> {
         }
     }
 
+    /// Proposes the messages between real programs for the offending operation, for the latest
+    /// operations with a request that arrived twice, and for the latest witnesses.
+    fn propose_operation_messages(&mut self) {
+        let index = self.index;
+        let mut calls: Vec<_> =
+            self.evidence.iter().filter_map(|id| index.operation(*id)).collect();
+        calls.dedup_by_key(|call| call.invoked);
+        let Some((offending, witnesses)) = calls.split_first() else { return };
+        let has_repeat = |call: &&OperationRecord| {
+            let mut messages = index.messages.get(&call.invoked).into_iter().flatten();
+            call.invoked != offending.invoked
+                && messages.any(|it| it.repeats.is_some() && it.event <= self.focus)
+        };
+        // A repeated request can explain a wrong result, but not a missing one.
+        let repeated = index.history.iter().rev().filter(|_| !index.is_late).filter(has_repeat);
+        let (all, few) = OPERATION_MESSAGES_MAX;
+        let mut shown = vec![(*offending, if index.is_late { few } else { all })];
+        shown.extend(repeated.take(2).map(|call| (call, all)));
+        shown.extend(witnesses.iter().take(2).map(|call| (*call, few)));
+        for (call, limit) in shown {
+            let Some(messages) = index.messages.get(&call.invoked) else { continue };
+            self.propose(Rank::Required, call.completed.into_iter().chain([call.invoked]));
+            self.propose(Rank::Required, choose_messages(index, messages, limit));
+        }
+    }
+
+    fn propose_stack_traces(&mut self) {
+        let anchors = self.index.stack_traces.iter().rev().map(|trace| trace.anchor);
+        let anchors: Vec<EventId> = anchors.filter(|id| *id <= self.last).collect();
+        self.propose(Rank::Required, anchors.first().copied());
+    }
+
     /// A client may miss a deadline because several operations in a row got no response. Proposes
     /// those operations, and the messages of theirs that were lost.
     fn propose_failed_attempts(&mut self) {
@@ -260,6 +304,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         let is_invocation = |id: &&EventId| index.get(**id).kind == EventKind::Invoke;
         let stuck = self.evidence.iter().find(is_invocation).filter(|_| index.is_late);
         let Some(stuck) = stuck.copied() else { return };
+        self.propose(Rank::Essential, find_outage(index, stuck).map(|outage| outage.first_failure));
         let client = index.get(stuck).place;
         let is_own = |call: &&OperationRecord| {
             call.invoked < stuck
@@ -424,7 +469,9 @@ impl<'a, 'b> Selector<'a, 'b> {
             new.count() > 0
         });
         self.propose_split(Rank::Context, Rank::Filler, 4, &changes);
-        let logged = self.before_focus(|event| !event.logs.is_empty());
+        // Other rules choose the boots and stack traces of programs.
+        let mut logged = self.before_focus(|event| !event.logs.is_empty());
+        logged.retain(|id| !index.has_programs || has_own_output(index, *id));
         let is_warning = |log: &LogRecord| matches!(log.level, Level::Error | Level::Warn);
         let (warnings, others): (Vec<EventId>, Vec<EventId>) =
             logged.into_iter().partition(|id| index.get(*id).logs.iter().any(is_warning));
@@ -444,6 +491,32 @@ impl<'a, 'b> Selector<'a, 'b> {
         others.retain(|id| index.repetitions(*id).len() <= RARE / 2);
         self.propose(Rank::Filler, others.into_iter().take(DETAILED_EVENTS_MAX));
     }
+}
+
+/// Chooses up to `limit` messages of an operation. Prefers those that arrived twice, and then those
+/// with a payload, latest first. One lost message stands for its retransmissions.
+fn choose_messages(
+    index: &EventIndex<'_>,
+    messages: &[OperationMessage],
+    limit: usize,
+) -> Vec<EventId> {
+    let mut losses = BTreeSet::new();
+    let mut chosen = messages.to_vec();
+    chosen.retain(|message| {
+        let event = index.get(message.event);
+        !matches!(event.kind, EventKind::Lost { .. }) || losses.insert(content(event))
+    });
+    let originals: BTreeSet<EventId> = messages.iter().filter_map(|it| it.repeats).collect();
+    chosen.sort_by_key(|message| {
+        let is_repeated = message.repeats.is_some() || originals.contains(&message.event);
+        (
+            !originals.contains(&message.event),
+            !is_repeated,
+            message.is_control,
+            Reverse(message.event),
+        )
+    });
+    chosen.into_iter().take(limit).map(|message| message.event).collect()
 }
 
 /// Returns what a reader needs to know about a fault besides its start: the data that it destroyed,

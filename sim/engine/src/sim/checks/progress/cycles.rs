@@ -1,7 +1,7 @@
 //! Finds the cycle of actions that a livelocked run repeats. Actions contain no node ids or other
 //! numbers, so two rounds are equal even if different nodes perform them.
 
-use crate::base::sorted::VecMap;
+use crate::base::sorted::{VecMap, VecSet};
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 
@@ -11,6 +11,13 @@ const MAX_ACTIONS: usize = 1 << 13;
 const MIN_ROUNDS: usize = 3;
 /// Maximum number of times that a cycle's first action may occur within the cycle.
 const MAX_STRIDE: usize = 8;
+/// Maximum number of steps that the description of a cycle lists.
+const MAX_STEPS: usize = 6;
+/// Maximum number of participants that are named for one step.
+const MAX_NAMES: usize = 3;
+
+/// The start of the action for a timer.
+pub(super) const FIRES_TIMER: &str = "fires timer";
 
 /// The sequence of recent actions, with each action interned as an integer id.
 #[derive(Debug, Default)]
@@ -20,22 +27,44 @@ pub(super) struct CycleDetector {
     sequence: VecDeque<u32>,
 }
 
-/// An action of a participant, such as `a leader gets Append`.
+/// An action of the participants that have one role.
 #[derive(Debug)]
 struct Action {
+    role: String,
+    /// A verb phrase, such as `gets Append`.
     text: String,
     /// Whether a client performed or caused the action.
     by_client: bool,
+    /// The names of the participants that performed the action, sorted.
+    performers: VecSet<String>,
+}
+
+impl Action {
+    /// Names the performers, as in `n1 or n3 (follower)`.
+    fn subject(&self) -> String {
+        let names: Vec<&str> = self.performers.iter().map(String::as_str).collect();
+        if names.len() > MAX_NAMES {
+            return format!("one of {} participants ({})", names.len(), self.role);
+        }
+        // A name such as `broker1` already says what a node without a role is.
+        let is_evident = matches!(self.role.as_str(), "node" | "client")
+            || names.iter().all(|name| name.starts_with(&self.role));
+        let role = if is_evident { String::new() } else { format!(" ({})", self.role) };
+        names.join(" or ") + &role
+    }
 }
 
 impl CycleDetector {
-    /// Appends an action. `by_client` is true if a client performed or caused it.
-    pub(super) fn add(&mut self, text: String, by_client: bool) {
+    /// Appends an action of the participant `name`. `by_client` is true if a client performed or
+    /// caused it.
+    pub(super) fn add(&mut self, name: String, role: &str, text: &str, by_client: bool) {
         let next = self.actions.len() as u32;
-        let id = *self.ids.entry(text.clone()).or_insert(next);
+        let id = *self.ids.entry(format!("{role} {text}")).or_insert(next);
         if id == next {
-            self.actions.push(Action { text, by_client });
+            let (role, text) = (role.to_string(), text.to_string());
+            self.actions.push(Action { role, text, by_client, performers: VecSet::new() });
         }
+        self.actions[id as usize].performers.insert(name);
         if self.sequence.len() == MAX_ACTIONS {
             self.sequence.pop_front();
         }
@@ -43,18 +72,19 @@ impl CycleDetector {
     }
 
     /// Returns a description of the repeating cycle and its number of rounds. If the full sequence
-    /// has no cycle, searches again without the clients' actions.
-    pub(super) fn describe_repeating_cycle(&self) -> Option<(String, usize)> {
+    /// has no cycle, searches again without the clients' actions. The timers of real programs are
+    /// squall's own, and are not named.
+    pub(super) fn describe_repeating_cycle(&self, has_programs: bool) -> Option<(String, usize)> {
         let all: Vec<u32> = self.sequence.iter().copied().collect();
         let among_nodes: Vec<u32> =
             all.iter().copied().filter(|id| !self.actions[*id as usize].by_client).collect();
         let Cycle { items, rounds, .. } = find_cycle(&all).or_else(|| find_cycle(&among_nodes))?;
-        Some((self.format_cycle(&items), rounds))
+        Some((self.format_cycle(&items, has_programs), rounds))
     }
 
-    /// Formats a cycle, for example
-    /// `a leader fires timer Heartbeat; a follower gets Append (2 times)`.
-    fn format_cycle(&self, cycle: &[u32]) -> String {
+    /// Formats a cycle as a clause, for example
+    /// `n2 (leader) fires timer Heartbeat, then n1 or n3 (follower) gets Append (2 times)`.
+    fn format_cycle(&self, cycle: &[u32], has_programs: bool) -> String {
         let mut actions: Vec<(u32, usize)> = Vec::new();
         for id in cycle {
             match actions.last_mut() {
@@ -62,11 +92,22 @@ impl CycleDetector {
                 _ => actions.push((*id, 1)),
             }
         }
-        let format_action = |(id, count): &(u32, usize)| {
-            let text = &self.actions[*id as usize].text;
-            if *count == 1 { text.clone() } else { format!("{text} ({count} times)") }
-        };
-        actions.iter().map(format_action).collect::<Vec<_>>().join("; ")
+        let (mut text, mut previous) = (String::new(), String::new());
+        for (id, count) in actions.iter().take(MAX_STEPS) {
+            let action = &self.actions[*id as usize];
+            let subject = action.subject();
+            if subject == previous {
+                text += " and";
+            } else {
+                text += if text.is_empty() { "" } else { ", then " };
+                text += &subject;
+            }
+            let times = if *count == 1 { String::new() } else { format!(" ({count} times)") };
+            let is_wake_up = has_programs && action.text.starts_with(FIRES_TIMER);
+            text = format!("{text} {}{times}", if is_wake_up { "wakes up" } else { &action.text });
+            previous = subject;
+        }
+        if actions.len() > MAX_STEPS { text + ", and so on" } else { text }
     }
 }
 
@@ -141,29 +182,44 @@ mod tests {
     fn assert_cycle(sequence: &str, want: Option<&str>) {
         let mut detector = CycleDetector::default();
         for ch in sequence.chars() {
-            detector.add(ch.to_string(), ch.is_uppercase());
+            detector.add("n1".to_string(), "node", &ch.to_string(), ch.is_uppercase());
         }
         let actual = detector
-            .describe_repeating_cycle()
+            .describe_repeating_cycle(false)
             .map(|(cycle, rounds)| format!("{rounds} x {cycle}"));
         assert_eq!(actual.as_deref(), want, "{sequence}");
     }
 
     #[test]
     fn finds_cycle_despite_unrelated_prefix_and_suffix() {
-        assert_cycle("xyabcabcabcabcz", Some("3 x a; b; c"));
-        assert_cycle("abbabbabbabb", Some("3 x a; b (2 times)"));
-        assert_cycle("aabbaabbaabbaabb", Some("3 x a (2 times); b (2 times)"));
+        assert_cycle("xyabcabcabcabcz", Some("3 x n1 a and b and c"));
+        assert_cycle("abbabbabbabb", Some("3 x n1 a and b (2 times)"));
+        assert_cycle("aabbaabbaabbaabb", Some("3 x n1 a (2 times) and b (2 times)"));
+    }
+
+    #[test]
+    fn cycle_is_a_clause_with_the_names_of_its_nodes() {
+        let mut detector = CycleDetector::default();
+        for _ in 0..5 {
+            detector.add("balancer1".to_string(), "out", "fires timer Tick", false);
+            detector.add("backend1".to_string(), "backend", "gets Probe", false);
+            detector.add("backend2".to_string(), "backend", "gets Probe", false);
+        }
+        let want =
+            "balancer1 (out) fires timer Tick, then backend1 or backend2 gets Probe (2 times)";
+        assert_eq!(detector.describe_repeating_cycle(false), Some((want.to_string(), 4)));
+        let (text, _) = detector.describe_repeating_cycle(true).expect("the same cycle");
+        assert!(text.starts_with("balancer1 (out) wakes up, then "), "{text}");
     }
 
     #[test]
     fn finds_cycle_with_reordered_messages() {
-        assert_cycle("abcdacbdadbcabcd", Some("3 x a; b; c; d"));
+        assert_cycle("abcdacbdadbcabcd", Some("3 x n1 a and b and c and d"));
     }
 
     #[test]
     fn finds_cycle_despite_interleaved_client_actions() {
-        assert_cycle("ababAababCabababB", Some("6 x a; b"));
+        assert_cycle("ababAababCabababB", Some("6 x n1 a and b"));
     }
 
     #[test]

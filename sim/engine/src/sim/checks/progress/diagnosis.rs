@@ -30,6 +30,8 @@ struct ProtocolQueries<'a> {
     /// Returns true if a queue entry is an in-flight message from a node, or a pending
     /// retransmission.
     is_in_flight: &'a dyn Fn(&Entry) -> bool,
+    /// Whether the nodes are real programs, whose timers are squall's own and are not named.
+    has_programs: bool,
 }
 
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
@@ -52,6 +54,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
                 }
                 _ => false,
             },
+            has_programs: Self::HAS_MACHINES,
         });
     }
 }
@@ -212,11 +215,15 @@ impl Core {
                 "stalled",
                 format!("{summary}: no node sends anything, but {timer}"),
             ),
-            ClusterActivity::Active => match record.cycles.describe_repeating_cycle() {
+            ClusterActivity::Active => match record
+                .cycles
+                .describe_repeating_cycle(queries.has_programs)
+            {
                 Some((cycle, rounds)) => PropertyFailure::new(
                     "livelock",
                     format!(
-                        "{summary}: the cluster repeated the same cycle {rounds} times: {cycle}"
+                        "{summary}: the cluster repeated the same cycle {rounds} times, in which \
+                         {cycle}"
                     ),
                 ),
                 None => {
@@ -291,16 +298,20 @@ impl Core {
             }
             for (key, timer) in (queries.timers)(index) {
                 let count = record.firings.get(&(index as u32, key)).copied().unwrap_or(0);
+                let action = if queries.has_programs {
+                    format!("{name} woke up")
+                } else {
+                    format!("{name}'s timer {timer} fired")
+                };
                 if count < MIN_IDLE_FIRINGS {
-                    return ClusterActivity::Inconclusive(format!(
-                        "{name}'s timer {timer} fired only {}",
-                        format_count(u64::from(count), "time")
-                    ));
+                    let times = format_count(u64::from(count), "time");
+                    return ClusterActivity::Inconclusive(format!("{action} only {times}"));
                 }
-                fired.push(format!("{name}'s timer {timer} fired {count} times"));
+                fired.push(format!("{action} {count} times"));
             }
         }
         ClusterActivity::Deadlocked(match fired.split_first() {
+            None if queries.has_programs => ", and no program waits for a timeout".to_string(),
             None => ", and no timer is set".to_string(),
             Some((first, [])) => format!(", and {first} and sent nothing"),
             Some((first, [_])) => format!(", and {first} and sent nothing, as did one other"),

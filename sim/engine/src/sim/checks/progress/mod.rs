@@ -18,7 +18,7 @@ use crate::config::scenario::protocol_info::PROGRESS;
 use crate::sim::core::Core;
 use crate::sim::{Progress, PropertyStatus};
 use crate::sim::{Scheduled, Sim};
-use cycles::CycleDetector;
+use cycles::{CycleDetector, FIRES_TIMER};
 pub(in crate::sim) use diagnosis::BlockedNodes;
 pub(in crate::sim) use probes::ProbeResult;
 use probes::Suspect;
@@ -205,7 +205,7 @@ impl Core {
             (false, "", kind) => kind,
             (false, role, _) => role,
         };
-        activity.cycles.add(format!("a {role} {action}"), by_client || id.is_client());
+        activity.cycles.add(self.roster.name(id), role, action, by_client || id.is_client());
     }
 
     /// Counts a timer firing and returns its description.
@@ -219,7 +219,7 @@ impl Core {
         if name.starts_with(char::is_alphabetic) {
             name = readable::substitute(&self.roster, name);
         }
-        format!("fires timer {name}")
+        format!("{FIRES_TIMER} {name}")
     }
 }
 

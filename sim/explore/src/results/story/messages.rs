@@ -1,0 +1,202 @@
+//! Attributes the messages between real programs to client operations.
+//!
+//! A program is opaque, so this is an estimate. A message belongs to the operation whose event
+//! caused it, at once or after a short wake-up. A retry comes later, and maybe over another
+//! connection, so it is recognised by its sender and its text. Any other late message, such as a
+//! slow response, belongs to the operation that last reached its sender, if that is still pending.
+
+use super::record::BufferedEvent;
+use squall_engine::event::EventKind;
+use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::trace::OperationRecord;
+use squall_engine::units::Span;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A program that wakes up this soon after an input is still working on that input.
+const HANDOVER: Span = Span::millis(10);
+/// How many events before a retry are searched for the set-up of its connection.
+const HANDSHAKE_EVENTS_MAX: usize = 24;
+/// The starts of the texts of segments without a payload.
+const CONTROL_TEXTS: [&str; 4] = ["connects to port ", "accepts", "closes", "resets"];
+
+/// A message between programs that belongs to an operation.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OperationMessage {
+    pub(super) event: EventId,
+    /// The first delivery of the same message for the same operation, if this is a later one.
+    pub(super) repeats: Option<EventId>,
+    /// Whether the message only opens or closes a connection.
+    pub(super) is_control: bool,
+}
+
+/// The messages of each operation, by the event that invoked it.
+pub(super) type OperationMessages = BTreeMap<EventId, Vec<OperationMessage>>;
+
+/// The sender and the text of a message.
+type Content<'a> = (NodeId, &'a str);
+
+struct Attribution<'a> {
+    events: &'a BTreeMap<EventId, BufferedEvent>,
+    /// The operation of each event, and the time of the latest input that led to the event.
+    owners: BTreeMap<EventId, (EventId, Time)>,
+    /// The event that completed each operation.
+    completions: BTreeMap<EventId, EventId>,
+    /// The operations for which each content was sent, with its first delivery.
+    sent: BTreeMap<Content<'a>, BTreeMap<EventId, Option<EventId>>>,
+    /// The nodes that have sent a payload for each operation.
+    senders: BTreeSet<(EventId, NodeId)>,
+    /// Contents that were sent for no operation, such as heartbeats.
+    background: BTreeSet<Content<'a>>,
+    /// The operation of the latest payload that each node received for one.
+    last_received: BTreeMap<NodeId, EventId>,
+    messages: OperationMessages,
+}
+
+pub(super) fn attribute_messages(
+    events: &BTreeMap<EventId, BufferedEvent>,
+    history: &[OperationRecord],
+) -> OperationMessages {
+    let completions = history.iter().filter_map(|call| Some((call.invoked, call.completed?)));
+    let mut state = Attribution {
+        events,
+        owners: BTreeMap::new(),
+        completions: completions.collect(),
+        sent: BTreeMap::new(),
+        senders: BTreeSet::new(),
+        background: BTreeSet::new(),
+        last_received: BTreeMap::new(),
+        messages: BTreeMap::new(),
+    };
+    for (id, event) in events {
+        state.add(*id, event);
+    }
+    state.messages
+}
+
+/// Returns the sender and the payload's text of a message between two programs.
+pub(super) fn content(event: &BufferedEvent) -> Option<Content<'_>> {
+    let (from, to, prefix) = match event.kind {
+        EventKind::Deliver { from, .. } => (from, event.place?, 0),
+        EventKind::Lost { from, to, loss } => (from, to, loss.describe().len() + ": ".len()),
+        _ => return None,
+    };
+    let text = event.text.get(prefix..)?.split(" · ").next()?;
+    (!from.is_client() && !to.is_client() && text != "acknowledges").then_some((from, text))
+}
+
+fn is_control((_, text): Content<'_>) -> bool {
+    CONTROL_TEXTS.iter().any(|start| text.starts_with(start)) && !text.contains("; ")
+}
+
+impl<'a> Attribution<'a> {
+    fn add(&mut self, id: EventId, event: &'a BufferedEvent) {
+        let inherited = self.owners.get(&event.cause).copied();
+        let inherited = inherited.filter(|(operation, _)| self.is_pending(*operation, id));
+        let caused_by = inherited.map(|(operation, _)| operation);
+        let owner = match (event.kind, content(event)) {
+            (EventKind::Invoke, _) => Some((id, event.at)),
+            (EventKind::Timer, _) => inherited.filter(|(_, at)| event.at.since(*at) <= HANDOVER),
+            (_, Some(content)) => {
+                self.add_message(id, event, content, caused_by).map(|owner| (owner, event.at))
+            }
+            (EventKind::Effect | EventKind::Idle, _) => inherited,
+            (EventKind::Synced, _) => caused_by.map(|owner| (owner, event.at)),
+            (EventKind::Deliver { from, .. }, _) if from.is_client() => {
+                caused_by.map(|owner| (owner, event.at))
+            }
+            _ => None,
+        };
+        if matches!(event.kind, EventKind::Deliver { .. })
+            && !content(event).is_some_and(is_control)
+        {
+            self.last_received.extend(event.place.zip(owner.map(|(operation, _)| operation)));
+        }
+        self.owners.extend(owner.map(|owner| (id, owner)));
+    }
+
+    fn is_pending(&self, operation: EventId, now: EventId) -> bool {
+        self.completions.get(&operation).is_none_or(|end| now < *end)
+    }
+
+    /// Records a message, and returns its operation.
+    fn add_message(
+        &mut self,
+        id: EventId,
+        event: &BufferedEvent,
+        content: Content<'a>,
+        caused_by: Option<EventId>,
+    ) -> Option<EventId> {
+        let is_control = is_control(content);
+        let owner = if is_control { caused_by } else { self.find_owner(id, content, caused_by) };
+        let Some(owner) = owner else {
+            self.background.insert(content);
+            return None;
+        };
+        if caused_by.is_none() {
+            self.add_handshake(owner, event);
+        }
+        let mut repeats = None;
+        if !is_control {
+            self.senders.insert((owner, content.0));
+            let first = self.sent.entry(content).or_default().entry(owner).or_default();
+            if matches!(event.kind, EventKind::Deliver { .. }) {
+                repeats = *first;
+                first.get_or_insert(id);
+            }
+        }
+        let message = OperationMessage { event: id, repeats, is_control };
+        self.messages.entry(owner).or_default().push(message);
+        Some(owner)
+    }
+
+    /// Records the messages that opened a connection just before `retry` was sent over it.
+    fn add_handshake(&mut self, owner: EventId, retry: &BufferedEvent) {
+        let (mut handshake, mut later) = (Vec::new(), retry);
+        for _ in 0..HANDSHAKE_EVENTS_MAX {
+            let id = later.cause;
+            let Some(event) = self.events.get(&id) else { return };
+            let has_waited = later.kind == EventKind::Timer && later.at.since(event.at) > HANDOVER;
+            if has_waited || self.owners.contains_key(&id) {
+                return;
+            }
+            if let Some(content) = content(event) {
+                // The handshake ranks below the operation's own payloads, whatever it carries.
+                handshake.push(OperationMessage { event: id, repeats: None, is_control: true });
+                if content.1.starts_with(CONTROL_TEXTS[0]) {
+                    return self.messages.entry(owner).or_default().extend(handshake);
+                }
+            }
+            later = event;
+        }
+    }
+
+    /// Returns true if an operation has had no message for a while, as before a retry.
+    fn is_waiting(&self, operation: EventId, now: EventId) -> bool {
+        let last = self.messages.get(&operation).and_then(|messages| messages.last());
+        last.is_none_or(|it| self.events[&now].at.since(self.events[&it.event].at) > HANDOVER)
+    }
+
+    /// Chooses between the operation that caused a payload and one that has sent it before.
+    fn find_owner(
+        &self,
+        id: EventId,
+        content: Content<'a>,
+        caused_by: Option<EventId>,
+    ) -> Option<EventId> {
+        if self.background.contains(&content) {
+            return caused_by;
+        }
+        let current = self.last_received.get(&content.0).copied();
+        let current = current.filter(|operation| self.is_pending(*operation, id));
+        let Some(earlier) = self.sent.get(&content) else { return caused_by.or(current) };
+        let is_own = |operation: &EventId| {
+            earlier.contains_key(operation) || !self.senders.contains(&(*operation, content.0))
+        };
+        let can_retry = |operation: &EventId| {
+            self.is_pending(*operation, id)
+                && (caused_by.is_none() || self.is_waiting(*operation, id))
+        };
+        let retried = || earlier.keys().rev().copied().find(can_retry);
+        caused_by.filter(is_own).or_else(retried).or(caused_by).or(current)
+    }
+}

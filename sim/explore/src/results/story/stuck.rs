@@ -1,0 +1,99 @@
+//! Finds the event that left a system stuck, for a liveness failure whose only evidence is an
+//! operation that did not succeed. That operation often begins long after the damage.
+
+use super::index::EventIndex;
+use super::record::BufferedEvent;
+use squall_engine::event::EventKind;
+use squall_engine::ids::{EventId, NodeId};
+use squall_engine::trace::OperationRecord;
+use std::collections::BTreeMap;
+
+/// The built-in properties that require operations to succeed.
+const AVAILABILITY_PROPERTIES: [&str; 4] = ["progress", "service", "serves", "final-reads"];
+
+/// A client's operations that failed in a row, up to the witness of the violation.
+pub(super) struct Outage {
+    /// The invocation of the last operation that succeeded before them.
+    last_success: EventId,
+    /// The invocation of the first of them.
+    pub(super) first_failure: EventId,
+    /// The event by which the client had given up on the first of them.
+    first_failure_end: EventId,
+}
+
+/// Returns the outage that the invocation `witness` is part of.
+pub(super) fn find_outage(index: &EventIndex<'_>, witness: EventId) -> Option<Outage> {
+    let has_failed = |call: &&OperationRecord| call.invoked == witness && call.answer.is_none();
+    let stuck = index.operation(witness).filter(has_failed)?;
+    if !AVAILABILITY_PROPERTIES.contains(&index.violation.property.as_str()) {
+        return None;
+    }
+    let (mut first, mut next, mut last_success) =
+        (stuck, index.violation.event, EventId::BEGINNING);
+    // `serves` requires each kind of operation to succeed, and the others any operation.
+    let is_by_kind = index.violation.property == "serves";
+    let is_earlier = |call: &&OperationRecord| {
+        call.invoked < witness && key(call, is_by_kind) == key(stuck, is_by_kind)
+    };
+    for call in index.history.iter().rev().filter(is_earlier) {
+        if call.answer.is_some() {
+            last_success = call.invoked;
+            break;
+        }
+        (first, next) = (call, first.invoked);
+    }
+    let first_failure_end = first.completed.unwrap_or(next);
+    Some(Outage { last_success, first_failure: first.invoked, first_failure_end })
+}
+
+/// Returns the client of an operation, such as `c1`, and optionally its kind, such as `Write`.
+fn key(call: &OperationRecord, with_kind: bool) -> (Option<&str>, Option<&str>) {
+    let kind = if with_kind { call.operation.split(' ').next() } else { None };
+    (call.process.split('.').next(), kind)
+}
+
+impl Outage {
+    /// Returns the last lasting change of state since the last success, or the fault with which
+    /// the outage began if that is later.
+    pub(super) fn find_cause(&self, index: &EventIndex<'_>) -> Option<EventId> {
+        self.last_lasting_change(index).max(self.first_fault(index))
+    }
+
+    fn first_fault(&self, index: &EventIndex<'_>) -> Option<EventId> {
+        let faults = index.handlers().filter(|(id, event)| {
+            matches!(event.kind, EventKind::Begin { .. })
+                && (self.last_success..self.first_failure_end).contains(id)
+        });
+        let (before, after): (Vec<EventId>, Vec<EventId>) =
+            faults.map(|(id, _)| id).partition(|id| *id < self.first_failure);
+        before.last().or(after.first()).copied()
+    }
+
+    /// Ignores the fields that still change in the second half of the outage, such as the term
+    /// during endless elections, and the changes that later requests make.
+    fn last_lasting_change(&self, index: &EventIndex<'_>) -> Option<EventId> {
+        let mut last_changes: BTreeMap<(Option<NodeId>, &str), EventId> = BTreeMap::new();
+        for (id, event) in index.handlers().filter(|(id, _)| *id <= index.violation.event) {
+            let role = event.role_change.as_ref().map(|_| "");
+            let fields = event.changes.iter().map(|change| change.field.as_str());
+            last_changes.extend(role.into_iter().chain(fields).map(|it| ((event.place, it), id)));
+        }
+        let start = index.events.range(self.first_failure..).next()?.1.at;
+        let middle = start + index.violation.at.since(start) / 2;
+        let is_cause = |id: &EventId| {
+            let event = index.get(*id);
+            *id > self.last_success
+                && event.at <= middle
+                && event.kind != EventKind::Start { restarts: 0 }
+                && !self.is_later_request(event)
+                // A program that becomes ready again is recovering.
+                && !(index.has_programs && event.role_change.is_none())
+        };
+        last_changes.into_values().filter(is_cause).max()
+    }
+
+    fn is_later_request(&self, event: &BufferedEvent) -> bool {
+        matches!(event.kind, EventKind::Deliver { from, .. } if from.is_client())
+            && event.cause >= self.first_failure_end
+    }
+}

@@ -1,0 +1,78 @@
+//! Tests what the failure excerpt of `squall run` shows for real programs.
+
+use crate::harness::{TRIAL, compiled, create_empty_dir};
+use std::fs;
+use std::process::Command;
+
+tests![
+    retried_operation_is_followed_through_a_proxy,
+    stack_trace_of_several_events_is_shown_in_one_piece,
+    hung_program_is_described_without_internal_timers,
+];
+
+/// Runs a scenario that fails, and returns the output of `squall run`.
+fn run_failing(name: &str, scenario: &str, flags: &[&str]) -> String {
+    let file = create_empty_dir(&format!("excerpts-{name}")).join("scenario.toml");
+    fs::write(&file, format!("format = 1\n{scenario}")).expect("the directory is writable");
+    let output =
+        Command::new(TRIAL).arg("run").arg(file).args(["--seed", "1"]).args(flags).output();
+    let output = output.expect("squall-trial starts");
+    let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(!text.contains("Wake") && !text.contains("timer Ended"), "{text}");
+    text
+}
+
+fn retried_operation_is_followed_through_a_proxy() {
+    let program = compiled("programs/retry.c");
+    let scenario = format!(
+        "scenario = {{ protocol = 'programs', duration = '3s' }}
+        cluster = {{ nodes = {{ app = 1, proxy = 1, store = 1 }}, clients = 1 }}
+        [config]
+        client = 'lines'
+        asks = 'app'
+        workload = 'counter'
+        start = 'ready'
+        programs.app.command = ['{program}']
+        programs.proxy = {{ command = ['{program}', 'proxy'], ready.prints = 'banner' }}
+        programs.store = {{ command = ['{program}', 'store'], ready.prints = 'banner' }}"
+    );
+    let text = run_failing("retry", &scenario, &[]);
+    for link in ["app1 -> proxy1", "proxy1 -> store1"] {
+        let additions = || text.lines().filter(|it| it.contains(link) && it.contains("  add "));
+        let first = additions().find_map(|line| line.split_once("<- repeats "));
+        let (_, first) = first.unwrap_or_else(|| panic!("no retry on {link}:\n{text}"));
+        assert!(additions().any(|line| line.trim_start().starts_with(first)), "{text}");
+    }
+    assert!(!text.contains("a banner"), "{text}");
+}
+
+fn stack_trace_of_several_events_is_shown_in_one_piece() {
+    let frames = (1..=6).flat_map(|line| [format!("main.f{line}()"), format!("    /a.go:{line}")]);
+    let header = ["panic: full", "", "goroutine 1 [running]:"].map(String::from);
+    let trace: Vec<String> = header.into_iter().chain(frames).collect();
+    let script: Vec<String> = trace.iter().map(|it| format!("echo '{it}'; sleep 0.01")).collect();
+    let scenario = format!(
+        "scenario = {{ protocol = 'programs', duration = '3s' }}
+        cluster.nodes = 1
+        config.programs.node.command = ['sh', '-c', \"sleep 1; {}; exit 2\"]",
+        script.join("; ")
+    );
+    let text = run_failing("trace", &scenario, &[]);
+    let quoted = text.lines().map(str::trim_start).skip_while(|line| *line != "| panic: full");
+    let quoted = quoted.map_while(|line| line.strip_prefix('|'));
+    let quoted: Vec<&str> = quoted.map(|line| line.strip_prefix(' ').unwrap_or(line)).collect();
+    assert_eq!(quoted, trace, "{text}");
+    assert_eq!(text.matches("/a.go:6").count(), 1, "{text}");
+}
+
+fn hung_program_is_described_without_internal_timers() {
+    let scenario = "scenario = { protocol = 'programs', duration = '6s', calm = '5s' }
+        cluster = { nodes = 1, clients = 1 }
+        checks.progress_within = '2s'
+        workload.timeout = '10s'
+        config.client = 'lines'
+        config.programs.node.command = ['sh', '-c', 'while sleep 0.1; do :; done']";
+    let text = run_failing("hang", scenario, &["--events"]);
+    assert!(text.contains("VIOLATED: progress") && text.contains("n1 woke up"), "{text}");
+}
