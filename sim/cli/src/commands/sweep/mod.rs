@@ -74,10 +74,7 @@ pub(crate) fn sweep(
     let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &options.sets, console)?;
     let variants = build_variants(chosen, options.grid)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
-    let known = match &options.baseline {
-        Some(path) => baseline::read_baseline(path, options.write_baseline)?,
-        None => KnownFailures::default(),
-    };
+    let known = read_known_failures(options)?;
     let dir = OutputDir::open(Path::new(&options.out))?;
     let leftovers = dir.recover()?;
     let search_options = exhaustive::parse_options(options, &settings, &variants)?;
@@ -136,6 +133,13 @@ pub(crate) fn sweep(
     }
     let is_interrupted = state == SweepStatus::Interrupted;
     Ok(if is_interrupted { Exit::Interrupted } else { output::sweep_exit_code(&summary) })
+}
+
+fn read_known_failures(options: &SweepArgs) -> Result<KnownFailures, CliError> {
+    match &options.baseline {
+        Some(path) => baseline::read_baseline(path, options.write_baseline),
+        None => Ok(KnownFailures::default()),
+    }
 }
 
 /// Creates a strategy, and warns if it has no faults to vary.
