@@ -144,6 +144,8 @@ pub(super) struct Write {
     /// Whether these are the zeros with which a truncation or a hole clears part of a page. They
     /// neither allocate a block nor extend the file.
     pub(super) is_zeroing: bool,
+    /// Whether this stands for any number of stores to a mapping, rather than for one syscall.
+    pub(super) is_store: bool,
 }
 
 impl Write {

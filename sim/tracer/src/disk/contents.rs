@@ -35,23 +35,40 @@ impl Disk {
         {
             file.stamp = Some((sequence, now));
         }
-        self.store(id, offset, bytes);
+        self.log_data(id, offset, bytes, false);
     }
 
     /// Logs stores to a mapping. Unlike a write, they may leave the modification time unchanged.
-    pub(crate) fn store(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8]) {
+    pub(crate) fn store(&mut self, id: InodeId, offset: u64, bytes: &[u8]) {
+        self.has_stored = true;
+        self.log_data(id, offset, bytes, true);
+    }
+
+    fn log_data(&mut self, id: InodeId, mut offset: u64, mut bytes: &[u8], is_store: bool) {
         let Some(file) = self.cached_file(id).filter(|_| !bytes.is_empty()) else { return };
         let old_size = file.size;
         file.size = old_size.max(offset + bytes.len() as u64);
         let sequence = self.take_sequence();
+        let last_page = (offset + bytes.len() as u64 - 1) / PAGE_SIZE;
+        if last_page * PAGE_SIZE > offset.max(old_size) {
+            self.last_crossing = Some((id, last_page, sequence));
+        }
         while !bytes.is_empty() {
             let room = (PAGE_SIZE - offset % PAGE_SIZE) as usize;
             let (head, rest) = bytes.split_at(room.min(bytes.len()));
             let end = offset + head.len() as u64;
             let write = self.new_write(sequence, offset, head.to_vec());
-            self.push_write(id, Write { new_size: (end > old_size).then_some(end), ..write });
+            let new_size = (end > old_size).then_some(end);
+            self.push_write(id, Write { new_size, is_store, ..write });
             (offset, bytes) = (end, rest);
         }
+    }
+
+    /// Whether the latest append across a block boundary is unsynced, so that it can be cut there.
+    pub(crate) fn has_append_across_blocks(&self) -> bool {
+        let Some((id, page, sequence)) = self.last_crossing else { return false };
+        let Some(file) = self.dirty.get(&id) else { return false };
+        file.unsynced_before(page..page + 1, self.next).any(|write| write.sequence == sequence)
     }
 
     /// Logs a truncation to at most the file's current size.
@@ -111,7 +128,16 @@ impl Disk {
 
     fn new_write(&self, sequence: Sequence, offset: u64, bytes: Vec<u8>) -> Write {
         let (at, wall) = (self.now, self.wall);
-        Write { sequence, at, wall, offset, bytes, new_size: None, is_zeroing: false }
+        Write {
+            sequence,
+            at,
+            wall,
+            offset,
+            bytes,
+            new_size: None,
+            is_zeroing: false,
+            is_store: false,
+        }
     }
 
     fn push_write(&mut self, id: InodeId, write: Write) {

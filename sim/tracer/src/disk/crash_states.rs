@@ -23,6 +23,8 @@ pub struct CrashStates {
     pub power_losses: Vec<(u64, Vec<u64>)>,
     /// Whether `power_losses` is only a sample.
     pub is_sampled: bool,
+    /// Whether a program has ever changed a file through a mapping.
+    pub has_mapped_stores: bool,
 }
 
 impl Disk {
@@ -42,7 +44,8 @@ impl Disk {
             survey.sample(limit, choices, &mut Random::new(seed));
         }
         survey.states.truncate(limit);
-        CrashStates { kill: hasher.finish(), power_losses: survey.states, is_sampled }
+        let (kill, power_losses) = (hasher.finish(), survey.states);
+        CrashStates { kill, power_losses, is_sampled, has_mapped_stores: self.has_stored }
     }
 
     /// Returns the digest of the durable state.

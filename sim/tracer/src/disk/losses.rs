@@ -93,8 +93,11 @@ impl Disk {
             let (bytes, survived) = (start..end, survivors.ranges_of(call));
             let mut write =
                 UnsyncedWrite { path: path.to_string(), bytes, survived, leaves_zeros: false };
-            write.leaves_zeros =
-                !write.is_intact() && end > self.image.size(id) && end <= survivors.size;
+            let kept_end = write.survived.last().map_or(start, |range| range.end);
+            let visible_end = end.min(survivors.size);
+            write.leaves_zeros = !write.is_intact()
+                && visible_end > self.image.size(id)
+                && (visible_end == end || visible_end > kept_end);
             match report.last_mut() {
                 Some(last) if last.is_continued_by(&write) => {
                     last.bytes.end = end;

@@ -62,7 +62,7 @@ pub enum Survival {
     /// A random prefix of each file's unsynced writes survives. The last surviving write may be
     /// torn at a sector boundary.
     Prefix,
-    /// In each file, the first unsynced write that crosses a sector boundary is torn, and all later
+    /// In each file, the first unsynced write that the file system can tear is torn, and all later
     /// writes are lost.
     Tear,
     /// Each page and each file's size is written back independently. On ext4, appended data still
@@ -111,6 +111,10 @@ pub(crate) struct Disk {
     /// disabled.
     history: Option<Vec<(u64, Commit)>>,
     has_written: bool,
+    /// Whether a program has changed a file through a mapping.
+    has_stored: bool,
+    /// The latest append that crossed a block boundary, with the page in which it ended.
+    last_crossing: Option<(InodeId, u64, Sequence)>,
 }
 
 impl Disk {
@@ -132,6 +136,8 @@ impl Disk {
             dirty_since: BTreeSet::new(),
             history: has_backups.then(Vec::new),
             has_written: false,
+            has_stored: false,
+            last_crossing: None,
         }
     }
 

@@ -6,7 +6,7 @@ use super::losses::{Paths, describe, remove_duplicates};
 use super::outcome::{Choose, FileOutcome};
 use super::page_set::ALL_PAGES;
 use super::tearing::SECTOR_SIZE;
-use super::{Disk, Losses, Sequence, Survival};
+use super::{Disk, FilesystemModel, Losses, Sequence, Survival};
 use crate::random::Random;
 
 impl Disk {
@@ -99,26 +99,52 @@ impl Disk {
         let needs_journal = |it: &Write| it.implied_size() > size || self.needs_block(id, it);
         let dependent = writes.iter().position(|it| it.sequence > limit && needs_journal(it));
         writes.truncate(dependent.unwrap_or(writes.len()));
-        match survival {
-            Survival::Prefix => keep_prefix(&mut writes, choose),
-            Survival::Tear => tear_first_write(&mut writes, choose),
-            _ => writes.clear(),
-        }
+        let cut = match survival {
+            Survival::Prefix => self.select_prefix(id, &writes, choose),
+            Survival::Tear => group_by_call(&writes)
+                .find_map(|parts| Some((parts[0].sequence, self.select_tear(id, parts, choose)?))),
+            _ => Some((Sequence::default(), 0)),
+        };
+        let Some((sequence, end)) = cut else { return FileOutcome { size, writes } };
+        // On ext4, the size covers all that the torn write put into its last surviving page.
+        let started = writes.iter().filter(|it| it.sequence == sequence && it.offset < end);
+        let size = match self.model {
+            FilesystemModel::Ext4 => started.map(Write::implied_size).fold(size, u64::max),
+            FilesystemModel::Posix => size,
+        };
+        truncate_writes(&mut writes, sequence, end);
         FileOutcome { size, writes }
+    }
+
+    /// Selects the first write that does not survive intact, and the offset at which it ends.
+    fn select_prefix(
+        &self,
+        id: InodeId,
+        writes: &[Write],
+        choose: Choose<'_>,
+    ) -> Option<(Sequence, u64)> {
+        let parts = group_by_call(writes).nth(choose(group_by_call(writes).count() + 1))?;
+        let end = if choose(2) == 0 { self.select_tear(id, parts, choose) } else { None };
+        Some((parts[0].sequence, end.unwrap_or(0)))
+    }
+
+    /// Selects a sector boundary strictly inside a write at which it can be torn, if there is one.
+    fn select_tear(&self, id: InodeId, parts: &[Write], choose: Choose<'_>) -> Option<u64> {
+        let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
+        let last = parts.iter().map(Write::end).max()?.saturating_sub(1) / SECTOR_SIZE;
+        let is_inside_atomic = |end: u64| {
+            let index = parts.partition_point(|part| part.end() <= end);
+            parts.get(index).is_some_and(|part| part.offset < end && self.is_atomic(id, part))
+        };
+        let ends = (first + 1..=last).map(|sector| sector * SECTOR_SIZE);
+        let ends: Vec<u64> = ends.filter(|end| !is_inside_atomic(*end)).collect();
+        (!ends.is_empty()).then(|| ends[choose(ends.len())])
     }
 }
 
 /// Groups per-page writes by the `write` call that they belong to.
 fn group_by_call(writes: &[Write]) -> impl Iterator<Item = &[Write]> {
     writes.chunk_by(|a, b| a.sequence == b.sequence)
-}
-
-/// Selects a sector boundary strictly inside a write. Returns `None` if the write lies within one
-/// sector.
-fn select_sector_boundary(parts: &[Write], choose: Choose<'_>) -> Option<u64> {
-    let first = parts.iter().map(|part| part.offset).min()? / SECTOR_SIZE;
-    let last = parts.iter().map(Write::end).max()?.saturating_sub(1) / SECTOR_SIZE;
-    (first < last).then(|| (first + 1 + choose((last - first) as usize) as u64) * SECTOR_SIZE)
 }
 
 /// Truncates the write with the number `sequence` at the file offset `end`, and drops all later
@@ -130,20 +156,4 @@ fn truncate_writes(writes: &mut Vec<Write>, sequence: Sequence, end: u64) {
         }
         write.sequence <= sequence && !write.is_empty()
     });
-}
-
-fn keep_prefix(writes: &mut Vec<Write>, choose: Choose<'_>) {
-    let count = choose(group_by_call(writes).count() + 1);
-    let Some(parts) = group_by_call(writes).nth(count) else { return };
-    let end = if choose(2) == 0 { select_sector_boundary(parts, choose) } else { None };
-    let sequence = parts[0].sequence;
-    truncate_writes(writes, sequence, end.unwrap_or(0));
-}
-
-fn tear_first_write(writes: &mut Vec<Write>, choose: Choose<'_>) {
-    let torn = group_by_call(writes)
-        .find_map(|parts| Some((parts[0].sequence, select_sector_boundary(parts, choose)?)));
-    if let Some((sequence, end)) = torn {
-        truncate_writes(writes, sequence, end);
-    }
 }

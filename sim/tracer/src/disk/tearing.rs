@@ -1,16 +1,21 @@
 //! Refines the choices of a power loss to sectors, the unit that a disk writes atomically.
 //!
 //! Each sector of a torn page holds one of the versions that it has had since its last sync,
-//! independently of the other sectors. Data that ext4 appends still survives as a prefix. A file
-//! can end at a sector boundary within an append, which POSIX allows; ext4 itself leaves zeros
-//! there.
+//! independently of the other sectors. POSIX also lets a file end at a sector boundary within an
+//! append. ext4 is stricter:
+//!
+//! * The size on disk is the end of a write (`ext4_da_do_write_end`) or of a page
+//!   (`mpage_map_and_submit_extent`), so zeros follow a tear inside a page.
+//! * A new block becomes part of the file only with a commit that follows its data, so the first
+//!   write to it is never torn.
+//! * Appended data survives as a prefix.
 //!
 //! In every choice, 0 keeps the least and the last alternative keeps the most. If a tear is
 //! possible, it is alternative 1, and the next choice selects its shape.
 
 use super::change::Write;
 use super::outcome::{Choose, FileChoices, FileOutcome};
-use super::{Disk, InodeId, Page};
+use super::{Disk, FilesystemModel, InodeId, Page};
 use std::collections::BTreeMap;
 
 pub(super) const SECTOR_SIZE: u64 = 512;
@@ -32,17 +37,26 @@ impl Disk {
     /// Selects any outcome for a dirty file, given that all uncommitted metadata is lost.
     pub(super) fn select_with_tears(&self, id: InodeId, choose: Choose<'_>) -> FileOutcome {
         let choices = self.file_choices(id);
-        let size = select_size(&choices, choose);
+        let size = select_size(&choices, self.model, choose);
         let mut writes = Vec::new();
         for group in &choices.groups {
             let parts = self.split_into_sectors(id, group).into_iter();
             let visible = parts.filter(|part| part.is_change && part.write.offset < size);
             let mut parts: Vec<Write> = visible.map(|part| part.write).collect();
-            select_parts(&mut parts, group[0].page() >= choices.first_ordered_page, choose);
+            let is_ordered = group[0].page() >= choices.first_ordered_page;
+            select_parts(&mut parts, is_ordered, &|part| self.is_atomic(id, part), choose);
             writes.append(&mut parts);
         }
         writes.iter_mut().for_each(|write| write.clip(size));
         FileOutcome { size, writes }
+    }
+
+    /// Whether the part of a write that falls into one page survives completely or not at all.
+    pub(super) fn is_atomic(&self, id: InodeId, part: &Write) -> bool {
+        self.model == FilesystemModel::Ext4
+            && !part.is_store
+            && !self.image.has_page(id, part.page())
+            && self.dirty[&id].unsynced(part.page())[0].sequence == part.sequence
     }
 
     /// Splits writes, which must be sorted by sequence number, at sector boundaries.
@@ -77,8 +91,11 @@ fn select_whole(count: usize, can_tear: bool, choose: Choose<'_>) -> Option<usiz
     }
 }
 
-fn select_size(choices: &FileChoices, choose: Choose<'_>) -> u64 {
+fn select_size(choices: &FileChoices, model: FilesystemModel, choose: Choose<'_>) -> u64 {
     let sizes = &choices.sizes;
+    if model == FilesystemModel::Ext4 {
+        return sizes[select_whole(sizes.len(), false, choose).unwrap_or_default()];
+    }
     let appended = sizes[0]..sizes[sizes.len() - 1];
     let mut boundaries = Vec::new();
     for write in choices.groups.iter().flatten() {
@@ -98,13 +115,19 @@ fn select_size(choices: &FileChoices, choose: Choose<'_>) -> u64 {
 
 /// Removes the lost parts from the sector writes of one group. If `is_ordered` is set, a prefix
 /// survives.
-fn select_parts(parts: &mut Vec<Write>, is_ordered: bool, choose: Choose<'_>) {
+fn select_parts(
+    parts: &mut Vec<Write>,
+    is_ordered: bool,
+    is_atomic: &dyn Fn(&Write) -> bool,
+    choose: Choose<'_>,
+) {
     let key = |index: usize| parts.get(index).map(|part| (part.sequence, part.page()));
-    let (whole, torn): (Vec<usize>, Vec<usize>) =
+    let (whole, mut torn): (Vec<usize>, Vec<usize>) =
         (0..=parts.len()).partition(|&length| length == 0 || key(length - 1) != key(length));
+    torn.retain(|&length| !is_atomic(&parts[length]));
     let sector = |part: &Write| part.offset / SECTOR_SIZE;
     let mut versions: BTreeMap<u64, usize> = BTreeMap::new();
-    for part in &*parts {
+    for part in parts.iter().filter(|part| !is_atomic(part)) {
         *versions.entry(sector(part)).or_default() += 1;
     }
     let can_tear = if is_ordered { !torn.is_empty() } else { versions.len() > 1 };
@@ -120,6 +143,9 @@ fn select_parts(parts: &mut Vec<Write>, is_ordered: bool, choose: Choose<'_>) {
         (*count, digits) = (digits % (*count + 1), digits / (*count + 1));
     }
     parts.retain(|part| {
+        if is_atomic(part) {
+            return true;
+        }
         let remaining = versions.entry(sector(part)).or_default();
         std::mem::replace(remaining, remaining.saturating_sub(1)) > 0
     });

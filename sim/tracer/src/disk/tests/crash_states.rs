@@ -43,9 +43,18 @@ fn write_within_one_sector_is_never_torn() {
 fn append_on_ext4_survives_as_prefix_with_or_without_its_size() {
     let (mut machine, id) = Machine::with_synced_file(Ext4, &[1; 500]);
     machine.disk.write(id, 500, &[2; 100]);
-    let tails: [&[(u8, usize)]; 6] =
-        [&[], &[(0, 12)], &[(2, 12)], &[(0, 100)], &[(2, 12), (0, 88)], &[(2, 100)]];
+    let tails: [&[(u8, usize)]; 4] = [&[], &[(0, 100)], &[(2, 12), (0, 88)], &[(2, 100)]];
     assert_eq!(all_states(&machine), tails.map(|tail| [vec![1; 500], runs(tail)].concat()).into());
+}
+
+/// Real ext4 shows each of these states but the fourth, which needs an interrupted writeback.
+#[test]
+fn append_on_ext4_can_be_cut_at_block_boundary() {
+    let (mut machine, id) = Machine::with_synced_file(Ext4, &[1; 4040]);
+    machine.disk.write(id, 4040, &[2; 202]);
+    let tails: [&[(u8, usize)]; 6] =
+        [&[], &[(0, 56)], &[(2, 56)], &[(0, 202)], &[(2, 56), (0, 146)], &[(2, 202)]];
+    assert_eq!(all_states(&machine), tails.map(|tail| [vec![1; 4040], runs(tail)].concat()).into());
 }
 
 #[test]

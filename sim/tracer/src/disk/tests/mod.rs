@@ -171,14 +171,32 @@ fn replacing_by_rename_can_leave_empty_file_only_on_posix() {
 }
 
 #[test]
-fn tear_cuts_first_write_at_sector_boundary() {
+fn tear_ends_file_at_sector_boundary_only_on_posix() {
+    let torn = |kept: usize, zeros: usize| [vec![1; kept], vec![0; zeros]].concat();
+    for (model, expected) in
+        [(Posix, [torn(512, 0), torn(1024, 0)]), (Ext4, [torn(512, 988), torn(1024, 476)])]
+    {
+        let run = || {
+            let (mut machine, id) = Machine::with_synced_file(model, &[1; 100]);
+            machine.disk.write(id, 100, &[1; 1400]);
+            machine.disk.write(id, 1500, &[1; 1500]);
+            machine
+        };
+        assert_eq!(outcomes(run, Survival::Tear), expected.into());
+    }
+}
+
+#[test]
+fn ext4_tears_first_write_to_new_blocks_only_between_them() {
     let run = || {
         let (mut machine, id) = Machine::with_synced_file(Ext4, b"");
-        machine.disk.write(id, 0, &[1; 1500]);
-        machine.disk.write(id, 1500, &[1; 1500]);
+        machine.disk.write(id, 0, &[1; 5000]);
         machine
     };
-    assert_eq!(outcomes(run, Survival::Tear), [vec![1; 512], vec![1; 1024]].into());
+    assert_eq!(outcomes(run, Survival::Tear), [vec![1; 4096]].into());
+    let lengths =
+        outcomes(run, Survival::Any).into_iter().map(|it| it.partition_point(|b| *b == 1));
+    assert_eq!(lengths.collect::<BTreeSet<_>>(), [0, 4096, 5000].into());
 }
 
 #[test]

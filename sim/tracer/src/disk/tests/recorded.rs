@@ -233,6 +233,26 @@ fn seeded_power_losses_keep_what_posix_guarantees() {
     });
 }
 
+/// The outcomes without tears have the sizes that real ext4 shows.
+#[test]
+fn torn_writes_on_ext4_leave_no_other_sizes() {
+    check_cases(|Case { sequence, .. }| {
+        let outcomes = prefix_outcomes(Ext4, sequence);
+        let files = outcomes.iter().flat_map(Outcomes::reachable_files);
+        let sizes: BTreeSet<_> = files.map(|(id, (_, bytes))| (id, bytes.len() as u64)).collect();
+        let disk = Interpreter::run(Ext4, sequence).disk;
+        (0..15).all(|seed| {
+            let mut disk = disk.fork();
+            disk.lose_power(
+                [Survival::Prefix, Survival::Tear, Survival::Any][seed % 3],
+                seed as u64,
+            );
+            let mut files = list(&disk.image, InodeId::ROOT, "").into_iter().filter_map(|it| it.1);
+            files.all(|id| sizes.contains(&(id, disk.image.size(id))))
+        })
+    });
+}
+
 #[test]
 fn complete_list_of_crash_states_has_every_seeded_power_loss() {
     let mut complete = 0;
