@@ -38,6 +38,10 @@ fn has_level(socket: Emulated, level: i32) -> bool {
 }
 
 fn refuse(cx: &mut Context<'_>, level: i32, name: i32) -> Handled {
+    // Libraries such as Netty try this option at startup, and Linux before 4.18 lacks it too.
+    if (level, name) == (SOL_UDP, libc::UDP_SEGMENT) {
+        return fail(Errno::NOPROTOOPT);
+    }
     let unnamed = || format!("socket option {name} of level {level}");
     cx.refuse(
         option_table::refused(level, name).map_or_else(unnamed, Into::into),
