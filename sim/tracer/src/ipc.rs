@@ -395,8 +395,8 @@ pub enum ProcessEvent {
     /// The process bound a socket to a port other than 0.
     Bound(BoundPort),
     /// The process exited. This event is omitted if the failure of a first process ends its
-    /// command, and if a process exits with 0 that has no `Started` event, is not a main process
-    /// and owns no port.
+    /// command, and if a process exits with 0 that has no `Started` event, has executed no
+    /// program, is not a main process and owns no port.
     Exited(ProcessExit),
     /// The process was created or executed a program during this request, and is still alive.
     Started(ProcessStart),
@@ -452,6 +452,13 @@ pub struct ProcessExit {
     pub lifetime: u64,
     /// The name of the parent process, unless that is init.
     pub parent: Option<String>,
+    /// The names of all living ancestors, except init.
+    pub ancestors: Vec<String>,
+    /// Whether a child lives on that the process created after its last `execve`, as a daemon does.
+    pub has_own_child: bool,
+    /// Whether the process's program began with SIGINT and SIGQUIT ignored, unlike its parent. A
+    /// shell's `&` does that.
+    pub is_background: bool,
     /// The distinct names of the command's other processes.
     pub remaining: Vec<String>,
     /// How the process ended.
@@ -502,6 +509,8 @@ pub struct Response {
     pub packets: Vec<Vec<Packet>>,
     /// Events on the connections of the simulator's clients.
     pub clients: Vec<(ClientId, ClientEvent)>,
+    /// The clients whose connections a program has taken from its accept queue.
+    pub accepted: Vec<ClientId>,
     /// The monotonic time at which the node needs another request.
     pub wake: Option<u64>,
     /// The output of the node's commands, in the order in which it was written.
@@ -509,6 +518,8 @@ pub struct Response {
     /// The disk syncs that have begun. The simulator must answer each with an [`Input::SyncDone`],
     /// unless it kills the node first.
     pub syncs: Vec<SyncId>,
+    /// Whether a sync has begun while an append across a block boundary is unsynced.
+    pub syncs_across_blocks: bool,
     /// The effects of network faults.
     pub network: Vec<NetworkEvent>,
     /// The TCP ports on which the node has begun to listen.

@@ -2,7 +2,7 @@
 """Checks shipped scenarios of real servers on many seeds, and prints their CPU time per run.
 
 A scenario that expects a violation must show it in at least half of the seeds, and show no other.
-Any other scenario must hold in every seed. The first seeds must repeat exactly.
+Any other must hold in every seed, without a warning. The first seeds must repeat exactly.
 """
 
 import argparse
@@ -45,6 +45,8 @@ def check(squall: str, name: str, seeds: int, repeats: int) -> bool:
         problems.append(f"{len(runs)} runs ended with {summary}")
     elif runs[0]["expected"] is not None and 2 * violated < seeds:
         problems.append("the anomaly shows in fewer than half of the seeds")
+    elif runs[0]["expected"] is None:
+        problems += [f"warning: {gap['problem']}" for gap in summary["gaps"]]
     if repeats > 0:
         again, _ = run_seeds(squall, name, repeats)
         if [run["digest"] for run in again] != [run["digest"] for run in runs[:repeats]]:

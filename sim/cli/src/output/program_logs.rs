@@ -1,4 +1,4 @@
-//! Summarises the logs of real programs: their last lines, and the errors that clients received.
+//! Summarises the logs of real programs: their last lines before a violation.
 
 use crate::output::formatting::format_number;
 use squall_engine::event::{Event, EventKind};
@@ -21,8 +21,6 @@ const INVOLVED_LINES: usize = 6;
 const OTHER_LINES: usize = 2;
 /// How many nodes have their lines shown.
 const MAX_NODES: usize = 6;
-/// How many different client errors are listed.
-const MAX_ERRORS: usize = 4;
 /// How long before a violation the start-up output of a restarted program is still shown.
 const RECENT_RESTART: Span = Span::secs(1);
 
@@ -35,8 +33,6 @@ pub(crate) struct ProgramLogs<'a> {
     /// The nodes that are not ready yet, each with the event of its boot and whether the output
     /// since then is stale once the node is ready.
     starting: BTreeMap<NodeId, (EventId, bool)>,
-    /// The count and the first example of each error, by its text without digits.
-    errors: BTreeMap<String, (u64, String)>,
 }
 
 struct Tail {
@@ -79,27 +75,6 @@ impl<'a> ProgramLogs<'a> {
             format!("{event:>ids$}  {time:>times$}  {name:<names$}  {text}")
         };
         rows.into_iter().map(format_row).collect()
-    }
-
-    /// Formats the most frequent client errors, one on a line.
-    pub(crate) fn client_errors(&self) -> Vec<String> {
-        let mut errors: Vec<&(u64, String)> = self.errors.values().collect();
-        errors.sort_by_key(|(count, _)| Reverse(*count));
-        let others: u64 = errors.iter().skip(MAX_ERRORS).map(|(count, _)| count).sum();
-        let listed = errors.iter().take(MAX_ERRORS);
-        let mut lines: Vec<String> =
-            listed.map(|(count, text)| format!("{} × {text}", format_number(*count))).collect();
-        if others > 0 {
-            lines.push(format!("{} more", format_number(others)));
-        }
-        lines
-    }
-
-    fn count_error(&mut self, text: String) {
-        let key = text.replace(|character: char| character.is_ascii_digit(), "");
-        // Status codes differ only in their digits.
-        let code = text.split(' ').next().unwrap_or_default();
-        self.errors.entry(format!("{code} {key}")).or_insert((0, text)).0 += 1;
     }
 
     /// Discards a program's start-up output when it becomes ready, unless it may explain the
@@ -150,12 +125,9 @@ impl Reader for ProgramLogs<'_> {
             }
         }
         for record in state.logs(event.id) {
-            match record.target.as_str() {
-                CLIENT_ERROR_TARGET => self.count_error(record.message),
-                OUTPUT_TARGET if violation.is_some() && !record.message.trim().is_empty() => {
-                    self.push_line(record, state);
-                }
-                _ => {}
+            let is_output = record.target == OUTPUT_TARGET && !record.message.trim().is_empty();
+            if is_output && violation.is_some() {
+                self.push_line(record, state);
             }
         }
         if let Some(violation) = violation {

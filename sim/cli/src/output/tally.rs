@@ -39,14 +39,26 @@ pub(crate) fn format_progress(failed: u64, done: u64, total: u64) -> String {
 
 pub(crate) fn format_summary(tally: &Tally, paint: OutputStyle) -> Vec<String> {
     let mut lines = vec![String::new(), format_verdict(tally, paint)];
-    for (label, items) in summary_rows(tally) {
-        if !items.is_empty() {
-            lines.extend(format_row(label, &items, paint));
-        }
-    }
+    lines.extend(format_rows(tally, summary_rows(tally), paint));
     lines.extend(format_gaps(tally, tally.passed < tally.runs, paint));
     if !tally.failures.is_empty() || exit_code(tally) != Exit::Fine {
         lines.push(String::new());
+    }
+    lines
+}
+
+/// Formats the non-empty `rows`. The errors that clients got follow the row of operations.
+pub(crate) fn format_rows(
+    tally: &Tally,
+    rows: Vec<(&str, Vec<String>)>,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let mut lines = Vec::new();
+    for (label, items) in rows.into_iter().filter(|(_, items)| !items.is_empty()) {
+        lines.extend(format_row(label, &items, paint));
+        if let ("operations", Some(errors)) = (label, tally.client_errors()) {
+            lines.extend(super::verdict::format_client_errors(errors, paint));
+        }
     }
     lines
 }

@@ -19,8 +19,8 @@ use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
-    CrashLosses, DerivedValue, Injection, MeasureStats, PhaseStats, Progress, ProtocolWarning,
-    Stats, Tally, Violation,
+    CrashLosses, DerivedValue, ErrorCounts, Injection, MeasureStats, PhaseStats, Progress,
+    ProtocolWarning, Stats, Tally, Violation,
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
@@ -85,7 +85,8 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     for (label, items) in detail_rows(input) {
         lines.extend(format_row(label, &items, paint));
         if label == "operations" {
-            lines.extend(input.logs.iter().flat_map(|logs| format_client_errors(logs, paint)));
+            let errors = input.run.report.outcome.stats.client_errors();
+            lines.extend(format_client_errors(&errors, paint));
         }
     }
     lines.extend(format_phases(&input.run.report.outcome.stats, paint));
@@ -108,10 +109,20 @@ fn format_last_lines(
     std::iter::once(heading).chain(lines).chain([String::new()]).collect()
 }
 
-fn format_client_errors(logs: &ProgramLogs<'_>, paint: OutputStyle) -> Vec<String> {
+/// Formats the row of the most frequent errors that clients got, one on a line.
+pub(crate) fn format_client_errors(errors: &ErrorCounts, paint: OutputStyle) -> Vec<String> {
+    const MAX_ERRORS: usize = 4;
     let width = paint.max_width().saturating_sub(LABEL_WIDTH + 2);
-    let lines: Vec<String> =
-        logs.client_errors().iter().map(|line| truncate_middle(line, width)).collect();
+    let mut kinds: Vec<(&str, u64)> = errors.iter().collect();
+    kinds.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+    let (mut lines, mut others) = (Vec::new(), errors.total);
+    for (text, count) in kinds.into_iter().take(MAX_ERRORS) {
+        lines.push(truncate_middle(&format!("{} × {text}", format_number(count)), width));
+        others = others.saturating_sub(count);
+    }
+    if others > 0 {
+        lines.push(format!("{} more", format_number(others)));
+    }
     prefix_with_label("errors", &lines, paint)
 }
 
@@ -693,7 +704,7 @@ fn derived_measure_items(outcome: &Outcome) -> Vec<String> {
 /// Formats the minimum and maximum of each metric that the scenario breaks down by node or by node
 /// kind.
 fn per_node_items(stats: &Stats) -> Vec<String> {
-    let per_node = stats.measures.iter().filter(|measure| measure.by.len() > 1);
+    let per_node = stats.declared_measures().iter().filter(|measure| measure.by.len() > 1);
     let item = |measure: &MeasureStats| {
         let value_of = |tally: &Tally| match tally.samples.mean() {
             Some(mean) => mean,

@@ -59,6 +59,9 @@ pub struct CrashStates {
     pub power_losses: Vec<(u64, Vec<u64>)>,
     /// Whether `power_losses` is only a sample.
     pub is_sampled: bool,
+    /// Whether the node has stored to a file through a shared mapping. Such a store is no step.
+    #[serde(default)]
+    pub has_mapped_stores: bool,
     /// The number of the node's commands that have ended. A crash does not repeat those.
     pub ended_commands: u64,
     /// Whether the program is ready, or `None` if it has no readiness condition.

@@ -43,6 +43,7 @@ pub use choice_points::ChoicePoint;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;
+pub use stats::ErrorCounts;
 pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,

@@ -44,6 +44,9 @@ pub struct CrashCounts {
     pub duplicates: u64,
     /// The steps that are skipped, because they are in the calm.
     pub in_calm: u64,
+    /// Whether a program has stored to a file through a shared mapping, which is no crash point.
+    #[serde(default)]
+    pub has_mapped_stores: bool,
 }
 
 impl CrashCounts {
@@ -58,6 +61,7 @@ impl CrashCounts {
         self.power_losses += more.power_losses;
         self.duplicates += more.duplicates;
         self.in_calm += more.in_calm;
+        self.has_mapped_stores |= more.has_mapped_stores;
     }
 
     fn describe_programs(&self, prefix: &str, limit: u32) -> Vec<String> {
@@ -118,6 +122,9 @@ impl CrashCoverage {
         }
         if self.limit == Some(0) {
             lines.push("not searched: power losses, because --crash-states is 0".to_string());
+        }
+        if self.first.has_mapped_stores || self.recovery.has_mapped_stores {
+            lines.push("not searched: crashes between two stores to a mapped file".to_string());
         }
         if self.skips_startup {
             lines.push("not searched: the startup before time 0".to_string());

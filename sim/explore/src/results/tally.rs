@@ -133,6 +133,12 @@ impl Tally {
         self.coverage.exercised.as_ref()?.crash_losses
     }
 
+    /// Returns the errors that real programs returned to clients.
+    #[must_use]
+    pub fn client_errors(&self) -> Option<&squall_engine::sim::ErrorCounts> {
+        Some(&self.coverage.exercised.as_ref()?.client_errors)
+    }
+
     /// Returns true if a bounded exhaustive search was stopped before it reached its bound or a
     /// violation.
     #[must_use]

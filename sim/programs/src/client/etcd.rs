@@ -38,6 +38,11 @@ impl BuiltInClient for Etcd {
         http::decode_with(received, |response| parse_outcome(response, operation))
     }
 
+    fn is_foreign(&self, response: &[u8]) -> bool {
+        let body = http::parse_response(response).map(|response| response.body);
+        http::Http.is_foreign(response) || body.is_ok_and(|it| !it.trim_ascii().starts_with(b"{"))
+    }
+
     fn decode_at_close(&self, received: &[u8], operation: &Operation) -> Option<Outcome> {
         let response = http::parse_close_delimited(received)?;
         // A crash can cut such a body short, which is not a malformed response.

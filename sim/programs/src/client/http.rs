@@ -25,6 +25,10 @@ impl BuiltInClient for Http {
         decode_with(received, outcome_of_status)
     }
 
+    fn is_foreign(&self, response: &[u8]) -> bool {
+        !response.starts_with(b"HTTP/1.")
+    }
+
     fn decode_at_close(&self, received: &[u8], _: &Operation) -> Option<Outcome> {
         parse_close_delimited(received).as_ref().map(outcome_of_status)
     }
@@ -66,7 +70,7 @@ enum Framing {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum ParseError {
+pub(super) enum ParseError {
     Incomplete,
     /// The response is invalid. The text describes the expected input.
     Malformed(&'static str),
@@ -105,7 +109,7 @@ pub(super) fn is_persistent(response: &[u8]) -> bool {
     parse_final_head(response).is_ok_and(|head| head.is_persistent)
 }
 
-fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
+pub(super) fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
     let head = parse_final_head(received)?;
     let rest = &received[head.end..];
     let (body, length) = match head.framing {

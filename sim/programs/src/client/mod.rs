@@ -44,6 +44,9 @@ pub(crate) trait BuiltInClient {
     /// `None` if the response is incomplete.
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)>;
 
+    /// Returns true if a malformed response is in another protocol altogether.
+    fn is_foreign(&self, response: &[u8]) -> bool;
+
     /// Parses a response that only the end of the connection completes.
     fn decode_at_close(&self, _received: &[u8], _operation: &Operation) -> Option<Outcome> {
         None

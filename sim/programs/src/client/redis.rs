@@ -69,6 +69,10 @@ impl BuiltInClient for Redis {
         Some(text.into_bytes())
     }
 
+    fn is_foreign(&self, response: &[u8]) -> bool {
+        !matches!(response.first(), Some(b'+' | b':' | b'$' | b'*'))
+    }
+
     fn decode(&self, received: &[u8], operation: &Operation) -> Option<(usize, Outcome)> {
         let end = received.windows(2).position(|pair| pair == b"\r\n")?;
         let line = std::str::from_utf8(&received[..end]).unwrap_or_default();

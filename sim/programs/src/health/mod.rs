@@ -5,8 +5,11 @@
 //! at the end, when the times of all faults are known.
 
 mod exits;
+mod listeners;
 mod network;
+mod outage;
 mod panics;
+mod probes;
 mod redirected;
 mod repeats;
 mod service;
@@ -15,6 +18,7 @@ mod timeline;
 mod traffic;
 
 pub(crate) use exits::UnexpectedExit;
+pub(crate) use listeners::ReadyProgram;
 pub(crate) use panics::Origin;
 pub(crate) use service::{Endpoint, Reply};
 
@@ -22,11 +26,12 @@ use crate::config::{Config, kind_of};
 use crate::host::Run;
 use crate::log_patterns::{self, ANY_PANIC};
 use crate::process::StdoutUse;
+use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
 use squall::engine::scenario::Waiver;
 use squall::engine::scenario::protocol_info::ASSERTIONS;
-use squall::engine::sim::Progress;
+use squall::engine::sim::{ErrorCounts, Progress, ProtocolWarning};
 use squall::prelude::*;
 use squall_tracer::ipc::{Request, Response};
 use timeline::{Moment, Timeline};
@@ -46,6 +51,8 @@ pub(crate) struct Health {
     pub(crate) panics: panics::Panics,
     pub(crate) network: network::Network,
     pub(crate) repeats: repeats::Repeats,
+    pub(crate) listeners: listeners::Listeners,
+    pub(crate) client_errors: ErrorCounts,
     /// How each node answered the scenario's clients.
     pub(crate) clients: service::Service,
     /// How each node answered the requests of other nodes, such as a proxy.
@@ -63,6 +70,7 @@ impl Health {
     /// Observes a tracer request for `node`, and takes the redirected output from its response.
     pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &mut Response) {
         self.network.observe(node, request, response);
+        self.listeners.observe(node, request, response);
         self.traffic.observe(node, response);
         self.redirected.extract(node, &mut response.output);
     }
@@ -84,17 +92,21 @@ pub(crate) fn check_remaining_panics(run: &Run) {
     run.health().panics.report_fatal(None, &run.roster, &run.log_patterns);
 }
 
-/// Adds the warnings of a finished run to its outcome.
+/// Probes the servers of a finished run, and adds the run's warnings to its outcome.
 pub(crate) fn update_outcome(
     run: &Run,
     plan: &Plan,
     config: &Config,
     stdout: StdoutUse,
+    tracker: Option<&dyn HandlerTracker>,
     outcome: &mut Outcome,
 ) {
-    let (health, roster) = (run.health(), &run.roster);
     let is_incomplete = run.cluster().is_incomplete();
     let timeline = Timeline::new(plan, outcome, is_incomplete);
+    let probed = listeners::check(run, (plan, config), &timeline, tracker, outcome);
+    let (health, roster) = (run.health(), &run.roster);
+    outcome.stats.set_client_errors(&health.client_errors);
+    let is_unchecked = outcome.ending == Ending::Passed && !has_checks(run, config, outcome);
     let is_enabled = |rule| !plan.checks.allow.contains(&rule);
     let mut warnings = Vec::new();
     if let Some(problem) = health.network.describe_loopback(roster) {
@@ -106,7 +118,7 @@ pub(crate) fn update_outcome(
         let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
         warnings.push(Moment::START.warning("loopback-only", sentence, 1));
     }
-    if is_enabled(Waiver::NoPackets) && is_untested(run, config, &health, outcome) {
+    if is_enabled(Waiver::NoPackets) && is_unchecked && is_silent(run, config, &health) {
         let sentence = "no node sent a packet, and no client, command or assertion checked them";
         warnings.push(Moment::START.warning(Waiver::NoPackets.name(), sentence.to_string(), 1));
     }
@@ -120,11 +132,10 @@ pub(crate) fn update_outcome(
         warnings.extend(health.exits.warnings(roster, &timeline, &health.suspects));
     }
     if is_enabled(Waiver::IdleNodes) {
-        let mut idle = health.clients.warnings(roster, &timeline);
-        if idle.is_empty() {
-            idle = health.traffic.service.warnings(roster, &timeline);
-        }
+        let idle = idle_warnings(run, &health, &timeline, &probed, outcome);
+        let can_be_hidden = idle.is_empty() && is_unchecked;
         warnings.extend(idle);
+        warnings.extend(can_be_hidden.then(|| health.traffic.unread_warning(roster)).flatten());
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
@@ -135,24 +146,44 @@ pub(crate) fn update_outcome(
     outcome.oversights.extend(warnings);
 }
 
-/// Returns true if several programs ran without any packet, and the run passed only because none of
-/// them exited.
-fn is_untested(run: &Run, config: &Config, health: &Health, outcome: &Outcome) -> bool {
-    let has_program = |node: &NodeId| {
-        let program = config.programs.get(kind_of(*node, &run.roster));
-        !run.roster.is_spare(*node) && program.is_some_and(|it| !it.command.is_empty())
+/// Returns one warning for each of the first nodes that failed their requests or their probe.
+fn idle_warnings(
+    run: &Run,
+    health: &Health,
+    timeline: &Timeline,
+    probed: &[(NodeId, ProtocolWarning)],
+    outcome: &Outcome,
+) -> Vec<ProtocolWarning> {
+    let (roster, services) = (&run.roster, [&health.clients, &health.traffic.service]);
+    // A violation says more than the failed requests before it.
+    let has_passed = outcome.ending == Ending::Passed;
+    let describe = |node: NodeId| {
+        let idle = services.iter().find_map(|it| it.idle_warning(node, roster, timeline));
+        let outage = || services.iter().find_map(|it| it.outage_warning(node, roster, timeline));
+        let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
+        idle.or_else(|| has_passed.then(outage).flatten()).or_else(probe)
     };
+    roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+}
+
+/// Returns true if a run has checked more than that no program exits or panics.
+fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {
         status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
     });
-    let has_checks = run.roster.client_count() > 0
+    run.roster.client_count() > 0
         || !config.drivers.is_empty()
         || !config.final_checks.is_empty()
         || has_assertions
-        || patterns.any(|pattern| pattern != ANY_PANIC);
-    outcome.ending == Ending::Passed
-        && run.roster.nodes().filter(has_program).count() > 1
-        && !health.network.has_packets
-        && !has_checks
+        || patterns.any(|pattern| pattern != ANY_PANIC)
+}
+
+/// Returns true if several programs ran without any packet.
+fn is_silent(run: &Run, config: &Config, health: &Health) -> bool {
+    let has_program = |node: &NodeId| {
+        let program = config.programs.get(kind_of(*node, &run.roster));
+        !run.roster.is_spare(*node) && program.is_some_and(|it| !it.command.is_empty())
+    };
+    run.roster.nodes().filter(has_program).count() > 1 && !health.network.has_packets
 }

@@ -69,6 +69,11 @@ impl Network {
         }
     }
 
+    pub(super) fn is_loopback_only(&self, node: NodeId, number: u16) -> bool {
+        let binding = self.bindings.get(&Port { node, number, is_tcp: true });
+        matches!(binding, Some(Binding::Loopback { .. }))
+    }
+
     /// Describes the first address that others could not reach because it is a loopback address,
     /// with all nodes on which that happened.
     pub(crate) fn describe_loopback(&self, roster: &Roster) -> Option<String> {

@@ -1,9 +1,8 @@
 //! Finds the log lines of a program that is stuck in a loop after the faults have ended.
 //!
 //! Healthy servers also print lines periodically. A repeating line is therefore reported only if it
-//! describes an attempt to recover, or if it describes trouble and no node was repeating it before
-//! the first fault. A line that is merely new is no evidence, since a failover changes what each
-//! node does.
+//! describes an attempt to recover, or if no node was repeating it before the faults. Any node
+//! counts for that, since a failover moves the leader's lines to another one.
 
 use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
 use crate::preview;
@@ -20,6 +19,8 @@ const MIN_OCCURRENCES: usize = 5;
 const MIN_QUIET: Span = Span::secs(2);
 /// A line must repeat for this long, or for half of the time since the last fault.
 const LONG_ENOUGH: Span = Span::secs(5);
+/// Routine lines have begun to repeat by this time after the start, even under early faults.
+const WARM_UP: Span = Span::secs(10);
 /// How many different lines are tracked in a run.
 const MAX_LINES: usize = 8192;
 const MAX_QUOTE_CHARS: usize = 200;
@@ -64,27 +65,38 @@ struct Line {
     times: Vec<Time>,
 }
 
-/// The lines of each node, by their text without numbers.
 #[derive(Default)]
-pub(crate) struct Repeats(VecMap<(String, NodeId), Line>);
+pub(crate) struct Repeats {
+    /// The lines of each node, by their text without numbers.
+    lines: VecMap<(String, NodeId), Line>,
+    /// When each node first became ready.
+    ready_at: VecMap<NodeId, Time>,
+}
 
 impl Repeats {
+    pub(crate) fn record_ready(&mut self, node: NodeId) {
+        self.ready_at.entry(node).or_insert_with(|| Moment::now().at);
+    }
+
     pub(crate) fn record(&mut self, node: NodeId, line: &str) {
         // Indented lines are stack frames.
         if line.is_empty() || line.starts_with([' ', '\t']) {
             return;
         }
-        if self.0.len() == MAX_LINES {
+        if self.lines.len() == MAX_LINES {
             // Lines with unique words, such as random ids, must not displace those that repeat.
-            self.0.retain(|_, line| line.times.len() > 1);
-            if self.0.len() > MAX_LINES / 2 {
-                self.0.clear();
+            self.lines.retain(|_, line| line.times.len() > 1);
+            if self.lines.len() > MAX_LINES / 2 {
+                self.lines.clear();
             }
         }
         let text = preview::truncate(preview::without_timestamp(line), MAX_QUOTE_CHARS);
         let (key, moment) = ((normalize(&text), node), Moment::now());
-        let line =
-            self.0.entry(key).or_insert(Line { text: String::new(), moment, times: Vec::new() });
+        let line = self.lines.entry(key).or_insert(Line {
+            text: String::new(),
+            moment,
+            times: Vec::new(),
+        });
         if line.times.last().is_none_or(|last| *last + RESOLUTION <= moment.at) {
             line.times.push(moment.at);
             (line.text, line.moment) = (text, moment);
@@ -101,13 +113,13 @@ impl Repeats {
         is_exempt: &dyn Fn(NodeId) -> bool,
     ) -> Vec<ProtocolWarning> {
         let describe = |node: NodeId| {
-            let own = self.0.iter().filter(|((_, other), _)| *other == node);
+            let own = self.lines.iter().filter(|((_, other), _)| *other == node);
             let suspects = own.filter_map(|((key, _), line)| {
                 let (count, period) = line.repetition(timeline)?;
                 let tone = tone_of(&line.text);
                 let is_suspect = tone == Tone::Recovery
                     || tone == Tone::Error && !has_load
-                    || tone != Tone::Neutral && self.is_new(key, period, timeline);
+                    || self.is_new(key, tone, period, timeline);
                 is_suspect.then_some(((tone, count), line))
             });
             let ((_, count), line) = suspects.max_by_key(|(rank, _)| *rank)?;
@@ -123,13 +135,20 @@ impl Repeats {
         nodes.filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
-    /// Returns true if no node repeated a line before the first fault, although there was time to.
-    fn is_new(&self, key: &str, period: Span, timeline: &Timeline) -> bool {
+    /// Returns true if no node repeated a line before the first fault, although there was time to:
+    /// before that fault, or in a long time after it.
+    fn is_new(&self, key: &str, tone: Tone, period: Span, timeline: &Timeline) -> bool {
         let Some(first_fault) = timeline.first_fault() else { return false };
+        let alike = self.lines.iter().filter(|((other, _), _)| other == key);
+        let Some(&began) = alike.filter_map(|(_, line)| line.times.get(1)).min() else {
+            return false;
+        };
+        // Routine lines, such as those for requests, begin only when the programs are ready.
+        let all_ready = self.ready_at.values().copied().max().filter(|_| tone == Tone::Neutral);
         let needed = (period * MIN_OCCURRENCES as u64).max(MIN_QUIET);
-        let mut alike = self.0.iter().filter(|((other, _), _)| other == key);
-        Time::ZERO + needed <= first_fault
-            && alike.all(|(_, line)| line.times.get(1).is_none_or(|second| first_fault <= *second))
+        let start = all_ready.unwrap_or(Time::ZERO);
+        first_fault <= began
+            && (start + needed <= first_fault || start + needed.max(WARM_UP) <= began)
     }
 }
 

@@ -1,13 +1,15 @@
-//! Names the nodes that served none of their requests while other nodes of their kind did.
+//! Names the nodes that served none of their requests while other nodes of their kind did, and
+//! those that kept failing requests after their last success.
 
-use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
+use super::outage::Outage;
+use super::{Moment, Timeline, allow_hint};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 
 /// The roles in which a correct node may leave all requests to others.
-const PASSIVE_ROLES: [&str; 6] =
+pub(super) const PASSIVE_ROLES: [&str; 6] =
     ["backup", "candidate", "follower", "observer", "replica", "standby"];
 /// The roles in which a node may be the only one that serves.
 const ACTIVE_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
@@ -23,9 +25,9 @@ const REDIRECTS: [&str; 8] = [
     "standby",
 ];
 /// How long a request may go unanswered before that counts as a failure.
-const RESPONSE_TIME: Span = Span::secs(1);
+pub(super) const RESPONSE_TIME: Span = Span::secs(1);
 /// Requests of one sender that arrive within this time are stored as one.
-const RESOLUTION: Span = Span::millis(100);
+pub(super) const RESOLUTION: Span = Span::millis(100);
 
 /// Where a node receives requests. Those of the scenario's clients have no port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,6 +85,7 @@ struct Record {
     /// Whether the endpoint has served a request since its program last started.
     is_serving: bool,
     failures: Failures,
+    outage: Outage,
     /// The nodes to which this node has connected on the same port. Some protocols, such as
     /// ZooKeeper's election, answer on a connection in the other direction.
     called: VecSet<NodeId>,
@@ -94,12 +97,21 @@ pub(crate) struct Service(VecMap<Endpoint, Record>);
 impl Service {
     pub(super) fn record_start(&mut self, node: NodeId) {
         for (_, record) in self.0.iter_mut().filter(|(endpoint, _)| endpoint.node == node) {
-            record.is_serving = false;
+            (record.is_serving, record.outage) = (false, Outage::default());
         }
     }
 
     pub(super) fn is_serving(&self, endpoint: Endpoint) -> bool {
         self.0.get(&endpoint).is_some_and(|record| record.is_serving)
+    }
+
+    pub(super) fn has_served(&self, endpoint: Endpoint) -> bool {
+        self.0.get(&endpoint).is_some_and(|record| !record.periods.is_empty())
+    }
+
+    /// Records a request that certainly needs a response, unlike a message of a one-way protocol.
+    pub(crate) fn expect_response(&mut self, endpoint: Endpoint, role: &'static str) {
+        self.0.entry(endpoint).or_default().outage.record(role);
     }
 
     pub(crate) fn record_request(
@@ -153,10 +165,16 @@ impl Service {
         self.0.entry(endpoint).or_default().called.insert(peer);
     }
 
-    pub(crate) fn record_reply(&mut self, endpoint: Endpoint, role: &str, reply: Reply<'_>) {
+    pub(crate) fn record_reply(
+        &mut self,
+        endpoint: Endpoint,
+        role: &'static str,
+        reply: Reply<'_>,
+    ) {
         let (record, now) = (self.0.entry(endpoint).or_default(), Moment::now().at);
         match reply {
             Reply::Success => {
+                record.outage = Outage::default();
                 let follows_errors = std::mem::take(&mut record.failures).last_error.is_some();
                 let is_active = ACTIVE_ROLES.contains(&role);
                 let was_serving = std::mem::replace(&mut record.is_serving, true);
@@ -171,23 +189,76 @@ impl Service {
                     });
                 }
             }
-            Reply::Error(describe) if !record.is_serving => {
-                let (error, failures) = (describe(), &mut record.failures);
-                let lower = error.to_lowercase();
-                failures.is_passive |= REDIRECTS.iter().any(|text| lower.contains(text));
-                failures.last_error = Some(error.replace(['\r', '\n'], " "));
+            Reply::Error(describe) => {
+                let error = describe().replace(['\r', '\n'], " ");
+                if !record.is_serving {
+                    record.failures.is_passive |= is_redirect(&error);
+                    record.failures.last_error = Some(error.clone());
+                }
+                record.outage.record(role);
+                record.outage.last_error = Some(error);
             }
-            Reply::Error(_) => {}
         }
     }
 
-    /// Returns a warning for each of the first idle nodes.
-    pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
-        let describe = |node: NodeId| {
-            let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
-            own.find_map(|(endpoint, record)| self.warning(*endpoint, record, roster, timeline))
-        };
-        roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+    /// Returns a warning if `node` has served nothing since its start, unlike a peer.
+    pub(super) fn idle_warning(
+        &self,
+        node: NodeId,
+        roster: &Roster,
+        timeline: &Timeline,
+    ) -> Option<ProtocolWarning> {
+        let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
+        own.find_map(|(endpoint, record)| self.warning(*endpoint, record, roster, timeline))
+    }
+
+    /// Returns a warning if `node` kept failing requests without a fault, and served none later.
+    pub(super) fn outage_warning(
+        &self,
+        node: NodeId,
+        roster: &Roster,
+        timeline: &Timeline,
+    ) -> Option<ProtocolWarning> {
+        let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
+        own.find_map(|(endpoint, Record { outage, failures, .. })| {
+            let (first, last) = outage.unexplained(timeline)?;
+            let is_standby =
+                |error: &String| is_redirect(error) || self.is_standby(node, outage.role, roster);
+            if failures.is_passive
+                || PASSIVE_ROLES.contains(&outage.role)
+                || outage.last_error.as_ref().is_some_and(is_standby)
+            {
+                return None;
+            }
+            let place = endpoint.port.map(|port| format!(" on port {port}")).unwrap_or_default();
+            let answer = match &outage.last_error {
+                Some(error) => format!("it answered `{error}`"),
+                None => "it did not answer".to_string(),
+            };
+            let sentence = format!(
+                "{} served nothing{place} from {} ms on, although requests came for {}; {answer}; \
+                 declare a standby with `roles`, or {}",
+                roster.name(node),
+                first.at,
+                Span::millis(last.at.since(first.at).as_nanos() / 1_000_000),
+                allow_hint(Waiver::IdleNodes)
+            );
+            Some(first.warning(Waiver::IdleNodes.name(), sentence, 1))
+        })
+    }
+
+    /// Returns true if the nodes of a kind serve one at a time, and it is not the turn of `node`.
+    pub(super) fn is_standby(&self, node: NodeId, role: &str, roster: &Roster) -> bool {
+        let mut periods = Vec::new();
+        for (endpoint, record) in &self.0 {
+            if roster.kind_of(endpoint.node) == roster.kind_of(node) {
+                periods.extend(record.periods.iter().map(|period| (endpoint.node, period)));
+            }
+        }
+        let latest = periods.iter().max_by_key(|(_, period)| period.last);
+        latest.is_some_and(|(other, _)| *other != node)
+            && !ACTIVE_ROLES.contains(&role)
+            && has_one_active_node(&periods)
     }
 
     /// Returns the periods in which the nodes of an endpoint's kind served. Nodes may use different
@@ -271,4 +342,10 @@ fn has_one_active_node(periods: &[(NodeId, &Period)]) -> bool {
         }
     }
     periods.iter().all(|(_, period)| period.is_active) || has_failover && !has_overlap
+}
+
+/// Returns true if an error says that another node serves the request.
+pub(super) fn is_redirect(error: &str) -> bool {
+    let lower = error.to_lowercase();
+    REDIRECTS.iter().any(|text| lower.contains(text))
 }

@@ -42,9 +42,13 @@ impl Suspect {
 
 impl Suspects {
     pub(crate) fn add(&mut self, node: NodeId, job: JobId, process: &ProcessExit, is_server: bool) {
-        let is_restarted =
-            !is_server && self.runs_of(job, process.command).any(|it| it.is_restarted);
         let (moment, process) = (Moment::now(), process.clone());
+        let mut is_restarted = false;
+        for earlier in self.runs_of(job, process.command).filter(|_| !is_server) {
+            // A process that takes no time has no `Started` event.
+            earlier.is_restarted |= earlier.moment.at + Span::nanos(process.lifetime) < moment.at;
+            is_restarted |= earlier.is_restarted;
+        }
         let suspect = Suspect { node, job, moment, process, is_server, is_restarted };
         if is_server || self.exits.len() < MAX_SUSPECTS && (suspect.has_failed() || !is_restarted) {
             self.exits.push(suspect);
@@ -125,7 +129,10 @@ impl Suspects {
             if it.is_restarted {
                 it.has_failed() && !timeline.is_disturbed(it.moment.at, it.moment.at)
             } else {
-                has_worker(&it.process) || !self.working.contains(&it.job)
+                // A script goes on to its server only after a step in the foreground.
+                has_worker(&it.process)
+                    || it.process.is_background
+                    || !self.working.contains(&it.job)
             }
         })?;
         let (name, status) = (&suspect.process.name, describe_exit(&suspect.process.status));

@@ -2,11 +2,15 @@
 //!
 //! HTTP, gRPC, Redis and PostgreSQL say whether a response is an error. In any other protocol, and
 //! under TLS, every response counts as a success unless it begins with a word for an error.
+//! A run that checks nothing else gets a warning about that.
 
 use super::service::{Endpoint, Reply, Service};
+use super::{Moment, allow_hint};
 use crate::address::participant_at;
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::sim::ProtocolWarning;
 use squall::prelude::NodeId;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Packet, ProcessEvent, Response, SegmentKind};
@@ -16,11 +20,16 @@ use std::net::SocketAddrV4;
 const REDIS_CLIENT_ERRORS: [&[u8]; 5] =
     [b"-ERR unknown", b"-ERR wrong number", b"-NOPROTO", b"-NOSCRIPT", b"-WRONGTYPE"];
 const ERROR_WORDS: [&[u8]; 5] = [b"ERR ", b"ERROR", b"SERVER_ERROR", b"-ERR", b"error"];
+const HTTP_METHODS: [&[u8]; 6] =
+    [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
 
 #[derive(Default)]
 struct Port {
     /// Whether the port speaks HTTP/1, in which only the start of a response has the status.
     is_http: bool,
+    is_redis: bool,
+    /// Whether a response in a protocol that is not decoded has counted as a success.
+    has_unread_response: bool,
 }
 
 #[derive(Default)]
@@ -55,6 +64,20 @@ impl Traffic {
         }
     }
 
+    /// Returns a warning if a server's responses could have been errors without squall noticing.
+    pub(super) fn unread_warning(&self, roster: &Roster) -> Option<ProtocolWarning> {
+        let is_unread = |port: &Port| port.has_unread_response && !port.is_redis && !port.is_http;
+        let ((node, port), _) = self.ports.iter().find(|(_, port)| is_unread(port))?;
+        let sentence = format!(
+            "{} answers on port {port} under TLS or in a protocol that squall cannot read, so \
+             errors count as service, and no client, command or assertion checks it; add one, \
+             or {}",
+            roster.name(*node),
+            allow_hint(Waiver::IdleNodes)
+        );
+        Some(Moment::START.warning(Waiver::IdleNodes.name(), sentence, 1))
+    }
+
     /// Records the packets that a node receives.
     pub(crate) fn record_received(
         &mut self,
@@ -69,7 +92,15 @@ impl Traffic {
                 (Endpoint { node, port: Some(port) }, self.ports.contains_key(&(node, port)));
             let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
             let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
-            if !is_relevant || !process.is_ready() || self.service.is_serving(endpoint) {
+            if !is_relevant || !process.is_ready() {
+                continue;
+            }
+            let is_first = matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0);
+            let is_http = HTTP_METHODS.iter().any(|method| packet.payload().starts_with(method));
+            if is_open && (is_http || is_first && self.service.has_served(endpoint)) {
+                self.service.expect_response(endpoint, process.role());
+            }
+            if self.service.is_serving(endpoint) {
                 continue;
             }
             let Some(sender) = participant_at(*from.ip(), roster) else { continue };
@@ -82,7 +113,7 @@ impl Traffic {
             } else if labels.meaning(index) != Some(Meaning::Control) {
                 self.waiting.insert((endpoint, from));
                 self.service.record_request(endpoint, Some(sender), process.role());
-            } else if matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0) {
+            } else if is_first {
                 self.waiting.insert((endpoint, from));
                 self.service.record_handshake(endpoint, sender, process.role());
             }
@@ -117,7 +148,13 @@ impl Traffic {
                 (Some(meaning), _) => meaning == Meaning::Failure,
                 (None, Some(digit)) => *digit == b'5',
                 (None, None) if state.is_http => continue,
-                (None, None) => is_error(payload),
+                (None, None) => {
+                    let is_reply =
+                        matches!(payload, [b'+' | b'-' | b':' | b'$' | b'*', .., b'\r', b'\n']);
+                    state.is_redis |= is_reply;
+                    state.has_unread_response |= !is_error(payload);
+                    is_error(payload)
+                }
             };
             if !has_failed {
                 if !self.service.is_serving(endpoint) {

@@ -1,6 +1,7 @@
 //! A node's simulated machine: the clocks and power state, which persist when its program exits.
 
 use super::Run;
+use super::epilogue::Unfinished;
 use super::network_faults::NetworkFaults;
 use super::power_loss::describe_power_loss;
 use squall::engine::crash_points::CrashStates;
@@ -64,6 +65,7 @@ pub(crate) struct Machine {
     /// The active faults of files and syscalls that have had an effect.
     pub(super) effective_faults: Vec<u32>,
     pub(crate) network: NetworkFaults,
+    pub(crate) unfinished: Unfinished,
     pub(super) crash_losses: CrashLosses,
     /// Whether the node has written to a disk that can lose power.
     pub(super) has_written: bool,
@@ -107,6 +109,7 @@ impl Machine {
             early_faults: Vec::new(),
             effective_faults: Vec::new(),
             network: NetworkFaults::default(),
+            unfinished: Unfinished::default(),
             crash_losses: CrashLosses::default(),
             has_written: false,
             ended_commands: 0,
@@ -201,6 +204,24 @@ impl Machine {
         self.prepend_backlog(response)
     }
 
+    /// Advances the clocks from the machine's last event to the end of the run.
+    pub(super) fn catch_up(&mut self, end: Time) {
+        let idle =
+            self.run_start.saturating_add(end.as_nanos()).saturating_sub(self.clock.monotonic);
+        self.clock = Clock { monotonic: self.clock.monotonic + idle, wall: self.clock.wall + idle };
+    }
+
+    /// Advances the clocks by `idle`, and runs the program in the epilogue.
+    pub(super) fn run_after_end(&mut self, run: &Run, idle: Span, inputs: Vec<Input>) -> Response {
+        self.clock.monotonic += idle.as_nanos();
+        self.clock.wall += idle.as_nanos();
+        let mut request = self.new_request();
+        (request.inputs, request.disk_full) = (inputs, false);
+        let mut response = run.request_unobserved(&request);
+        response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
+        response
+    }
+
     /// Applies inputs and runs only the network stack.
     pub(super) fn run_kernel(&mut self, run: &Run, inputs: Vec<Input>) -> KernelActivity {
         if !self.has_power() {
@@ -263,10 +284,11 @@ impl Machine {
         }
         let mut request = self.new_request();
         request.survey = Some(limit);
-        let found = run.survey(&request);
+        let found = run.request_unobserved(&request).crash_states;
         let mut states = CrashStates::default();
         (states.kill, states.is_sampled) = (found.kill, found.is_sampled);
         (states.power_losses, states.ended_commands) = (found.power_losses, self.ended_commands);
+        states.has_mapped_stores = found.has_mapped_stores;
         self.surveyed = Some((now, states.clone()));
         states
     }
@@ -317,6 +339,7 @@ impl Machine {
         self.network.add_rules(self.id, run, &mut request.inputs);
         let mut response = run.request(&request);
         self.network.observe(run, &response.network);
+        self.unfinished.observe(&request, &response);
         self.surveyed = None;
         self.effective_faults = std::mem::take(&mut response.effective_faults);
         self.has_written |= response.has_written;

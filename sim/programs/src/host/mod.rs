@@ -3,6 +3,7 @@
 
 pub(crate) mod branch;
 pub(crate) mod dumps;
+mod epilogue;
 mod faults;
 mod interleaving;
 mod local_faults;
@@ -15,6 +16,7 @@ mod protocol;
 mod run;
 mod settings;
 
+pub(crate) use epilogue::Epilogue;
 pub(crate) use machine::Machine;
 pub(crate) use progress::{ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Status};
 pub(crate) use protocol::{OperationOf, ProgramProtocol};

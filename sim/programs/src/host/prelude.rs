@@ -14,8 +14,8 @@ use squall::prelude::*;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::Input;
 
-const PACKET_LATENCY: Span = Span::micros(500);
-const SYNC_LATENCY: Span = Span::millis(1);
+pub(super) const PACKET_LATENCY: Span = Span::micros(500);
+pub(super) const SYNC_LATENCY: Span = Span::millis(1);
 /// The wall time at time 0 before any clock offset, in Unix nanoseconds: 2025-01-01T00:00:00Z.
 const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
 

@@ -21,8 +21,7 @@ use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{
-    CoreSettings, Crash, CrashStates, DumpRequest, JobId, NodeDump, Packet, Request, Response,
-    Warning,
+    CoreSettings, Crash, DumpRequest, JobId, NodeDump, Packet, Request, Response, Warning,
 };
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
@@ -226,15 +225,17 @@ impl Run {
         response
     }
 
-    /// Sends a request for crash states, which nothing else in the run observes.
-    pub(super) fn survey(&self, request: &Request) -> CrashStates {
+    /// Sends a request that nothing else in the run observes: one for crash states, or one of the
+    /// epilogue.
+    pub(super) fn request_unobserved(&self, request: &Request) -> Response {
         if self.error.get().is_some() {
-            return CrashStates::default();
+            return Response::default();
         }
+        self.hang_info.node.store(request.node as usize, Ordering::Relaxed);
         let result = self.tracer.borrow_mut().request(request);
-        result.map(|response| response.crash_states).unwrap_or_else(|error| {
+        result.unwrap_or_else(|error| {
             self.record_tracer_error(NodeId::node(request.node), &error);
-            CrashStates::default()
+            Response::default()
         })
     }
 

@@ -18,14 +18,14 @@ use std::ops::RangeInclusive;
 const MAX_CHARS: usize = 100;
 /// The log target of the lines that programs print.
 pub(crate) const OUTPUT_TARGET: &str = "stdio";
-/// The log target for error responses to clients. The run summary counts these records.
+/// The log target for error responses to clients.
 const CLIENT_ERROR_TARGET: &str = "client-error";
 
-/// Logs an error response that a client received.
-pub(crate) fn record_client_error(response: &[u8]) {
-    if logs::enabled(Level::Info, CLIENT_ERROR_TARGET) {
-        logs::record(Level::Info, CLIENT_ERROR_TARGET, &describe_error(response));
-    }
+/// Logs an error response that a client received, and returns its description.
+pub(crate) fn log_client_error(response: &[u8]) -> String {
+    let description = describe_error(response);
+    logs::record(Level::Info, CLIENT_ERROR_TARGET, &description);
+    description
 }
 
 /// Describes an error response. The `id` field of a JSON response is omitted, so that equal errors

@@ -25,13 +25,15 @@ pub(crate) use portless::is_wrapper;
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
-use crate::health::{self, Endpoint, Reply};
+use crate::health::{self, Endpoint, ReadyProgram, Reply};
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
+use squall::engine::scenario::fault::BeforeSync;
 use squall::prelude::*;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Input, JobId, Response, SyncId};
+use std::cell::OnceCell;
 use std::rc::Rc;
 
 const DEFAULT_STOP_TIMEOUT: Span = Span::secs(10);
@@ -90,9 +92,14 @@ pub(crate) struct Process {
     /// What the log said about the latest exit of the server's process, for when that exit ends the
     /// program only after a delay.
     server_exit: Option<report::ExitOutput>,
+    /// The description of the first response that a client could not parse, and whether it looks
+    /// like a mistake in the scenario.
+    malformed: OnceCell<(String, bool)>,
     /// The monotonic time for which [`Timer::Wake`] is set.
     wake: Option<u64>,
     syncs: VecMap<Ticket, SyncId>,
+    /// The value of [`Response::syncs_across_blocks`] in the latest event.
+    syncs_across_blocks: bool,
 }
 
 /// Adds a step to the handler's effects, so that a fault can begin at this point.
@@ -117,8 +124,10 @@ impl Process {
             handshake: None,
             failed_commands: Vec::new(),
             server_exit: None,
+            malformed: OnceCell::new(),
             wake: None,
             syncs: VecMap::new(),
+            syncs_across_blocks: false,
         }
     }
 
@@ -171,6 +180,7 @@ impl Process {
 
     pub(crate) fn begin_event(&mut self) {
         self.log.begin_event();
+        self.syncs_across_blocks = false;
     }
 
     pub(crate) fn request_stop(&mut self) {
@@ -275,6 +285,7 @@ impl Process {
             }
         }
         self.supervisor.observe(&self.run, now, response, lines);
+        self.syncs_across_blocks = response.syncs_across_blocks;
         for id in &response.syncs {
             self.syncs.insert(cx.disk().begin_sync(), *id);
         }
@@ -286,7 +297,9 @@ impl Process {
                 None => cx.cancel_timer(Timer::Wake),
             }
         }
+        self.report_malformed_response(cx);
         self.report_events(cx);
+        self.record_status();
         if let Some(change) = &response.next_change {
             cx.note(format_args!("is about to call {change}"));
             mark_step(cx);
@@ -342,7 +355,9 @@ impl Process {
     pub(crate) fn record_request(&self) {
         if self.is_ready() {
             let endpoint = Endpoint { node: self.id, port: None };
-            self.run.health().clients.record_request(endpoint, None, self.role());
+            let clients = &mut self.run.health().clients;
+            clients.record_request(endpoint, None, self.role());
+            clients.expect_response(endpoint, self.role());
         }
     }
 
@@ -354,14 +369,39 @@ impl Process {
         self.run.health().clients.record_reply(endpoint, self.role(), reply);
     }
 
-    /// Ends the run with an error, because a client cannot parse the program's response.
-    pub(crate) fn reject_response(&self, problem: &str) {
-        self.run.abort(&format!("{} {problem}", self.name));
+    /// Records a response that a client cannot parse. `is_mismatch` says whether the program has
+    /// given no sign that it speaks the client's protocol.
+    pub(crate) fn reject_response(&self, problem: String, is_mismatch: bool) {
+        self.malformed.get_or_init(|| (problem, is_mismatch));
+    }
+
+    /// Ends the run with an error if the scenario has the wrong client, or else violates `runs`.
+    fn report_malformed_response<N: Node<Timer = Timer>>(&mut self, cx: &mut Context<'_, N>) {
+        let Some((problem, is_mismatch)) = self.malformed.take() else { return };
+        if is_mismatch && self.restarts == 0 && cx.time_under_faults() == Span::ZERO {
+            self.run.abort(&format!("{} {problem}", self.name));
+        } else {
+            self.fail(cx, "malformed-response", &problem);
+        }
+    }
+
+    fn record_status(&self) {
+        let ready_port = self.supervisor.config.ready.as_ref().and_then(|ready| ready.port);
+        let job = self.job().filter(|_| self.is_ready() && matches!(self.state, State::Running));
+        let program = job.map(|job| ReadyProgram { job, role: self.role(), ready_port });
+        let mut health = self.run.health();
+        health.listeners.set_program(self.id, program);
+        if program.is_some() {
+            health.repeats.record_ready(self.id);
+        }
     }
 
     pub(crate) fn view_status(&self, view: &mut View) {
         view.role(self.log.role);
         view.field("ready", if self.is_ready() { "yes" } else { "no" });
+        if self.syncs_across_blocks {
+            view.field(BeforeSync::ACROSS_BLOCKS_FIELD, "yes");
+        }
     }
 
     pub(crate) fn view_log(&self, view: &mut View) {

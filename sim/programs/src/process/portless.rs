@@ -15,9 +15,11 @@ const SUPERVISORS: &str = "catatonit dumb-init flock runsv runsvdir runuser s6-s
 /// The tools with which a script idles or copies logs. They start no process.
 const PASSIVE_TOOLS: &str = "cat logger s6-log sleep svlogd tail tee";
 /// The tools that scripts run for their exit status or their output.
-const TOOLS: &str = "[ awk chmod chown cmp cp curl cut date dd diff dig expr false find getent \
-                     grep head id kill ln ls mkdir mv pg_isready pgrep pidof ping pkill redis-cli \
-                     rm rmdir sed seq sort stat sync test touch tr true wc wget which";
+const TOOLS: &str = "[ awk base64 basename chmod chown cmp cp curl cut date dd diff dig dirname \
+                     echo env envsubst expr false find getent grep gzip head hostname id install \
+                     jq kill ln ls mkdir mkfifo mktemp mv nproc od pg_isready pgrep pidof ping \
+                     pkill printf ps readlink realpath redis-cli rm rmdir sed seq sort stat sync \
+                     tar test touch tr true truncate uname uniq wc wget which whoami";
 /// A process that ends sooner may be a step of a script.
 const MIN_SERVICE: Span = Span::secs(1);
 
@@ -78,13 +80,20 @@ impl Evidence {
         let started = now.monotonic.saturating_sub(*lifetime);
         let was_last = !has_port && !is_shell(name) && remaining.iter().all(|it| is_wrapper(it));
         let was_ready = self.has_condition && self.ready_at.is_some_and(|at| started <= at);
+        // A command of the script itself, rather than a worker or the launcher of a daemon.
+        let is_command = !has_port
+            && !is_shell(name)
+            && (process.is_main || process.parent.is_some())
+            && process.ancestors.iter().all(|it| is_wrapper(it))
+            && (was_last || !process.has_own_child)
+            && (was_ready || !self.has_condition);
         if is_failure(status) {
             let has_served = was_ready && *lifetime > 0
                 || matches!(status, ExitStatus::Code(_)) && !process.ports.is_empty();
             let is_wrapped = !has_port || process.parent.as_deref().is_some_and(is_wrapper);
             return if was_last && (has_served || is_crash(status)) {
                 Identity::Server
-            } else if was_last || is_wrapped && *lifetime >= MIN_SERVICE.as_nanos() {
+            } else if was_last || is_command || is_wrapped && *lifetime >= MIN_SERVICE.as_nanos() {
                 Identity::Unclear
             } else {
                 Identity::Helper
@@ -94,7 +103,7 @@ impl Evidence {
         let has_served = self
             .ready_at
             .is_some_and(|at| at.max(started) + MIN_SERVICE.as_nanos() <= now.monotonic);
-        if *status != ExitStatus::Code(0) || has_port || self.may_finish || !has_served {
+        if *status != ExitStatus::Code(0) || has_port || self.may_finish {
             return Identity::Helper;
         }
         let is_suspect = if is_shell(name) {
@@ -102,9 +111,9 @@ impl Evidence {
         } else {
             process.is_main || was_last || was_ready
         };
-        if was_last && process.is_main {
+        if has_served && was_last && process.is_main {
             Identity::Server
-        } else if is_suspect {
+        } else if has_served && is_suspect || is_command {
             Identity::Unclear
         } else {
             Identity::Helper

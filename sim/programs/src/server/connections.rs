@@ -144,10 +144,14 @@ impl Connection {
             let response = &self.received[..length];
             shared.errors.record(process, &outcome, response);
             if let Outcome::Malformed(expected) = outcome {
+                let is_mismatch =
+                    !shared.errors.has_valid_response.get() && client.is_foreign(response);
                 let (operation, response) = (request.operation(), preview::describe(response));
-                process.reject_response(&format!(
-                    "answered `{operation}` with `{response}`; expected {expected}"
-                ));
+                let problem =
+                    format!("answered `{operation}` with `{response}`; expected {expected}");
+                process.reject_response(problem, is_mismatch);
+            } else if matches!(outcome, Outcome::Done(_)) && request.operation().is_read() {
+                process.run.health().listeners.last_read = Some(*request.operation());
             }
             respond::<Service>(cx, request, outcome);
             self.is_closing |= !client.keeps_connection(response);
@@ -178,9 +182,10 @@ impl Connection {
             self.is_closing = true;
             if matches!(outcome, Outcome::Done(_) | Outcome::Malformed(_)) {
                 let response = preview::describe(&self.received[..length]);
-                process.reject_response(&format!(
+                let problem = format!(
                     "sent `{response}` after its response to `{operation}`; expected nothing more"
-                ));
+                );
+                process.reject_response(problem, false);
             }
         }
     }

@@ -76,7 +76,7 @@ impl<M: LineModel> PendingRequests<M> {
                     return true;
                 }
                 Line::Response(id, Outcome::Malformed(expected)) => {
-                    self.reject(id, text, expected, process);
+                    self.reject(id, text, expected, process, shared);
                 }
                 Line::Response(id, outcome) => {
                     shared.errors.record(process, &outcome, text.as_bytes());
@@ -85,7 +85,8 @@ impl<M: LineModel> PendingRequests<M> {
                 }
                 Line::Unsolicited(expected) => {
                     let text = preview::shorten(text);
-                    process.reject_response(&format!("printed `{text}`; expected {expected}"));
+                    let problem = format!("printed `{text}`; expected {expected}");
+                    process.reject_response(problem, !shared.errors.has_valid_response.get());
                 }
             }
             false
@@ -93,16 +94,16 @@ impl<M: LineModel> PendingRequests<M> {
         // An ambiguous line has a request's id but is not a valid response. It is an error if that
         // request is still unanswered after all of `lines`.
         for (id, text, expected) in ambiguous_lines {
-            self.reject(id, &text, expected, process);
+            self.reject(id, &text, expected, process, shared);
         }
     }
 
     /// Reports `line` as a malformed response, if the request with this id is still pending.
-    fn reject(&self, id: u64, line: &str, expected: &str, process: &Process) {
+    fn reject(&self, id: u64, line: &str, expected: &str, process: &Process, shared: &Shared) {
         let Some(request) = self.pending.get(&id) else { return };
         let (request, line) = (M::request(id, request.operation()), preview::shorten(line));
-        process
-            .reject_response(&format!("answered `{request}` with `{line}`; expected {expected}"));
+        let problem = format!("answered `{request}` with `{line}`; expected {expected}");
+        process.reject_response(problem, !shared.errors.has_valid_response.get());
     }
 }
 

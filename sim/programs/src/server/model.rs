@@ -224,6 +224,10 @@ impl Operation {
         }
     }
 
+    pub(crate) fn is_read(&self) -> bool {
+        matches!(self, Operation::Key(KvOp::Read { .. }) | Operation::Set(SetOp::Contains(_)))
+    }
+
     /// Returns an operation that `client` sends after the faults, to test whether the cluster has
     /// recovered. It has the same category (read, write, compare-and-set or lock) as `self`.
     /// `value` must be unique within the run.

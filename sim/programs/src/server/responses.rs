@@ -5,7 +5,7 @@ use crate::client::{LineModel, Outcome};
 use crate::preview;
 use crate::process::Process;
 use squall::prelude::*;
-use std::cell::{OnceCell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 
 /// The errors that servers returned to clients during a run.
 #[derive(Default)]
@@ -14,17 +14,22 @@ pub(super) struct ClientErrors {
     first_refusal: OnceCell<String>,
     /// The server's name and the bytes of the last response that was not a success.
     last: RefCell<Option<(String, Vec<u8>)>>,
+    /// Whether any response has been well-formed, which shows that the scenario's client is right.
+    pub(super) has_valid_response: Cell<bool>,
 }
 
 impl ClientErrors {
     pub(super) fn record<A>(&self, process: &Process, outcome: &Outcome<A>, response: &[u8]) {
         let server = &process.name;
+        if !matches!(outcome, Outcome::Malformed(_)) {
+            self.has_valid_response.set(true);
+        }
         process.record_response(matches!(outcome, Outcome::Done(_)), response);
         if matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }
         if !matches!(outcome, Outcome::Done(_)) {
-            preview::record_client_error(response);
+            process.run.health().client_errors.record(&preview::log_client_error(response));
             self.last.replace(Some((server.to_string(), response.to_vec())));
         }
     }

@@ -123,6 +123,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             options.tracker.as_deref(),
         )?;
         let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
+        let tracker = options.tracker.clone();
         let mut output = self.0.run_on(&plan, options, host)?;
         let outcome = &mut output.report.outcome;
         if outcome.ending == Ending::Passed {
@@ -151,7 +152,10 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             outcome.stats.set_crash_losses(losses);
         }
         outcome.reproducible = run.is_repeatable();
-        health::update_outcome(&run, &plan, &programs, P::STDOUT, outcome);
+        health::update_outcome(&run, &plan, &programs, P::STDOUT, tracker.as_deref(), outcome);
+        if let Some(error) = run.error() {
+            return Err(error);
+        }
         outcome.oversights.extend(run.warnings());
         outcome.oversights.extend(retry_warning(outcome));
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));

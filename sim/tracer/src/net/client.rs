@@ -14,6 +14,7 @@ pub(super) struct Clients {
     /// For each client, the index of a `Data` event in `events`. Bytes that the client receives
     /// next are appended to that event.
     data_events: BTreeMap<ClientId, usize>,
+    accepted: Vec<ClientId>,
 }
 
 impl Clients {
@@ -62,6 +63,20 @@ impl Stack {
     pub(crate) fn take_client_events(&mut self) -> Vec<(ClientId, ClientEvent)> {
         self.clients.data_events.clear();
         std::mem::take(&mut self.clients.events)
+    }
+
+    /// Records that a program has accepted a connection, which may be a client's.
+    pub(super) fn record_accept(&mut self, id: SocketId) {
+        let socket = &self.sockets[id];
+        if let Some(&peer) = self.tuples.get(&(socket.remote(), socket.local))
+            && let Owner::Client(client) = self.sockets[peer].owner
+        {
+            self.clients.accepted.push(client);
+        }
+    }
+
+    pub(crate) fn take_accepted_clients(&mut self) -> Vec<ClientId> {
+        std::mem::take(&mut self.clients.accepted)
     }
 
     fn connect_client(&mut self, client: ClientId, from: Ipv4Addr, server: SocketAddrV4) {

@@ -51,6 +51,7 @@ impl Stack {
     pub(crate) fn accept(&mut self, id: SocketId) -> Result<SocketId, NetError> {
         let accepted = self.sockets[id].accept_queue.pop_front().ok_or(NetError::WouldBlock)?;
         self.sockets[accepted].owner = Owner::Program;
+        self.record_accept(accepted);
         Ok(accepted)
     }
 

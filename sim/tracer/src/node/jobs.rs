@@ -168,6 +168,7 @@ impl Node {
         self.jobs.clear();
         self.fifo_writers.clear();
         self.open_mappings.clear();
+        self.held_files.clear();
         self.clock_page = None;
         (self.shares_descriptor_tables, self.has_signal_driven_io) = (false, false);
     }

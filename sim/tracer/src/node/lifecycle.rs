@@ -155,6 +155,10 @@ impl Node {
     /// Inspects the descriptors of a process that is about to exit or to be killed.
     pub(crate) fn prepare_exit(&mut self, pid: Tid) {
         self.process_mut(pid).closing = Closing::of(self, pid, |_| true);
+        // `PR_SET_PDEATHSIG` can kill the children too.
+        if self.processes.values().any(|process| process.lineage.parent == Some(pid)) {
+            self.held_files = crate::syscall::HeldFile::list(self);
+        }
     }
 
     /// Lets the kernel execute a syscall that ends a thread or its process.

@@ -49,10 +49,10 @@ use crate::ptrace::interrupts;
 use crate::random::Random;
 use crate::sandbox::{Host, Sandbox, Volumes};
 use crate::storage::{Numbering, Storage};
-use crate::syscall::OpenMapping;
 use crate::syscall::ReportFiles;
 use crate::syscall::log::SyscallLog;
 use crate::syscall::seccomp;
+use crate::syscall::{HeldFile, OpenMapping};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -108,6 +108,9 @@ pub(crate) struct Node {
     pub(crate) fifo_writers: BTreeMap<u64, u64>,
     pub(crate) host_locks: HostLocks,
     pub(crate) open_mappings: Vec<OpenMapping>,
+    /// The open files from just before a SIGKILL that can reach several processes, until these have
+    /// been reaped.
+    pub(crate) held_files: Vec<HeldFile>,
     /// The cookies of inotify's rename events that programs see, by the kernel's cookie.
     pub(crate) inotify_cookies: BTreeMap<u32, u32>,
     address_spaces: u64,
@@ -179,6 +182,7 @@ impl Node {
             fifo_writers: BTreeMap::new(),
             host_locks: HostLocks::default(),
             open_mappings: Vec::new(),
+            held_files: Vec::new(),
             inotify_cookies: BTreeMap::new(),
             address_spaces: 0,
             shares_descriptor_tables: false,
@@ -283,10 +287,13 @@ impl Node {
         response.packets = self.network.take_packets();
         response.network = self.network.take_fault_events();
         response.effective_faults = self.effective_faults();
+        response.accepted = self.network.take_accepted_clients();
         response.listening = self.network.take_listening();
         response.connections = self.network.take_connections();
         response.has_unread_sdk = self.sdk_files.has_unread_sdk();
         response.syncs = self.storage.take_started_syncs();
+        response.syncs_across_blocks =
+            !response.syncs.is_empty() && self.storage.has_append_across_blocks();
         response.lost = response.losses.summary();
         response.has_written = self.storage.has_written();
         let timeouts =

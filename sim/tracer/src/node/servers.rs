@@ -3,10 +3,12 @@
 
 use super::Node;
 use super::jobs::exit_status;
-use super::process::{Process, Tid};
+use super::process::{Process, Tid, read_status};
 use crate::error::{During, Error};
 use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit, ProcessStart};
 use crate::net::{IPV6_LOOPBACK, Protocol, SocketId};
+use crate::ptrace::SignalSet;
+use procfs_core::process::Status;
 use std::hash::{DefaultHasher, Hasher};
 use std::net::Ipv4Addr;
 
@@ -20,6 +22,14 @@ pub(super) struct Lineage {
     /// Whether [`ProcessEvent::Started`] has been reported for the process's current program.
     is_announced: bool,
     was_announced: bool,
+    /// How often the process has called `execve`.
+    executions: u32,
+    /// The parent's `executions` when it created the process.
+    parent_executions: u32,
+    /// The parent, if that has exited with 0 during the current request.
+    exited_parent: Option<Tid>,
+    /// See [`ProcessExit::is_background`].
+    is_background: bool,
     /// The parent process, or `None` if the process is a child of init.
     pub(super) parent: Option<Tid>,
     /// See [`ProcessExit::is_main`].
@@ -31,7 +41,8 @@ pub(super) struct Lineage {
 impl Lineage {
     pub(super) fn for_child(&self, parent: Tid) -> Lineage {
         let (name, command) = (self.name.clone(), self.command);
-        Lineage { name, command, parent: Some(parent), ..Lineage::default() }
+        let (parent, parent_executions) = (Some(parent), self.executions);
+        Lineage { name, command, parent, parent_executions, ..Lineage::default() }
     }
 
     pub(super) fn record_exec(&mut self, host_pid: i32) -> Result<(), Error> {
@@ -42,6 +53,13 @@ impl Lineage {
         let mut hasher = DefaultHasher::new();
         hasher.write(&read("cmdline")?);
         (self.command, self.is_announced) = (hasher.finish(), false);
+        let ignores_terminal = |status: &Status| {
+            [libc::SIGINT, libc::SIGQUIT].iter().all(|it| SignalSet(status.sigign).contains(*it))
+        };
+        let status = read_status(host_pid)?;
+        self.is_background =
+            ignores_terminal(&status) && !ignores_terminal(&read_status(status.ppid)?);
+        self.executions += 1;
         Ok(())
     }
 }
@@ -50,6 +68,7 @@ impl Node {
     /// Reports the new processes at the end of a request. By then, a child that was forked only to
     /// execute another program has done so.
     pub(super) fn announce_processes(&mut self) {
+        self.rename_orphans();
         for Process { job, lineage, .. } in self.processes.values_mut() {
             if !lineage.is_announced {
                 (lineage.is_announced, lineage.was_announced) = (true, true);
@@ -57,6 +76,22 @@ impl Node {
                 self.response.processes.push((*job, ProcessEvent::Started(start)));
             }
         }
+    }
+
+    /// Corrects [`ProcessExit::remaining`] for the children that executed another program just
+    /// after their parent had exited.
+    fn rename_orphans(&mut self) {
+        for (job, event) in &mut self.response.processes {
+            let ProcessEvent::Exited(exit) = event else { continue };
+            let living =
+                || self.processes.values().filter(|it| it.job == *job).map(|it| &it.lineage);
+            for orphan in living().filter(|it| it.exited_parent == Some(Tid(exit.pid))) {
+                let is_in_use = living().any(|it| it.name == exit.name);
+                exit.remaining.retain(|it| *it != orphan.name && (is_in_use || *it != exit.name));
+                exit.remaining.push(orphan.name.clone());
+            }
+        }
+        self.processes.values_mut().for_each(|process| process.lineage.exited_parent = None);
     }
 
     /// Records that a process has bound a socket to a port that it chose itself.
@@ -97,11 +132,14 @@ impl Node {
             bequest.extend(exited.sockets.extract_if(.., |socket| is_open(socket)));
         }
         let (mut has_other_main, mut remaining_ports) = (false, Vec::new());
+        let mut has_own_child = false;
         for Process { lineage, .. } in self.processes.values_mut().filter(|it| it.job == job) {
             has_other_main |= lineage.is_main;
             let is_child = lineage.parent.take_if(|parent| *parent == pid).is_some();
             if is_child {
                 lineage.sockets.extend(&bequest);
+                lineage.exited_parent = (status == 0).then_some(pid);
+                has_own_child |= lineage.parent_executions == exited.executions;
             }
             // The first process may be a script whose commands have daemonized earlier.
             let is_heir = is_child && exited.is_main || is_first && lineage.parent.is_none();
@@ -110,7 +148,8 @@ impl Node {
         }
         let is_routine = status == 0 && !exited.is_main && exited.sockets.is_empty();
         // If the first process fails, the job ends, which `update_job` reports.
-        if is_routine && !exited.was_announced || is_first && status != 0 {
+        if is_routine && !exited.was_announced && exited.executions == 0 || is_first && status != 0
+        {
             return;
         }
         let mut remaining = Vec::new();
@@ -119,13 +158,18 @@ impl Node {
                 remaining.push(lineage.name.clone());
             }
         }
-        let parent = exited.parent.and_then(|parent| self.processes.get(&parent));
+        let parent_of = |child: &Lineage| Some(&self.processes.get(&child.parent?)?.lineage);
+        let ancestors = std::iter::successors(parent_of(&exited), |child| parent_of(child));
+        let ancestors: Vec<String> = ancestors.map(|it| it.name.clone()).collect();
         let exit = ProcessExit {
             name: exited.name,
             pid: pid.0,
             command: exited.command,
             lifetime,
-            parent: parent.map(|parent| parent.lineage.name.clone()),
+            parent: ancestors.first().cloned(),
+            ancestors,
+            has_own_child,
+            is_background: exited.is_background,
             remaining,
             status: exit_status(status),
             is_main: exited.is_main,

@@ -50,7 +50,9 @@ pub(super) fn blocked_signals(tracee: &Tracee, mask: Address) -> Result<SignalSe
 impl Node {
     pub(super) fn check_all_signals(&mut self) -> Result<(), Error> {
         let pids: Vec<Tid> = self.processes.keys().copied().collect();
-        pids.into_iter().rev().try_for_each(|pid| self.check_signals(pid, None))
+        pids.into_iter().rev().try_for_each(|pid| self.check_signals(pid, None))?;
+        self.held_files.clear();
+        Ok(())
     }
 
     /// Wakes threads for the signals that are pending for a process, and for those that are

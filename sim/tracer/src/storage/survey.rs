@@ -36,6 +36,10 @@ impl Storage {
         Ok(copy)
     }
 
+    pub(crate) fn has_append_across_blocks(&self) -> bool {
+        self.model.as_ref().is_some_and(|model| model.has_append_across_blocks())
+    }
+
     /// Whether a program has ever written to the disk. This is known only if the disk is modelled.
     pub(crate) fn has_written(&self) -> bool {
         self.model.as_ref().is_some_and(|model| model.has_written())

@@ -32,7 +32,7 @@ mod timer;
 
 pub(crate) use arguments::{Fd, PathPtr, Timespec, Timeval};
 pub(crate) use diagnostics::ReportFiles;
-pub(crate) use fs::{Closing, OpenMapping, close_after_exit, close_unmapped};
+pub(crate) use fs::{Closing, HeldFile, OpenMapping, close_after_exit, close_unmapped};
 pub(crate) use futex::wake_after_exit;
 pub(crate) use time::occupies_go_processor;
 

@@ -1,6 +1,6 @@
 //! Syscalls that send signals or wait for them.
 
-use super::{Action, Context, Fd, Handled, Timespec, fail, ok};
+use super::{Action, Context, Fd, Handled, HeldFile, Timespec, fail, ok};
 use crate::node::{DescriptionId, File, Interruption, Object, READABLE, Tid, Wait, WaitKey};
 use crate::ptrace::{Address, Buffers, Failure, Ptr, SignalInfo, SignalSet};
 use rustix::io::Errno;
@@ -37,8 +37,14 @@ fn send(cx: &mut Context<'_>, target: Tid, signal: i32, is_for_thread: bool) -> 
         if pid == cx.pid {
             return Ok(Action::ExitProcess);
         }
+    } else if signal == libc::SIGKILL {
+        cx.node.held_files = HeldFile::list(cx.node);
     }
-    let result = cx.execute_original()?;
+    let result = cx.execute_original();
+    if matches!(result, Err(Failure::Errno(_))) {
+        cx.node.held_files.clear();
+    }
+    let result = result?;
     cx.made_progress();
     Ok(Action::Signalled { result, process, thread: is_for_thread.then_some(target) })
 }

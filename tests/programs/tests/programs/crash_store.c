@@ -3,10 +3,12 @@
 //   no-checksum  accepts a record that has its full length
 //   rewrite      truncates the file and writes all records again for each append
 //   compact      does the same once, when it starts
+// With `mapped`, it has no bug, and counts its starts in a mapped file.
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 // The second record crosses a sector boundary.
@@ -40,6 +42,11 @@ int main(int argc, char **argv) {
         struct record *last = &records[count];
         if (!last->checksum || (last->checksum != ~last->value && strcmp(bug, "no-checksum"))) break;
         count++;
+    }
+    if (!strcmp(bug, "mapped")) {
+        int starts = open("starts", O_RDWR | O_CREAT, 0644);
+        if (ftruncate(starts, 8)) abort();
+        ++*(long *)mmap(NULL, 8, PROT_READ | PROT_WRITE, MAP_SHARED, starts, 0);
     }
     if (!strcmp(bug, "compact")) rewrite();
     if (ftruncate(fd, count * sizeof *records) || fsync(fd)) abort();

@@ -159,12 +159,16 @@ static void rewrite_through_duplicate(void) {
 // Rewrites the file in a child, which gives up its descriptor in the way that `change` names.
 static void rewrite_in_child(void) {
   int reader = CHECK(open("file", O_RDONLY));
+  // Another writer does not keep the child's open file description alive.
+  if (strstr(change, "-group")) CHECK(open("file", O_WRONLY));
   if (!fork()) {
     int fd = put("file", O_TRUNC | (IS("by-exec") ? O_CLOEXEC : 0), "new");
     CHECK(fcntl(reader, F_SETFL, O_NONBLOCK));
     if (IS("by-close-range")) CHECK(syscall(SYS_close_range, fd, ~0U, 0));
     if (IS("by-exit")) _exit(0);
     if (IS("by-signal")) raise(SIGKILL);
+    if (IS("kept-outside-group") && !fork()) for (;;) pause();
+    if (strstr(change, "-group") && !setpgid(0, 0) && fork()) kill(0, SIGKILL);
     if (IS("by-exec") || IS("kept-by-exec")) execlp("sleep", "sleep", "99", NULL);
     if (IS("kept-by-dup2")) dup2(fd, fd);
     if (IS("by-munmap") || IS("kept-by-mapping")) {

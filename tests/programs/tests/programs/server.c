@@ -1,13 +1,34 @@
 // An HTTP server whose arguments are steps, so that tests can give it any process structure.
+#define _GNU_SOURCE
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
+#include <netinet/udp.h>
+#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+#include <time.h>
 #include <unistd.h>
 
-static int listener;
+static int listener = -1;
+// With the step `then`, a server changes its behaviour at this time.
+static time_t changes_at;
+static const char *change = "";
+
+static int has_changed(const char *name) { return !strcmp(change, name) && time(NULL) >= changes_at; }
+
+// Waits, and accepts connections without answering them.
+static void idle(long seconds) {
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    for (long end = (now.tv_sec + seconds) * 1000 + now.tv_nsec / 1000000, left = seconds * 1000; left > 0;) {
+        if (poll(&(struct pollfd){listener, POLLIN}, 1, left) > 0) accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+        clock_gettime(CLOCK_MONOTONIC, &now);
+        left = end - now.tv_sec * 1000 - now.tv_nsec / 1000000;
+    }
+}
 
 static void listen_on(const char *address, int port) {
     struct sockaddr_in local = {AF_INET, htons(port), {inet_addr(address)}};
@@ -22,10 +43,17 @@ static void serve_bytes(const char *response, int size) {
     signal(SIGCHLD, SIG_IGN);
     for (;;) {
         char request[1000];
+        if (has_changed("close")) close(listener);
+        while (has_changed("close") || has_changed("stop")) pause();
+        if (poll(&(struct pollfd){listener, POLLIN}, 1, *change ? 500 : -1) < 1) continue;
         int connection = accept(listener, NULL, NULL);
         if (!fork()) {
-            while (read(connection, request, sizeof request) > 0)
-                write(connection, response, size);
+            close(listener);
+            while (read(connection, request, sizeof request) > 0) {
+                if (has_changed("500")) dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
+                else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
+                else if (!has_changed("mute")) write(connection, response, size);
+            }
             exit(0);
         }
         close(connection);
@@ -35,6 +63,16 @@ static void serve_bytes(const char *response, int size) {
 static void serve(const char *status) {
     char text[100];
     serve_bytes(text, sprintf(text, "HTTP/1.1 %s X\r\nContent-Length: 0\r\n\r\n", status));
+}
+
+// Serves one connection at a time.
+static void serve_serially(void) {
+    for (char request[1000];;) {
+        int connection = accept(listener, NULL, NULL);
+        while (read(connection, request, sizeof request) > 0)
+            dprintf(connection, "HTTP/1.1 200 X\r\nContent-Length: 0\r\n\r\n");
+        close(connection);
+    }
 }
 
 static void reply(const char *line) {
@@ -66,7 +104,12 @@ int main(int count, char **steps) {
         if (!strcmp(step, "listen")) listen_on("0.0.0.0", 80);
         else if (!strcmp(step, "loopback")) listen_on("127.0.0.1", 80);
         else if (!strcmp(step, "admin")) listen_on("127.0.0.1", 81);
-        else if (!strcmp(step, "close")) close(listener);
+        else if (!strcmp(step, "close")) close(listener), listener = -1;
+        else if (!strcmp(step, "defer")) setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &(int){60}, 4);
+        else if (!strcmp(step, "then")) change = *++steps, changes_at = time(NULL) + 4;
+        else if (!strcmp(step, "hang")) for (;;) pause();
+        else if (!strcmp(step, "serially")) serve_serially();
+        else if (!strcmp(step, "gso")) setsockopt(socket(AF_INET, SOCK_DGRAM, 0), IPPROTO_UDP, UDP_SEGMENT, &(int){512}, 4);
         else if (!strcmp(step, "serve")) serve(*++steps);
         else if (!strcmp(step, "reply")) reply(*++steps);
         else if (!strcmp(step, "grpc")) grpc(*++steps);
@@ -74,17 +117,17 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "warn")) dprintf(2, "%s\n", *++steps);
         else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
         else if (!strcmp(step, "get")) get(*++steps);
-        else if (!strcmp(step, "sleep")) sleep(atoi(*++steps));
+        else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));
         else if (!strcmp(step, "abort")) abort();
         else if (!strcmp(step, "segv")) raise(SIGSEGV);
         else if (!strcmp(step, "daemon")) { if (fork()) exit(0); }
         // A child that inherits the listener, and one that loses it in `exec`.
-        else if (!strcmp(step, "worker")) { if (!fork()) for (;;) pause(); }
+        else if (!strcmp(step, "worker")) { if (!fork()) idle(99999); }
         else if (!strcmp(step, "helper")) { if (!fork()) execlp("sleep", "sleep", "999", NULL); }
         // The remaining steps run in a child, which is replaced whenever it exits.
         else if (!strcmp(step, "respawn")) while (fork()) wait(NULL);
         else return 98;
     }
-    for (;;) pause();
+    idle(99999);
 }

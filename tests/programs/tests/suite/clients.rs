@@ -10,6 +10,7 @@ tests![
     requests_to_client_program_bypass_network_latency_and_loss,
     response_can_be_split_across_multiple_writes,
     malformed_response_is_quoted_in_error,
+    malformed_response_after_valid_ones_is_a_violation,
 ];
 
 /// Builds a scenario with two servers that do not replicate. Client program 1 connects to server 1,
@@ -140,4 +141,10 @@ fn malformed_response_is_quoted_in_error() {
         assert!(error.contains("malformed, seed 1: n1 "), "{error}");
         assert!(error.ends_with(&format!("`{response}`; expected {expected}\n")), "{error}");
     }
+}
+
+fn malformed_response_after_valid_ones_is_a_violation() {
+    let script = r#"v=null; test $id = 3 && v=None; printf '{"id":%d,"ok":%s}\n' $id $v"#;
+    let report = run_ok("malformed-later", 1, &responder(script, ""));
+    assert_eq!(report["outcome"]["ending"]["violated"]["reason"], "malformed-response");
 }

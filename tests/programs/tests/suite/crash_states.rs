@@ -19,6 +19,9 @@ tests![
     chaos_tears_writes_and_the_repro_shrinks,
     summary_warns_if_no_crash_lost_data,
     test_with_a_strategy_keeps_its_find,
+    crash_prefers_append_across_blocks_and_falls_back_to_any_sync,
+    search_says_that_stores_to_a_mapping_are_no_crash_points,
+    summary_of_several_seeds_has_the_errors_of_clients,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/crash_store.c"));
@@ -49,6 +52,11 @@ impl Store {
         );
         fs::write(dir.join("store.toml"), scenario).expect("the directory is writable");
         Store(dir)
+    }
+
+    fn text(&self, arguments: &str) -> String {
+        let output = Command::new(TRIAL).args(arguments.split(' ')).current_dir(&self.0).output();
+        String::from_utf8_lossy(&output.expect("squall-trial starts").stdout).into_owned()
     }
 
     #[track_caller]
@@ -183,7 +191,8 @@ fn crash_points_lists_each_step_and_why_it_was_skipped() {
 
 fn chaos_tears_writes_and_the_repro_shrinks() {
     let store = Store::new("chaos", "no-checksum", CHAOS);
-    let output = store.squall("sweep store.toml --seeds 100 --stop-after 1 --jobs 1");
+    let output =
+        store.squall("sweep store.toml --seeds 100 --stop-after 1 --jobs 1 --shrink-for 10m");
     assert!(number(&output.one("sweep")["crashes"]["torn"]) > 0);
     let group = output.one("group");
     assert_eq!(group["shrunk"]["after"]["faults"], 1, "{group}");
@@ -207,6 +216,52 @@ fn summary_warns_if_no_crash_lost_data() {
         assert!(output.0 == 0 && number(&summary["crashes"]["total"]) > 4, "{summary}");
         assert_eq!(summary["crashes"]["lossy"] == 0, warns, "{summary}");
         assert_eq!(summary["gaps"].to_string().contains("no crash lost"), warns, "{summary}");
+    }
+    let listed =
+        "faults = [{ at = '300ms', nodes = 'n1', crash = { down = '1ms', unsynced = 'drop' } }]";
+    let output = Store::new("listed", "none", listed).squall("run store.toml --seeds 2");
+    let summary = output.one("summary");
+    let warns = summary["gaps"].to_string().contains("no crash lost");
+    assert!(summary["crashes"]["lossy"] == 0 && !warns, "{summary}");
+}
+
+fn search_says_that_stores_to_a_mapping_are_no_crash_points() {
+    for (variant, is_mapped) in [("mapped", true), ("none", false)] {
+        let text = Store::new("stores", variant, "").text(&format!("{SEARCH} --crash-states 0"));
+        let line = "not searched: crashes between two stores to a mapped file";
+        assert!(text.contains("crash points") && text.contains(line) == is_mapped, "{text}");
+    }
+}
+
+fn summary_of_several_seeds_has_the_errors_of_clients() {
+    let store = Store(create_empty_dir("crash-states-errors"));
+    let scenario = r#"format = 1
+        scenario = { protocol = 'programs', duration = '1s' }
+        cluster = { nodes = 1, clients = 1 }
+        workload = { operations = 3, mix = { read = 1 } }
+        checks = { final_reads = false }
+        config.programs.node.command = ['sh', '-c', '''read line; echo '{"id":1,"fail":"busy"}'
+            id=1; while read line; do id=$((id + 1)); echo "{\"id\":$id,\"ok\":null}"; done''']"#;
+    fs::write(store.0.join("store.toml"), scenario).expect("the directory is writable");
+    for (command, count) in [("run --seed 0", 1), ("run --seeds 3", 3), ("sweep --seeds 3", 3)] {
+        let text = store.text(&format!("{command} store.toml"));
+        assert!(text.contains(&format!(r#"errors      {count} × {{"fail":"busy"}}"#)), "{text}");
+    }
+}
+
+fn crash_prefers_append_across_blocks_and_falls_back_to_any_sync() {
+    // The 14th record of 312 bytes crosses the first block boundary.
+    for (within, is_across) in [("390ms", true), ("60ms", false)] {
+        let fault = format!(
+            "faults = [{{ at = '1ms', nodes = 'n1', crash = {{ down = '1ms', unsynced = 'tear' }}, \
+             before_sync = {{ within = '{within}', across_blocks = true }} }}]"
+        );
+        let store = Store::new("blocks", "none", &fault);
+        let run = store.squall("run store.toml --seed 0 --events --set workload.operations=30");
+        let mut texts = run.all("event").map(|event| event["text"].to_string());
+        let note = texts.find(|text| text.contains("power loss;")).expect("the node crashes");
+        assert!(note.contains("write to /srv/log"), "{note}");
+        assert_eq!(note.contains("40 survived at 4056..4096"), is_across, "{note}");
     }
 }
 

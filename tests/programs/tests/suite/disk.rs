@@ -146,11 +146,11 @@ fn moves_between_directories_fail_as_on_one_file_system() {
 }
 
 fn truncated_file_is_written_at_its_last_close() {
-    let closes = "rewrite-duplicate by-close-range by-exec by-exit by-signal by-munmap";
+    let closes = "rewrite-duplicate by-close-range by-exec by-exit by-signal by-group by-munmap";
     for change in closes.split(' ') {
         assert_eq!(state_after("last-close", POWER_LOSS, change), "new", "{change}");
     }
-    for change in ["kept-by-exec", "kept-by-dup2", "kept-by-mapping"] {
+    for change in ["kept-by-exec", "kept-by-dup2", "kept-by-mapping", "kept-outside-group"] {
         assert_eq!(state_after("last-close", POWER_LOSS, change), "", "{change}");
     }
 }

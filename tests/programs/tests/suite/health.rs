@@ -1,7 +1,7 @@
 //! Tests of servers that are dead or useless although some process runs, and of correct servers
 //! that resemble them. `programs/server.c` takes the steps of its process structure as arguments.
 
-use crate::harness::{compiled, run_ok};
+use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;
 use std::sync::LazyLock;
 
@@ -26,6 +26,12 @@ tests![
     loopback_listener_is_diagnosed,
     cluster_without_packets_is_reported,
     line_that_repeats_after_the_faults_is_reported,
+    servers_that_stop_accepting_violate_serves,
+    one_server_that_stops_accepting_is_named,
+    server_that_no_client_asks_is_probed,
+    server_that_fails_after_serving_is_named,
+    malformed_response_violates_runs_unless_the_client_is_wrong,
+    probing_for_segmentation_offload_causes_no_warning,
 ];
 
 pub(crate) static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs/server.c"));
@@ -43,9 +49,9 @@ const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAIN };
 const WITH_CLIENTS: Case<'static> = Case { cluster: "nodes = 2, clients = 6", ..LISTENS };
 
 impl Case<'_> {
-    fn run(self, test: &str, script: &str) -> Run {
+    fn scenario(self, script: &str) -> String {
         let Case { cluster, rest } = self;
-        let scenario = format!(
+        format!(
             "format = 1
             scenario = {{ protocol = 'programs', duration = '20s', calm = '8s' }}
             cluster = {{ {cluster} }}
@@ -57,8 +63,12 @@ impl Case<'_> {
             environment.S = '{}'
             {rest}",
             *SERVER
-        );
-        let outcome = run_ok(&format!("health-{test}"), 1, &scenario)["outcome"].take();
+        )
+    }
+
+    fn run(self, test: &str, script: &str) -> Run {
+        let outcome =
+            run_ok(&format!("health-{test}"), 1, &self.scenario(script))["outcome"].take();
         Run { script: script.to_string(), outcome }
     }
 }
@@ -163,6 +173,13 @@ fn server_without_a_port_is_followed() {
         "(sleep 2; exit 1); sleep 999",
         "exec $S daemon worker sleep 2 exit 0",
         "exec $S respawn sleep 2 exit 1",
+        "$S exit 0; sleep 999",
+        "exec $S helper exit 0",
+        "$S exit 0 & $S",
+        "$S exit 1 & sleep 1; $S",
+        "$S & sleep 0.1; $S exit 0; wait",
+        "$S & $S sleep 2 exit 0; wait",
+        "$S & sleep 0.1; exec $S exit 0",
     ] {
         PLAIN.run("portless", script).assert_passes(&["unexpected-exit: n1 may have lost its"]);
         allowed.run("portless", script).assert_passes(&[]);
@@ -171,7 +188,12 @@ fn server_without_a_port_is_followed() {
         "exec $S daemon daemon helper",
         "$S exit 1; $S sleep 2 exit 0; $S",
         "$S & sleep 2",
-        "$S & $S sleep 2 exit 0; wait",
+        "$S exit 0; exec $S",
+        "($S exit 0; $S) & wait",
+        "$S daemon; sleep 999",
+        "hostname; sleep 999",
+        "exec $S respawn sleep 1 exit 0",
+        "$S & while true; do $S exit 0; sleep 5; done",
         "while true; do $S sleep 2 exit 0; sleep 5; done",
         "grep -q absent /etc/hosts; sleep 999",
     ] {
@@ -239,7 +261,8 @@ fn idle_node_is_named_in_any_protocol() {
         run(first, second).assert_passes(&["idle-nodes: n2 served nothing on port 80"]);
     }
     run("reply +OK", "listen reply -READONLY").assert_passes(&[]);
-    run("reply anything", "listen reply else").assert_passes(&[]);
+    let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
+    run("reply anything", "listen reply else").assert_passes(&[unread]);
     run("grpc 00", "listen grpc 05").assert_passes(&[]);
     run("sleep 1", "listen").assert_passes(&[]);
 }
@@ -378,6 +401,88 @@ fn line_that_repeats_after_the_faults_is_reported() {
     crashes.run("repeats", &after_crash(repeat("catching up", 99))).assert_passes(&[repeated]);
     crashes.run("repeats", &after_crash(repeat("installing snapshot", 6))).assert_passes(&[]);
     crashes.run("repeats", &repeat("saved snapshot", 99)).assert_passes(&[]);
-    crashes.run("repeats", &after_crash(repeat("heartbeat as leader", 99))).assert_passes(&[]);
+    crashes.run("repeats", &after_crash(repeat("copying segment", 99))).assert_passes(&[repeated]);
     PLAIN.run("repeats", &repeat("heartbeat", 99)).assert_passes(&[]);
+    // After a failover, another node prints the leader's line.
+    let failover = format!(
+        "test -e up && exec $S; touch up; test {{index}} = 1 || sleep 7; {}",
+        repeat("heartbeat as leader", 99)
+    );
+    let pair = Case { cluster: "nodes = 2, clients = 0", rest };
+    pair.run("repeats", &failover).assert_passes(&["no-packets"]);
+}
+
+fn servers_that_stop_accepting_violate_serves() {
+    let single = Case { cluster: "nodes = 1, clients = 1", ..LISTENS };
+    for (change, text) in [
+        ("close", "n1 refused new connections on port 80"),
+        ("stop", "n1 listened on port 80, but accepted no connection"),
+    ] {
+        let script = format!("exec $S listen then {change} serve 200");
+        single.run("accept", &script).assert_violates("serves/not-accepting", text);
+        let unchecked = Case { rest: "[checks]\nrecovers_within = false", ..single };
+        unchecked.run("accept", &script).assert_passes(&[&format!("idle-nodes: {text}")]);
+    }
+    single.run("accept", "exec $S listen serially").assert_passes(&[]);
+}
+
+fn one_server_that_stops_accepting_is_named() {
+    let script = "test {index} = 1 && exec $S listen serve 200
+        exec $S print demoted listen then close serve 200";
+    WITH_CLIENTS.run("closed", script).assert_passes(&["idle-nodes: n2 refused new connections"]);
+    for rest in ["roles.standby.since = 'demoted'", "[checks]\nallow = ['idle-nodes']"] {
+        Case { rest, ..WITH_CLIENTS }.run("closed", script).assert_passes(&[]);
+    }
+    for case in [LISTENS, PLAIN] {
+        case.run("closed", "exec $S listen hang").assert_passes(&["idle-nodes: n1 listened on"]);
+        case.run("closed", "exec $S listen close").assert_passes(&["idle-nodes: n1 refused new"]);
+        case.run("closed", "exec $S listen defer serve 200").assert_passes(&[]);
+        case.run("closed", "exec $S listen close sleep 24 listen").assert_passes(&[]);
+    }
+}
+
+/// The only client stays with one of the two nodes.
+fn server_that_no_client_asks_is_probed() {
+    let case = Case { cluster: "nodes = 2, clients = 1", ..LISTENS };
+    for (change, text) in [("mute", "did not answer a read"), ("500", "answered reads on port 80")]
+    {
+        let is_named = |index: u32| {
+            let script = format!(
+                "test {{index}} = {index} && exec $S listen then {change} serve 200
+                exec $S listen serve 200"
+            );
+            let warning = format!("idle-nodes: n{index} {text}");
+            case.run("unasked", &script).warnings().iter().any(|it| it.starts_with(&warning))
+        };
+        assert!(is_named(1) || is_named(2), "{change}");
+    }
+}
+
+fn server_that_fails_after_serving_is_named() {
+    let case = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
+    let run = |steps: &str| {
+        let client = "while sleep 1; do timeout 1 $S get {ip.n1} exit 0; done";
+        let rest = "[checks]\nallow = ['unexpected-exit']";
+        let script = format!("test {{index}} = 1 && exec $S listen {steps}; {client}");
+        Case { rest, ..case }.run("relapse", &script)
+    };
+    for steps in ["then 500 serve 200", "then mute serve 200", "serve 500"] {
+        run(steps).assert_passes(&["idle-nodes: n1 served nothing on port 80 from"]);
+    }
+    run("serve 200").assert_passes(&[]);
+    let script = "test {index} = 1 && exec $S listen serve 200; exec $S listen then 500 serve 200";
+    WITH_CLIENTS.run("relapse", script).assert_passes(&["idle-nodes: n2 served nothing from"]);
+}
+
+fn malformed_response_violates_runs_unless_the_client_is_wrong() {
+    let run = WITH_CLIENTS.run("malformed", "exec $S listen then garbage serve 200");
+    run.assert_violates("runs/malformed-response", "with `garbage`; expected an HTTP status line");
+    let run = WITH_CLIENTS.run("malformed", "exec $S listen serve abc");
+    run.assert_violates("runs/malformed-response", "expected an HTTP status line");
+    let output = printed("health-mismatch", 1, &WITH_CLIENTS.scenario("exec $S listen reply +OK"));
+    assert!(output.contains("seed 1: n") && output.ends_with("an HTTP status line\n"), "{output}");
+}
+
+fn probing_for_segmentation_offload_causes_no_warning() {
+    PLAIN.run("gso", "exec $S gso").assert_passes(&[]);
 }

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 tests![
     every_request_to_a_correct_server_succeeds,
     response_without_an_end_is_no_success,
-    second_response_to_a_request_is_an_error,
+    second_response_to_a_request_is_a_violation,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/http.c"));
@@ -56,7 +56,8 @@ fn response_without_an_end_is_no_success() {
     assert_eq!(count_successes("http-endless", truncated, "close"), 0);
 }
 
-fn second_response_to_a_request_is_an_error() {
+fn second_response_to_a_request_is_a_violation() {
     let output = run("http-twice", &EMPTY.repeat(2), "keep");
+    assert!(output.contains("malformed-response"), "{output}");
     assert!(output.contains("n1 sent `200 OK` after its response to `Read "), "{output}");
 }

@@ -12,7 +12,6 @@ use crate::output::formatting::{
 use crate::output::json::{VERSION, with_crashes};
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::tally;
-use crate::output::verdict::format_row;
 use serde_json::{Value, json};
 use squall_engine::sim::CrashLosses;
 use squall_explore::shrink::Obstacle;
@@ -245,10 +244,8 @@ fn describe_shortest_run(group: &Finding, faults: Option<u64>) -> String {
 }
 
 fn format_coverage_rows(tally: &Tally, paint: OutputStyle) -> Vec<String> {
-    let rows = tally::coverage_rows(tally).into_iter().filter(|(_, items)| !items.is_empty());
-    std::iter::once(String::new())
-        .chain(rows.flat_map(|(label, items)| format_row(label, &items, paint)))
-        .collect()
+    let rows = tally::format_rows(tally, tally::coverage_rows(tally), paint);
+    std::iter::once(String::new()).chain(rows).collect()
 }
 
 fn format_variant_gaps(

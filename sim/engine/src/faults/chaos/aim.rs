@@ -7,6 +7,8 @@ use crate::config::scenario::fault::{BeforeSync, Fault, Unsynced};
 
 /// The share of crashes that wait for a sync.
 const AIMED: Ratio = Ratio::ppm(700_000);
+/// The share of those that prefer an append across a block boundary. Few small appends are such.
+const ACROSS_BLOCKS: Ratio = Ratio::ppm(500_000);
 /// The longest wait for a sync. A program that never syncs has unsynced data at any time.
 const WAIT_MAX: Span = Span::secs(1);
 /// A commit can take several syncs, so a crash lets up to this many pass.
@@ -16,17 +18,20 @@ const SKIPPED_SYNCS_MAX: u64 = 5;
 /// overlap a later crash or `storm_end`.
 pub(crate) fn aim_crashes_at_syncs(faults: &mut [Fault], storm_end: Span, seed: u64) {
     let mut stream = Stream::named(seed, StreamKind::Chaos, "crash before sync");
+    let mut blocks = Stream::named(seed, StreamKind::Chaos, "crash across blocks");
     let crashes = faults.iter().filter(|fault| fault.crash.is_some());
     let starts: Vec<Span> = crashes.filter_map(|fault| Some(fault.at?.low)).collect();
     for fault in faults {
         let Some((crash, at)) = fault.crash.as_ref().zip(fault.at) else { continue };
         let is_aimed = stream.chance(AIMED) && crash.unsynced != Unsynced::Keep;
         let skipped = u64::from(stream.next_u32().trailing_zeros()).min(SKIPPED_SYNCS_MAX);
+        let across_blocks = blocks.chance(ACROSS_BLOCKS);
         let back = at.low + crash.down.map_or(Span::ZERO, |down| down.high);
         let later = starts.iter().filter(|start| **start >= back && **start > at.low);
         let within = later.fold(storm_end, |next, start| next.min(*start)).saturating_sub(back);
         if is_aimed && within > Span::ZERO && fault.revision() > 0 {
-            let wait = BeforeSync { nth: Some(skipped + 1), within: within.min(WAIT_MAX) };
+            let (nth, within) = (Some(skipped + 1), within.min(WAIT_MAX));
+            let wait = BeforeSync { nth, within, across_blocks };
             fault.edit_added_keys(&mut |keys| keys.before_sync = Some(wait));
         }
     }

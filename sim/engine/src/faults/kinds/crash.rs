@@ -57,6 +57,16 @@ pub struct BeforeSync {
     pub nth: Option<u64>,
     /// The longest delay, after which the fault begins anyway.
     pub within: Span,
+    /// Whether to prefer the sync of an append that crosses a block boundary, where ext4 can end a
+    /// file. `nth` then applies only to the last quarter of `within`, in which any sync counts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub across_blocks: bool,
+}
+
+impl BeforeSync {
+    /// The field that a program's view has while it begins a sync that `across_blocks` waits for.
+    #[doc(hidden)]
+    pub const ACROSS_BLOCKS_FIELD: &str = "syncs across blocks";
 }
 
 impl FaultBehaviour for Crash {

@@ -17,7 +17,7 @@ use crate::env::disk::{Ticket, matches_file_pattern};
 #[derive(Debug)]
 pub(super) struct ArmedTrigger {
     pub(super) fault: u32,
-    trigger: Trigger,
+    pub(super) trigger: Trigger,
     /// The nodes whose membership in `matching_nodes` no later handler can change.
     settled_nodes: VecSet<NodeId>,
     /// Number of times that the trigger's condition has matched.

@@ -1,7 +1,7 @@
 //! How many crashes of real programs lost data. [`Stats`] cannot gain fields, so these counts are
 //! stored as measures.
 
-use super::{MeasureStats, Stats};
+use super::{MeasureStats, Stats, client_errors};
 use crate::base::measure::Distribution;
 use serde::{Deserialize, Serialize};
 
@@ -46,7 +46,11 @@ impl Stats {
     #[must_use]
     #[doc(hidden)]
     pub fn declared_measures(&self) -> &[MeasureStats] {
-        &self.measures[..self.measures.len() - self.crash_losses().map_or(0, |_| NAMES.len())]
+        let count = self.measures.len() - self.crash_losses().map_or(0, |_| NAMES.len());
+        match &self.measures[..count] {
+            [declared @ .., last] if last.name == client_errors::NAME => declared,
+            declared => declared,
+        }
     }
 
     /// Stores the result of [`Stats::crash_losses`] in the statistics of a finished run.

@@ -4,6 +4,7 @@
 
 mod bound_recorder;
 mod bound_series;
+mod client_errors;
 mod crashes;
 mod ledger;
 mod phases;
@@ -13,6 +14,7 @@ mod windows;
 
 pub(crate) use bound_recorder::{BoundRecorder, Stamp, Track};
 pub use bound_series::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint};
+pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
 pub use phases::{PhaseStats, PhaseValue};

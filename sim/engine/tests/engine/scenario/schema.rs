@@ -203,7 +203,7 @@ const TABLES: Expect = expect![[r#"
     disk: sync verified
     faults: address after after_step at before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of outcome partition past pause restart revision slow stall step through_calm when wipe within
     faults.address: dns_delay down
-    faults.before_sync: nth within
+    faults.before_sync: across_blocks nth within
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
     faults.clock.strobe: by period

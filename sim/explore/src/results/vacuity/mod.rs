@@ -13,8 +13,9 @@ use squall_engine::ids::Time;
 use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
+use squall_engine::scenario::fault::Unsynced;
 use squall_engine::scenario::tables::TimeLimit;
-use squall_engine::sim::{CrashLosses, KindStats, Progress};
+use squall_engine::sim::{CrashLosses, ErrorCounts, KindStats, Progress};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
@@ -109,6 +110,13 @@ pub struct IntentCoverage {
     /// What the crashes of real programs lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) crash_losses: Option<CrashLosses>,
+    /// Whether `[chaos]` has generated a crash of real programs that was allowed to lose data. A
+    /// listed crash comes at a chosen time, at which a correct program may have synced everything.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_power_losses: bool,
+    /// The errors that real programs returned to clients.
+    #[serde(default, skip_serializing_if = "ErrorCounts::is_empty")]
+    pub(crate) client_errors: ErrorCounts,
     /// What a bounded exhaustive search covered, if the runs come from one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bounded: Option<BoundedCoverage>,
@@ -151,6 +159,11 @@ impl IntentCoverage {
         let stats = &outcome.stats;
         self.add_operations(&stats.kinds);
         self.add_crash_losses(stats.crash_losses());
+        self.client_errors.merge(&stats.client_errors());
+        let generated = plan.faults.iter().filter(|fault| is_generated_chaos_fault(&fault.name));
+        let mut crashes = generated.filter_map(|fault| fault.crash.as_ref());
+        self.has_power_losses |=
+            stats.crash_losses().is_some() && crashes.any(|crash| crash.unsynced != Unsynced::Keep);
         let is_busy = |at| stats.last_operation_end >= at || stats.called > stats.operations();
         self.runs_busy_during_faults += u64::from(first_fault.is_some_and(is_busy));
         let is_served = stats.first_success.is_some() && stats.first_success <= faults_end;
@@ -175,7 +188,7 @@ impl IntentCoverage {
 
     /// Warns if real programs write and were crashed, but recovery from a loss was never tested.
     fn lossless_crashes_gap(&self) -> Option<Gap> {
-        self.crash_losses.filter(|crashes| crashes.lossy == 0)?;
+        self.crash_losses.filter(|crashes| self.has_power_losses && crashes.lossy == 0)?;
         let problem = "no crash lost or tore unsynced data, although the programs write";
         let fix = "run more seeds, or `sweep --strategy exhaustive --bound 1`";
         let gap = Gap::new(Waiver::UnusedFaults, false, "a crash lost data", problem.to_string());
@@ -211,6 +224,8 @@ impl IntentCoverage {
         }
         self.add_operations(&other.operations);
         self.add_crash_losses(other.crash_losses);
+        self.client_errors.merge(&other.client_errors);
+        self.has_power_losses |= other.has_power_losses;
         self.runs_busy_during_faults += other.runs_busy_during_faults;
         self.runs_served_before_faults_end += other.runs_served_before_faults_end;
         self.runs_without_packets += other.runs_without_packets;

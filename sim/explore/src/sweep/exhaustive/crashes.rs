@@ -173,6 +173,7 @@ impl CrashChoices {
         let (counts, listed) = (&mut list.counts, list.choices.len());
         counts.points += 1;
         counts.sampled += u64::from(states.is_sampled);
+        counts.has_mapped_stores |= states.has_mapped_stores;
         *match site {
             CrashSite::Change => &mut counts.changes,
             CrashSite::Sync => &mut counts.syncs,

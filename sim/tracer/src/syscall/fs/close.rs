@@ -27,6 +27,34 @@ pub(crate) struct OpenMapping {
     entry: PathBuf,
 }
 
+/// An open file description of a file that awaits a close, and the processes that have it. A
+/// process that SIGKILL has reached cannot be inspected any more, so these are listed in advance.
+#[derive(Debug)]
+pub(crate) struct HeldFile {
+    key: FileKey,
+    holders: Vec<Tid>,
+}
+
+impl HeldFile {
+    pub(crate) fn list(node: &Node) -> Vec<HeldFile> {
+        let mut held: Vec<(OpenFile, Vec<Tid>)> = Vec::new();
+        for (pid, process) in node.processes.iter().filter(|_| node.storage.awaits_any_close()) {
+            for fd in process.descriptors() {
+                let Ok(file) = process.copy(fd).and_then(OpenFile::new) else { continue };
+                let is_path = fcntl_getfl(&file.fd).is_ok_and(|it| it.contains(OFlags::PATH));
+                if is_path || file.stat.st_nlink == 0 || !node.storage.awaits_close(file.key()) {
+                    continue;
+                }
+                match held.iter_mut().find(|(other, _)| is_same_description(&other.fd, &file.fd)) {
+                    Some((_, holders)) => holders.push(*pid),
+                    None => held.push((file, vec![*pid])),
+                }
+            }
+        }
+        held.into_iter().map(|(file, holders)| HeldFile { key: file.key(), holders }).collect()
+    }
+}
+
 impl Closing {
     /// Determines the effects of closing one descriptor.
     pub(in crate::syscall) fn of_one(node: &Node, pid: Tid, fd: Fd) -> Closing {
@@ -101,10 +129,17 @@ pub(super) fn after_removal(node: &mut Node, file: &OpenFile) {
     }
 }
 
-/// Records the closes of a process that has been removed. `closing` is empty after a SIGKILL to a
-/// process group, so a file also counts as closed once nobody can write to it.
+/// Records the closes of a process that has been removed. `closing` is empty if the process was not
+/// the single target of a SIGKILL. A file then counts as closed if [`Node::held_files`] shows that,
+/// or once nobody can write to it.
 pub(crate) fn after_exit(node: &mut Node, pid: Tid, closing: Closing) {
     closing.apply(node, pid);
+    let is_released = |file: &mut HeldFile| {
+        file.holders.iter().all(|holder| !node.processes.contains_key(holder))
+    };
+    for file in node.held_files.extract_if(.., is_released).collect::<Vec<_>>() {
+        close_unless_mapped(node, file.key);
+    }
     let keeps_open = |_, _, copy: &OwnedFd| {
         fcntl_getfl(copy).is_ok_and(|flags| flags.intersects(OFlags::WRONLY | OFlags::RDWR))
             || rustix::fs::fstat(copy).is_ok_and(|stat| stat.st_nlink == 0)

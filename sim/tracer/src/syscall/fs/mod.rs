@@ -20,7 +20,9 @@ pub(super) use attributes::{
     chmod, chown, fchmod, fchmodat, fchmodat2, fchown, fchownat, fremovexattr, fsetxattr,
     futimesat, lchown, lremovexattr, lsetxattr, removexattr, setxattr, utime, utimensat, utimes,
 };
-pub(crate) use close::{Closing, OpenMapping, after_exit as close_after_exit, close_unmapped};
+pub(crate) use close::{
+    Closing, HeldFile, OpenMapping, after_exit as close_after_exit, close_unmapped,
+};
 pub(super) use direct::{CopyEnd, check_read as check_direct_read, limit_copy};
 pub(super) use directory::{getdents, getdents64, readlink, readlinkat};
 pub(super) use mapping::{mmap, mprotect, mremap, msync};

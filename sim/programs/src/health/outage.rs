@@ -1,0 +1,46 @@
+//! The requests that an endpoint has failed since its last success.
+
+use super::service::{RESOLUTION, RESPONSE_TIME};
+use super::{Moment, Timeline};
+use squall::prelude::*;
+
+/// Failures are an outage only if they last this long without a fault.
+const MIN_LENGTH: Span = Span::secs(1);
+/// Fewer errors in a row may be chance.
+const MIN_ERRORS: usize = 5;
+/// Clients that wait for a timeout send fewer requests than those that get errors.
+const MIN_UNANSWERED: usize = 3;
+
+#[derive(Default)]
+pub(super) struct Outage {
+    /// The requests and the errors, at most one in each [`RESOLUTION`].
+    moments: Vec<Moment>,
+    pub(super) last_error: Option<String>,
+    /// The node's role at the latest request or error.
+    pub(super) role: &'static str,
+}
+
+impl Outage {
+    pub(super) fn record(&mut self, role: &'static str) {
+        let moment = Moment::now();
+        self.role = role;
+        if self.moments.last().is_none_or(|last| last.at + RESOLUTION <= moment.at) {
+            self.moments.push(moment);
+        }
+    }
+
+    /// Returns the first and the last failure that no fault explains, if there are enough.
+    pub(super) fn unexplained(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
+        let (wait, needed) = match self.last_error {
+            Some(_) => (Span::ZERO, MIN_ERRORS),
+            None => (RESPONSE_TIME, MIN_UNANSWERED),
+        };
+        let is_unexplained = |moment: &&Moment| {
+            let due = moment.at + wait;
+            due <= timeline.end && !timeline.is_disturbed(moment.at, due)
+        };
+        let failures: Vec<&Moment> = self.moments.iter().filter(is_unexplained).collect();
+        let (first, last) = (**failures.first()?, **failures.last()?);
+        (failures.len() >= needed && first.at + MIN_LENGTH <= last.at).then_some((first, last))
+    }
+}

@@ -1,0 +1,178 @@
+//! Opens a new connection to each server once a run has passed, and repeats a client's read on it.
+//!
+//! Clients keep their connections and stay with one node, so the run itself need not show that a
+//! server has stopped accepting, or that a node without clients hangs.
+
+use super::service::{PASSIVE_ROLES, is_redirect};
+use crate::address::{PROBE_ADDRESS, probe_id};
+use crate::client::{BuiltInClient, Outcome};
+use crate::host::{Epilogue, Run};
+use crate::preview;
+use crate::server::Operation;
+use squall::prelude::*;
+use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
+
+/// How long a server may take before it gets a warning.
+pub(super) const WARNING_TIMEOUT: Span = Span::secs(10);
+/// How long all servers of the clients may take to accept a connection before that is a violation.
+pub(super) const VIOLATION_TIMEOUT: Span = Span::secs(30);
+const RETRY_INTERVAL: Span = Span::millis(500);
+/// How long a probe without a request waits before it sends a line break, for `TCP_DEFER_ACCEPT`.
+const DEFERRAL_WAIT: Span = Span::secs(1);
+
+/// The result of a probe's latest complete attempt, or else the state of its first.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Finding {
+    /// The connection is in the accept queue, or that queue is full.
+    NotAccepted,
+    Refused,
+    Unanswered,
+    /// The server closed the connection without a response.
+    Closed,
+    Error(String),
+    /// The server works, or has referred the client to another one.
+    Healthy,
+}
+
+pub(super) struct Probe {
+    pub(super) node: NodeId,
+    pub(super) port: u16,
+    pub(super) role: &'static str,
+    /// Whether the port is that of the built-in clients.
+    pub(super) is_for_clients: bool,
+    /// Whether the scenario names no port of the node, so that any one of them suffices.
+    pub(super) is_guess: bool,
+    pub(super) read: Option<(&'static dyn BuiltInClient, Operation)>,
+    pub(super) finding: Finding,
+    pub(super) was_accepted: bool,
+    /// The current connection, and the bytes that it has received.
+    connection: Option<(ClientId, Vec<u8>)>,
+    is_accepted: bool,
+}
+
+impl Probe {
+    pub(super) fn new(node: NodeId, port: u16, role: &'static str) -> Probe {
+        Probe {
+            node,
+            port,
+            role,
+            is_for_clients: false,
+            is_guess: false,
+            read: None,
+            finding: Finding::NotAccepted,
+            was_accepted: false,
+            connection: None,
+            is_accepted: false,
+        }
+    }
+
+    /// Returns true if the server has turned the probe away, as a standby may.
+    pub(super) fn is_rejected(&self) -> bool {
+        matches!(self.finding, Finding::Refused | Finding::Closed | Finding::Error(_))
+    }
+
+    pub(super) fn is_satisfied(&self) -> bool {
+        self.finding == Finding::Healthy || self.is_rejected() && PASSIVE_ROLES.contains(&self.role)
+    }
+
+    /// Describes the finding as a verb phrase.
+    pub(super) fn describe(&self) -> String {
+        let port = self.port;
+        match &self.finding {
+            Finding::Refused => format!("refused new connections on port {port}"),
+            Finding::NotAccepted => format!("listened on port {port}, but accepted no connection"),
+            Finding::Unanswered => format!("did not answer a read on port {port}"),
+            Finding::Closed => format!("closed new connections on port {port} without a response"),
+            Finding::Error(error) => format!("answered reads on port {port} with `{error}`"),
+            Finding::Healthy => format!("served on port {port}"),
+        }
+    }
+
+    fn connect(&mut self, run: &Run, epilogue: &mut Epilogue<'_>, delay: Span) {
+        let id = probe_id(run.next_job_id());
+        let connect = ClientAction::Connect { from: PROBE_ADDRESS, port: self.port };
+        epilogue.send(self.node, delay, vec![Input::Client(id, connect)]);
+        let (delay, bytes) = match self.read.and_then(|(client, read)| client.encode(&read)) {
+            Some(request) => (delay, request),
+            None => (delay + DEFERRAL_WAIT, b"\r\n".to_vec()),
+        };
+        epilogue.send(self.node, delay, vec![Input::Client(id, ClientAction::Send(bytes))]);
+        (self.connection, self.is_accepted) = (Some((id, Vec::new())), false);
+    }
+
+    /// Returns the result of the current attempt if `response` ends it.
+    fn observe(&mut self, response: &Response) -> Option<Finding> {
+        let (id, received) = self.connection.as_mut()?;
+        let mut is_closed = false;
+        for (_, event) in response.clients.iter().filter(|(other, _)| other == id) {
+            match event {
+                ClientEvent::Connected => {}
+                ClientEvent::Data(bytes) => received.extend_from_slice(bytes),
+                _ => is_closed = true,
+            }
+        }
+        self.is_accepted |= response.accepted.contains(id);
+        if !self.is_accepted {
+            return is_closed.then_some(Finding::Refused);
+        }
+        if !std::mem::replace(&mut self.was_accepted, true) {
+            self.finding = Finding::Unanswered;
+        }
+        let Some((client, read)) = &self.read else { return Some(Finding::Healthy) };
+        let outcome = match client.decode(received, read) {
+            Some((_, outcome)) => Some(outcome),
+            None if is_closed => client.decode_at_close(received, read),
+            None => return None,
+        };
+        let text = preview::describe(received).replace(['\r', '\n'], " ");
+        Some(match outcome {
+            None => Finding::Closed,
+            Some(Outcome::Done(_)) => Finding::Healthy,
+            Some(_) if is_redirect(&text) => Finding::Healthy,
+            Some(_) => Finding::Error(text),
+        })
+    }
+}
+
+/// Returns true if there are servers for the built-in clients, and none has accepted a connection.
+pub(super) fn is_unreachable(probes: &[Probe]) -> bool {
+    let mut servers = probes.iter().filter(|probe| probe.is_for_clients).peekable();
+    servers.peek().is_some() && servers.all(|probe| !probe.was_accepted)
+}
+
+/// Runs the epilogue until the probes are satisfied or have timed out.
+pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
+    for probe in &mut *probes {
+        probe.connect(run, &mut epilogue, Span::ZERO);
+    }
+    loop {
+        let limit = if is_unreachable(probes) {
+            VIOLATION_TIMEOUT
+        } else if probes.iter().all(Probe::is_satisfied) {
+            return;
+        } else {
+            WARNING_TIMEOUT
+        };
+        let Some((node, response)) = epilogue.step(limit) else { return };
+        let mut is_decided = false;
+        for probe in probes.iter_mut().filter(|probe| probe.node == node) {
+            let Some(finding) = probe.observe(&response) else { continue };
+            if let Some((id, _)) = probe.connection.take() {
+                epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Reset)]);
+            }
+            probe.finding = finding;
+            if probe.finding == Finding::Healthy {
+                is_decided |= probe.is_guess;
+            } else {
+                probe.connect(run, &mut epilogue, RETRY_INTERVAL);
+            }
+        }
+        if is_decided || !response.exits.is_empty() {
+            // A program that ends may be restarted, so it counts as reachable.
+            for probe in probes.iter_mut().filter(|probe| probe.node == node) {
+                (probe.finding, probe.was_accepted) = (Finding::Healthy, true);
+                probe.connection = None;
+            }
+        }
+    }
+}
