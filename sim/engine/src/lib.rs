@@ -45,6 +45,8 @@ pub use api::{decider, effect, event, fault_points, harness, host, monitor, node
 #[doc(hidden)]
 pub use base::misuse;
 #[doc(hidden)]
+pub use base::readable::is_for_people;
+#[doc(hidden)]
 pub use base::sorted;
 #[doc(hidden)]
 pub use base::teardown;

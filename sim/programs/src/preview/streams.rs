@@ -6,6 +6,7 @@
 use super::bodies::Bodies;
 use super::http2::Http2;
 use super::postgres::Postgres;
+use squall::engine::is_for_people;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Packet, SegmentKind};
 use std::collections::VecDeque;
@@ -73,8 +74,11 @@ impl Labels {
     /// Describes the payload of the message's packet at `index`.
     pub(crate) fn describe(&self, index: usize, packet: &Packet) -> String {
         match self.0.iter().find(|(labelled, _)| *labelled == index) {
-            Some((_, (label, _))) => label.to_string(),
-            None => super::describe(packet.payload()),
+            // Baselines store a hash of the plain text's first word, so that is not a decoded body.
+            Some((_, (label, meaning))) if meaning.is_some() || is_for_people() => {
+                label.to_string()
+            }
+            _ => super::describe(packet.payload()),
         }
     }
 

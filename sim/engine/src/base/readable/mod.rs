@@ -72,6 +72,14 @@ pub(crate) fn intercept(value: Value, f: &mut fmt::Formatter<'_>) -> Option<fmt:
     None
 }
 
+/// Returns true if a formatter writes for people. The kernel then also asks for its plain text.
+#[must_use]
+pub fn is_for_people() -> bool {
+    let is_readable = MODE.get() == Mode::Readable;
+    READABLE_COUNT.set(READABLE_COUNT.get() + u64::from(is_readable));
+    is_readable
+}
+
 fn log(value: Value) {
     // The log is gone if a thread-local destructor formats a value.
     let _ = LOG.try_with(|log| {
