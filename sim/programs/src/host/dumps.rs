@@ -1,6 +1,7 @@
 //! Asks the tracer for the cores, stacks and files of nodes, and formats them for people.
 
 use super::Run;
+use super::frames::{abridge, is_runtime};
 use crate::process::describe_exit;
 use squall::engine::inspection::StoppedRun;
 use squall::engine::run::{Ending, Outcome};
@@ -10,9 +11,6 @@ use squall_tracer::ipc::{Crash, DumpRequest, Frame, NodeDump, ProcessDump, Stack
 /// The properties that the crash of a process can violate.
 const CRASH_PROPERTIES: [&str; 3] = ["runs", "drivers", "final-checks"];
 const MAX_FRAMES_IN_MESSAGE: usize = 8;
-/// The beginnings of the names of the functions through which a Rust program aborts.
-const RUST_RUNTIME: [&str; 7] =
-    ["std::", "core::", "<core::", "<&dyn core::", "__rust", "panic_abort::", "rust_"];
 
 /// Dumps nodes of a stopped run, and returns the report.
 pub(crate) fn dump_nodes(run: &Run, stopped: &dyn StoppedRun, nodes: &[NodeId]) -> Vec<String> {
@@ -57,16 +55,17 @@ fn format_node(dump: &NodeDump, lines: &mut Vec<String>) {
 /// Lists each distinct stack once, below the threads that have it.
 fn format_stacks(stacks: &[Stack], lines: &mut Vec<String>) {
     const MAX_OWNERS: usize = 4;
-    for (index, stack) in stacks.iter().enumerate() {
-        let is_same = |other: &&Stack| other.frames == stack.frames;
-        if stacks[..index].iter().any(|other| is_same(&other)) {
+    let abridged: Vec<Vec<String>> = stacks.iter().map(|it| abridge(&it.frames)).collect();
+    for (index, frames) in abridged.iter().enumerate() {
+        if abridged[..index].contains(frames) {
             continue;
         }
-        let owners: Vec<&str> = stacks.iter().filter(is_same).map(|it| &*it.owner).collect();
+        let same = stacks.iter().zip(&abridged).filter(|(_, other)| *other == frames);
+        let owners: Vec<&str> = same.map(|(stack, _)| &*stack.owner).collect();
         let (named, rest) = owners.split_at(owners.len().min(MAX_OWNERS));
         let more = if rest.is_empty() { String::new() } else { format!(", {} more", rest.len()) };
         lines.push(format!("    {}{more}", named.join(", ")));
-        lines.extend(stack.frames.iter().map(|frame| format!("      {frame}")));
+        lines.extend(frames.iter().map(|frame| format!("      {frame}")));
     }
 }
 
@@ -99,12 +98,8 @@ pub(crate) fn report_crash(run: &Run, outcome: &mut Outcome) -> Vec<String> {
     lines
 }
 
-/// Formats the innermost frames on one line, up to `main` and without those of libc and std.
+/// Formats the innermost frames on one line, up to `main` and without those of the runtime.
 fn summarize_stack(stack: &[Frame]) -> String {
-    let is_runtime = |frame: &&Frame| {
-        let function = frame.function.as_deref().unwrap_or_default();
-        frame.file.contains("/libc.so") || RUST_RUNTIME.iter().any(|it| function.starts_with(it))
-    };
     let mut frames: Vec<&Frame> = stack.iter().filter(|frame| !is_runtime(frame)).collect();
     let is_main = |frame: &&Frame| {
         frame.function.as_deref().and_then(|name| name.rsplit([':', '.']).next()) == Some("main")

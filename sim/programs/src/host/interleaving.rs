@@ -81,7 +81,7 @@ impl Interleaving {
             (delay.place, delay.nth_in_node) = (reported.place, reported.nth_in_node);
             delay.nth_in_thread = reported.nth_in_thread;
             (delay.stall_ns, delay.fault) = (reported.stall, reported.fault);
-            delay.stack = reported.stack.iter().map(ToString::to_string).collect();
+            delay.stack = super::frames::abridge(&reported.stack);
             self.delays.push(delay);
         }
     }

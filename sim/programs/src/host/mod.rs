@@ -5,6 +5,7 @@ pub(crate) mod branch;
 pub(crate) mod dumps;
 mod epilogue;
 mod faults;
+mod frames;
 mod interleaving;
 mod local_faults;
 mod machine;
@@ -21,7 +22,7 @@ pub(crate) use machine::Machine;
 pub(crate) use progress::{ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Status};
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
-pub(crate) use settings::TracerOptions;
+pub(crate) use settings::{TracerOptions, can_lose_power};
 
 use crate::assertions;
 use crate::process::Timer;

@@ -4,7 +4,7 @@ use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Threads};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
-use squall::engine::scenario::fault::Fault;
+use squall::engine::scenario::fault::{Crash, Fault};
 use squall::prelude::*;
 use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
@@ -43,11 +43,15 @@ fn disk_settings(faults: &[Fault], config: &Config) -> DiskSettings {
         Filesystem::Posix => FilesystemModel::Posix,
     };
     disk.writeback = config.writeback_age().map(Span::as_nanos);
+    disk.can_lose_power = can_lose_power(faults);
     for fault in faults {
-        disk.can_lose_power |= fault.wipe.is_some()
-            || fault.crash.as_ref().is_some_and(|crash| crash.unsynced != Unsynced::Keep);
         disk.has_backups |= fault.wipe.as_ref().is_some_and(|wipe| wipe.backup.is_some());
         disk.can_fill |= fault.disk.as_ref().is_some_and(|disk| disk.full);
     }
     disk
+}
+
+pub(crate) fn can_lose_power(faults: &[Fault]) -> bool {
+    let loses_data = |crash: &Crash| crash.unsynced != Unsynced::Keep;
+    faults.iter().any(|fault| fault.wipe.is_some() || fault.crash.as_ref().is_some_and(loses_data))
 }

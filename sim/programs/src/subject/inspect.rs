@@ -2,7 +2,7 @@
 
 use super::{Purpose, StartedRun, start_run};
 use crate::config::Config;
-use crate::host::{ProgramHost, ProgramProtocol, Run, branch, dumps};
+use crate::host::{ProgramHost, ProgramProtocol, Run, branch, can_lose_power, dumps};
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::inspection::{Inspection, InspectionAction, InspectionRequest, StoppedRun};
 use squall::engine::plan::Plan;
@@ -16,16 +16,49 @@ pub(super) fn inspect<P: ProgramProtocol>(
     request: &InspectionRequest,
     tracker: Option<Rc<dyn HandlerTracker>>,
 ) -> Result<Inspection, PlanError> {
-    let (mut paths, mut purpose) = (OutputPaths::default(), Purpose::Verdict);
-    if let InspectionAction::Dump(target) = &request.action {
-        (paths.cores, purpose) = (Some(target.clone()), Purpose::Dump);
+    let mut paths = OutputPaths::default();
+    let mut act = |run: &Run, config: &Config, stopped: &mut dyn StoppedRun| {
+        perform(run, config, stopped, request)
+    };
+    let InspectionAction::Dump(target) = &request.action else {
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_deref())?;
+        return stop(subject, started, request, tracker, &mut act);
+    };
+    paths.cores = Some(target.clone());
+    let started = start_run::<P>(plan, &paths, Purpose::Dump, tracker.as_deref())?;
+    let mut dump = stop(subject, started, request, tracker.clone(), &mut act)?;
+    // Only for a dump does the tracer track the unsynced data of a run without power losses.
+    if !can_lose_power(&plan.faults) {
+        let paths = OutputPaths::default();
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_deref())?;
+        let original = stop(subject, started, request, tracker, &mut |_, _, stopped| {
+            Ok(Inspection::new(stopped))
+        })?;
+        if original.digest != dump.digest {
+            let digest = original.digest;
+            let warning =
+                format!("warning: this is not the original run, whose digest is {digest}");
+            dump.lines.insert(0, warning);
+        }
     }
-    let StartedRun { plan, config, programs, run } =
-        start_run::<P>(plan, &paths, purpose, tracker.as_deref())?;
+    Ok(dump)
+}
+
+type Action<'a> =
+    dyn FnMut(&Run, &Config, &mut dyn StoppedRun) -> Result<Inspection, PlanError> + 'a;
+
+/// Runs up to the requested event, and calls `act` there.
+fn stop<P: ProgramProtocol>(
+    subject: &ProtocolSubject<P>,
+    StartedRun { plan, config, programs, run }: StartedRun<P>,
+    request: &InspectionRequest,
+    tracker: Option<Rc<dyn HandlerTracker>>,
+    act: &mut Action<'_>,
+) -> Result<Inspection, PlanError> {
     let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
     let mut result = None;
     let last = subject.stop_on(&plan, request, tracker, host, &mut |stopped| {
-        result = Some(perform(&run, &programs, stopped, request));
+        result = Some(act(&run, &programs, stopped));
     })?;
     result.unwrap_or_else(|| {
         let message = format!("--at {}: the run has events 1 to {}", request.event.0, last.0);

@@ -124,6 +124,10 @@ impl Node {
         true
     }
 
+    pub(crate) fn injects_delays(&self) -> bool {
+        self.boot.preemption.preempt_ppm > 0 || self.boot.preemption.stall_ppm > 0
+    }
+
     /// Preempts or stalls the running thread at random, with the probabilities in the node's
     /// settings.
     pub(super) fn inject_delay(&mut self, tid: Tid, site: Site) -> Flow {

@@ -14,6 +14,7 @@ tests![
     dump_omits_whole_files_that_exceed_the_limit,
     dump_at_the_violation_has_the_process_that_failed,
     dump_leaves_the_digest_unchanged_in_every_phase,
+    dump_has_the_stalls_of_the_original_run,
     command_passes_on_output_and_exit_code,
     command_runs_without_new_faults_but_with_active_ones,
     invalid_requests_are_refused,
@@ -262,4 +263,14 @@ fn hang_leaves_a_core() {
     assert_in_order(&err, &["apply_entry", "core: gdb squall-cores/hang/bin.2/server"]);
     assert!(project.read("squall-cores/hang/core.2").contains("heap at tick 5"));
     assert_in_order(&project.dump("--at 4"), &["wait_for_work"]);
+}
+
+fn dump_has_the_stalls_of_the_original_run() {
+    let limits = "config.programs.node.limits = { stall = '30%', max_stall = '20ms' }";
+    let project = Project::new("stalls", "serve", limits);
+    let run: Value = serde_json::from_str(&project.squall("run", "--json", None).out).unwrap();
+    let digest = run["digest"].as_str().expect("a run has a digest");
+    let dump = project.dump("");
+    assert!(dump.contains(&format!(", digest {digest}")), "{digest}\n{dump}");
+    assert!(!dump.contains("warning"), "{dump}");
 }

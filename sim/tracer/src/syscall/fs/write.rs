@@ -117,7 +117,10 @@ pub(in crate::syscall) fn write_file(
     let write = FileWrite { fd, file, buffers, offset, rwf_flags };
     write.check_alignment(cx)?;
     cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
-    if !cx.node.storage.tracks_contents(key_of(file)) && sync_mode(cx, file, rwf_flags).is_none() {
+    // A thread can be delayed after a write only if it stops there. Whether the disk tracks the
+    // file must not decide that, or `inspect` and a pinned plan would have another run.
+    let needs_result = cx.node.storage.tracks_contents(key_of(file)) || cx.node.injects_delays();
+    if !needs_result && sync_mode(cx, file, rwf_flags).is_none() {
         // Updating the times before the write avoids a second ptrace-stop. Linux also updates them
         // if the write then fails with `ENOSPC`.
         cx.node.storage.touch(key_of(file));

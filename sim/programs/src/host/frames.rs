@@ -1,0 +1,62 @@
+//! Abridges stacks to the frames of the program itself. A debugger shows the others.
+
+use squall_tracer::ipc::Frame;
+
+/// The beginnings of the names of the functions in Go's and Rust's runtimes.
+const RUNTIME_FUNCTIONS: [&str; 10] = [
+    "runtime.",
+    "internal/",
+    "syscall.",
+    "std::",
+    "core::",
+    "<core::",
+    "<&dyn core::",
+    "__rust",
+    "panic_abort::",
+    "rust_",
+];
+/// The beginnings of the file names of libc, the JVM and `CPython`.
+const RUNTIME_FILES: [&str; 7] =
+    ["libc.so", "libjvm.so", "libjli.so", "libjava.so", "libnio.so", "libpython", "python3"];
+
+/// Returns true for a frame of libc, of a language's runtime, or of generated code.
+pub(super) fn is_runtime(frame: &Frame) -> bool {
+    let function = frame.function.as_deref().unwrap_or_default();
+    let file = frame.file.rsplit('/').next().unwrap_or_default();
+    file.is_empty()
+        || RUNTIME_FILES.iter().any(|it| file.starts_with(it))
+        || RUNTIME_FUNCTIONS.iter().any(|it| function.starts_with(it))
+}
+
+/// Formats the program's frames, and each frame of the runtime that one of them has called. Of a
+/// stack without such frames, it formats the innermost one.
+pub(super) fn abridge(stack: &[Frame]) -> Vec<String> {
+    let is_own = |index: usize| stack.get(index).is_some_and(|frame| !is_runtime(frame));
+    let listed = (0..stack.len()).filter(|index| is_own(*index) || is_own(index + 1));
+    let mut lines: Vec<String> = listed.map(|index| stack[index].to_string()).collect();
+    if lines.is_empty() {
+        lines.extend(stack.first().map(|frame| format!("{frame}, in the runtime")));
+    }
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn abridged(functions: &[&str]) -> Vec<String> {
+        let frame = |function: &&str| {
+            let mut frame = Frame::default();
+            (frame.file, frame.function) = ("/app".to_string(), Some(function.to_string()));
+            frame
+        };
+        abridge(&functions.iter().map(frame).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn only_the_entry_into_the_runtime_is_kept() {
+        let stack = ["runtime.gopark", "runtime.chanrecv1", "main.wait", "runtime.goexit"];
+        assert_eq!(abridged(&stack), ["runtime.chanrecv1 (app+0x0)", "main.wait (app+0x0)"]);
+        assert_eq!(abridged(&stack[..2]), ["runtime.gopark (app+0x0), in the runtime"]);
+    }
+}
