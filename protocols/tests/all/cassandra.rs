@@ -106,7 +106,7 @@ fn finds_quorum_ignoring_pending_replicas() {
 
 #[test]
 fn finds_serial_read_skipping_paxos_proposal() {
-    assert_finds_bug::<Cassandra>("serial-read-does-not-propose", 6, "serial-reads-are-final");
+    assert_finds_bug::<Cassandra>("serial-read-does-not-propose", 13, "serial-reads-are-final");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn first_records_of_producer_are_duplicated_only_with_several_in_flight() {
 
 #[test]
 fn finds_truncation_to_high_watermark() {
-    assert_finds_bug::<Kafka>("truncate-to-high-watermark", 3, "committed-stays");
+    assert_finds_bug::<Kafka>("truncate-to-high-watermark", 7, "committed-stays");
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn restart_can_change_the_number_of_cpus() {
 
 fn invalid_limits_are_rejected() {
     for (program, expected) in [
-        ("limits.cpus = 0", "expected an integer that is 1 or more"),
+        ("limits.cpus = 0", "expected an integer from 1 to 4294967295"),
         ("limits.cpus = 65", "`limits.cpus` of `node` must be at most 64"),
         ("limits.preempt = '101%'", "more than `100%`"),
         ("limits.max_stall = '1ms'", "`limits.max_stall` of `node` needs `limits.stall`"),
