@@ -1,0 +1,271 @@
+#!/usr/bin/env python3
+"""Searches real systems for their known bugs, and prints the effort to the first find.
+
+A campaign is one bug, version and strategy. It runs sweeps until a failure has the bug's cause or
+the CPU time is used up. Each sweep is appended to results.jsonl in the cache, so the same command
+continues an interrupted campaign, and a higher cap extends a finished one.
+"""
+
+import argparse
+import hashlib
+import json
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Callable
+from dataclasses import asdict, dataclass
+from pathlib import Path
+from typing import Any
+
+from build import build
+from catalogue import HERE, Bug, Variant, load_bugs
+
+sys.path.append(str(HERE.parent / "programs/long"))
+from benchmark import open_task_clock
+
+Record = dict[str, Any]
+BUGS = load_bugs()
+# Host load must not turn a slow run into a failure.
+HANDLER_TIMEOUT = ["--handler-timeout", "10m"]
+UNKNOWN = "unknown cause"
+
+
+@dataclass(frozen=True)
+class Campaign:
+    bug: str
+    variant: str
+    strategy: str
+    label: str
+    first_seed: int
+
+
+@dataclass(frozen=True)
+class Target:
+    """A built variant of a bug's system, and the squall that runs it."""
+
+    squall: Path
+    bug: Bug
+    variant: Variant
+    directory: Path
+
+    @property
+    def scenario(self) -> str:
+        return str(self.bug.system.directory / "scenario.toml")
+
+    def start(self, arguments: list[str], output: Path) -> subprocess.Popen[bytes]:
+        environment = os.environ | {"SQUALL_NEEDS_JARS": str(self.directory / "jars")}
+        with output.open("w") as stdout, output.with_suffix(".stderr").open("w") as stderr:
+            return subprocess.Popen(
+                [str(self.squall), *arguments, "--json", *HANDLER_TIMEOUT],
+                cwd=self.directory,
+                env=environment,
+                stdout=stdout,
+                stderr=stderr,
+            )
+
+
+def read_lines(path: Path) -> list[Record]:
+    return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+
+
+def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> tuple[float, bool]:
+    """Stops a sweep at `limit` CPU seconds. Returns those used, and whether the user stopped it."""
+
+    def used() -> float:
+        return int.from_bytes(os.read(clock, 8), sys.byteorder) / 1e9
+
+    is_interrupted = False
+    try:
+        while process.poll() is None and used() < limit:
+            try:
+                process.wait(timeout=1)
+            except subprocess.TimeoutExpired:
+                continue
+    except KeyboardInterrupt:
+        is_interrupted = True
+    process.send_signal(signal.SIGINT)
+    process.wait()
+    return used(), is_interrupted
+
+
+def classify(target: Target, symptom: str, repro: Path) -> str:
+    """Repeats a failure, stores its transcript beside the repro, and returns the bug it shows."""
+    output = repro.with_suffix(".events")
+    target.start(["run", str(repro), "--events", "--logs"], output).wait()
+    lines = []
+    for record in read_lines(output):
+        if record["kind"] == "event":
+            lines.append(f"{record['at_ns'] / 1e9:.3f} {record['place']} {record['text']}")
+            lines += [f"  {log['node']}: {log['message']}" for log in record.get("logs", [])]
+        elif record["kind"] == "run":
+            lines += [f"{key} {json.dumps(record[key])}" for key in ("varied", "violation")]
+    output.unlink()
+    transcript = "\n".join(lines) + "\n"
+    repro.with_suffix(".txt").write_text(transcript)
+    candidates = [target.bug, *(bug for bug in BUGS.values() if bug.system == target.bug.system)]
+    return next((bug.name for bug in candidates if bug.explains(symptom, transcript)), UNKNOWN)
+
+
+def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float) -> Record:
+    """Continues a campaign until a failure needs to be classified, or the cap is reached."""
+    sweeps = target.directory / "sweeps"
+    sweeps.mkdir(exist_ok=True)
+    out = Path(tempfile.mkdtemp(prefix=f"{campaign.bug}-{campaign.strategy}-", dir=sweeps))
+    # Failures that cannot be this bug stop a campaign only once, because a new sweep forgets what
+    # its strategy has learned.
+    known = {
+        failure["symptom"]: failure
+        for record in earlier
+        for failure in record["failures"]
+        if not target.bug.has_symptom(failure["symptom"])
+    }
+    groups = [{"scenario": target.scenario, **failure["group"]} for failure in known.values()]
+    baseline = {"version": 1, "kind": "baseline", "known": groups}
+    (out / "baseline.json").write_text(json.dumps(baseline))
+    first = campaign.first_seed + sum(record["runs"] for record in earlier)
+    arguments = ["sweep", target.scenario, "--strategy", campaign.strategy, "--jobs", "1"]
+    arguments += ["--seeds", f"{first}..{first + 1_000_000}", "--no-shrink", "--stop-after", "1"]
+    arguments += ["--baseline", str(out / "baseline.json"), "--out", str(out)]
+    arguments += [f"--set={setting}" for setting in target.variant.set]
+
+    clock = open_task_clock()
+    process = target.start(arguments, out / "sweep.jsonl")
+    cpu, is_interrupted = wait_within(process, clock, cap - cpu_seconds(earlier))
+    os.close(clock)
+    if process.returncode not in (0, 1, 4, 130):
+        sys.exit(f"squall exited with {process.returncode}:\n{(out / 'sweep.stderr').read_text()}")
+
+    summary = json.loads((out / "summary.json").read_text())
+    failures = []
+    for group in summary["groups"]:
+        symptom = f"{group['signature']}: {group.get('cause') or ''}"
+        repro = out / f"{group['stem']}.json"
+        failure = {"symptom": symptom, "runs": group["runs"], "repro": str(repro)}
+        failure["group"] = {key: group[key] for key in ("signature", "cause") if key in group}
+        failure["bug"] = classify(target, symptom, repro)
+        print(f"  {failure['bug']}: {symptom} ({repro})", flush=True)
+        failures.append(failure)
+    return {
+        "campaign": asdict(campaign),
+        "runs": summary["runs"],
+        "cpu_seconds": round(cpu, 1),
+        "failures": failures,
+        "interrupted": is_interrupted,
+    }
+
+
+def cpu_seconds(records: list[Record]) -> float:
+    return float(sum(record["cpu_seconds"] for record in records))
+
+
+def has_found(bug: str, records: list[Record]) -> bool:
+    return any(failure["bug"] == bug for record in records for failure in record["failures"])
+
+
+def load_campaigns(results: Path) -> dict[Campaign, list[Record]]:
+    campaigns: dict[Campaign, list[Record]] = {}
+    for record in read_lines(results):
+        campaigns.setdefault(Campaign(**record["campaign"]), []).append(record)
+    return campaigns
+
+
+def search(target: Target, campaign: Campaign, cap: float, results: Path) -> bool:
+    """Returns whether the campaign finds its bug within `cap` CPU seconds."""
+    records = load_campaigns(results).get(campaign, [])
+    while not has_found(campaign.bug, records) and cpu_seconds(records) < cap:
+        records.append(sweep(target, campaign, records, cap))
+        with results.open("a") as file:
+            print(json.dumps(records[-1]), file=file)
+        if records[-1]["interrupted"]:
+            sys.exit(130)
+    return has_found(campaign.bug, records)
+
+
+def print_table(results: Path, is_shown: Callable[[Campaign], bool]) -> None:
+    campaigns = load_campaigns(results)
+    print("| bug | version | strategy | squall | found | CPU min | runs | other failures |")
+    print("|---|---|---|---|---|---|---|---|")
+    for campaign in sorted(filter(is_shown, campaigns), key=lambda campaign: campaign.bug):
+        records = campaigns[campaign]
+        others: Counter[str] = Counter()
+        for failure in (failure for record in records for failure in record["failures"]):
+            if failure["bug"] != campaign.bug:
+                name = failure["symptom"] if failure["bug"] == UNKNOWN else failure["bug"]
+                others[name] += failure["runs"]
+        cells = [campaign.bug, campaign.variant, campaign.strategy, campaign.label]
+        cells.append("yes" if has_found(campaign.bug, records) else "no")
+        cells.append(f"{cpu_seconds(records) / 60:.2f}")
+        cells.append(str(sum(record["runs"] for record in records)))
+        cells.append("; ".join(f"{runs} × {name}" for name, runs in others.most_common()))
+        print(f"| {' | '.join(cells)} |")
+
+
+def parse_arguments() -> argparse.Namespace:
+    target = Path(os.environ.get("CARGO_TARGET_DIR", HERE.parents[1] / "target"))
+    parser = argparse.ArgumentParser(description=__doc__)
+    add = parser.add_argument
+    add("action", choices=["build", "run", "table"])
+    add("bugs", nargs="*", metavar="BUG", help="names in bugs.toml; by default all")
+    add("--squall", type=Path, default=target / "release/squall", help="the squall binary")
+    add("--cache", type=Path, default=target / "bugs", help="where builds and results are kept")
+    add("--strategy", default="portfolio", help="a strategy of `squall sweep`")
+    add("--cap", type=float, default=20, help="CPU minutes for each campaign")
+    add("--first-seed", type=int, default=0, help="another value starts an independent campaign")
+    add("--label", help="the name of this squall in the results; by default a hash of it")
+    add("--set", action="append", default=[], metavar="KEY=VALUE", help="fixes a scenario key")
+    add("--expect", choices=["found", "absent"], help="exit with 1 unless each campaign ends so")
+    version = parser.add_mutually_exclusive_group()
+    version.add_argument("--control", action="store_true", help="use the fixed version or setting")
+    version.add_argument("--version", help="use this version instead of the affected one")
+    arguments = parser.parse_intermixed_args()
+    for name in arguments.bugs:
+        if name not in BUGS:
+            parser.error(f"no bug named {name}; expected one of: {' '.join(BUGS)}")
+    return arguments
+
+
+def choose_variant(bug: Bug, arguments: argparse.Namespace) -> Variant | None:
+    variant = bug.control if arguments.control else bug.affected
+    if variant is None:
+        return None
+    return Variant(arguments.version or variant.version, variant.set + arguments.set)
+
+
+def main() -> int:
+    arguments = parse_arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    cache, squall = arguments.cache.resolve(), arguments.squall.resolve()
+    results = cache / "results.jsonl"
+    names = arguments.bugs or list(BUGS)
+    if arguments.action == "table":
+        print_table(results, lambda campaign: campaign.bug in names)
+        return 0
+    campaigns, unexpected = [], []
+    for bug in (BUGS[name] for name in names):
+        variant = choose_variant(bug, arguments)
+        if variant is None:
+            print(f"{bug.name} has no control", flush=True)
+            continue
+        print(f"{bug.name}: {bug.system.name} {variant}", flush=True)
+        target = Target(squall, bug, variant, build(bug.system, variant.version, cache))
+        if arguments.action == "run":
+            label = arguments.label or hashlib.sha256(squall.read_bytes()).hexdigest()[:8]
+            campaign = Campaign(
+                bug.name, str(variant), arguments.strategy, label, arguments.first_seed
+            )
+            campaigns.append(campaign)
+            outcome = "found" if search(target, campaign, 60 * arguments.cap, results) else "absent"
+            if arguments.expect not in (None, outcome):
+                unexpected.append(bug.name)
+    if campaigns:
+        print_table(results, lambda campaign: campaign in campaigns)
+    if unexpected:
+        print(f"not {arguments.expect}: {' '.join(unexpected)}", file=sys.stderr)
+    return 1 if unexpected else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
