@@ -294,7 +294,7 @@ fn render_fault_table(recording: &Recording) -> String {
             (NamedDelivery::After(_), Some(_)) => "arrives twice".to_string(),
         };
         let message = escape_markup(&entry.describe());
-        let _ = writeln!(table, "<tr><td></td><td>{message} {fate}</td><td></td></tr>");
+        let _ = writeln!(table, "<tr><td>message</td><td>{message}</td><td>{fate}</td></tr>");
     }
     table + "</table></div>\n"
 }
