@@ -7,7 +7,8 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-/// The file that identifies a dump, and keeps its secrets out of Git.
+/// The file that identifies a dump, and keeps its secrets out of Git. After this text, it has a
+/// comment for each entry of the dump's top level.
 const MARKER: (&str, &str) =
     (".gitignore", "# A dump of squall, which the next one replaces.\n*\n");
 
@@ -90,9 +91,7 @@ impl Directory {
     pub(crate) fn create(settings: &CoreSettings) -> io::Result<Directory> {
         let path = &settings.directory;
         let target = path.canonicalize().or_else(|_| std::path::absolute(path))?;
-        if !is_replaceable(&target)? {
-            return Err(io::Error::other("it has files that are not from an earlier dump"));
-        }
+        check_replaceable(&target)?;
         let parent = target.parent().ok_or(ErrorKind::InvalidInput)?;
         fs::create_dir_all(parent)?;
         let partial = parent.join(format!(".squall-dump-{}", std::process::id()));
@@ -106,7 +105,12 @@ impl Directory {
     }
 
     pub(crate) fn publish(self) -> io::Result<()> {
-        if self.target.exists() && is_replaceable(&self.target)? {
+        let mut marker = File::options().append(true).open(self.writer.root.join(MARKER.0))?;
+        for name in list_names(&self.writer.root)? {
+            writeln!(marker, "{}", format_entry(&name))?;
+        }
+        if self.target.exists() {
+            check_replaceable(&self.target)?;
             fs::remove_dir_all(&self.target)?;
         }
         fs::rename(&self.writer.root, &self.target)
@@ -119,11 +123,29 @@ impl Drop for Directory {
     }
 }
 
-/// Whether a directory is missing, empty or an earlier dump.
-fn is_replaceable(path: &Path) -> io::Result<bool> {
-    let is_empty = match fs::read_dir(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => true,
-        entries => entries?.next().is_none(),
+/// Returns the sorted names of a directory's entries. A missing directory has none.
+fn list_names(path: &Path) -> io::Result<Vec<String>> {
+    let entries = match fs::read_dir(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        entries => entries?,
     };
-    Ok(is_empty || fs::read_to_string(path.join(MARKER.0)).is_ok_and(|text| text == MARKER.1))
+    let mut names = Vec::new();
+    for entry in entries {
+        names.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    names.sort_unstable();
+    Ok(names)
+}
+
+fn format_entry(name: &str) -> String {
+    format!("# wrote {name}")
+}
+
+/// Returns an error if a directory has an entry that no earlier dump wrote.
+fn check_replaceable(path: &Path) -> io::Result<()> {
+    let marker = fs::read_to_string(path.join(MARKER.0)).unwrap_or_default();
+    let entries = marker.strip_prefix(MARKER.1).unwrap_or_default();
+    let is_foreign = |name: &String| !entries.lines().any(|line| line == format_entry(name));
+    let Some(name) = list_names(path)?.into_iter().find(is_foreign) else { return Ok(()) };
+    Err(io::Error::other(format!("it has files that are not from an earlier dump, such as {name}")))
 }
