@@ -8,7 +8,8 @@ use std::fmt::{self, Display};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Frame {
-    /// The path of the executable or library on the node. It is empty for generated code.
+    /// The path of the executable or library on the node. It is empty for generated code,
+    /// and for an address without code, which `function` then describes.
     pub file: String,
     /// The offset in `file` of the next instruction that the frame executes, which is a return
     /// address in all but the innermost frame. For generated code, this is the address.
@@ -38,6 +39,9 @@ impl Display for Frame {
         let name = self.file.rsplit('/').next().unwrap_or_default();
         match &self.source {
             Some(SourceLine { path, line }) => write!(f, "{function} at {path}:{line}"),
+            None if name.is_empty() && self.function.is_some() => {
+                write!(f, "{function} ({:#x})", self.offset)
+            }
             None if name.is_empty() => write!(f, "{function} (generated code, {:#x})", self.offset),
             None => write!(f, "{function} ({name}+{:#x})", self.offset),
         }

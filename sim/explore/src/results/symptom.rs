@@ -15,6 +15,9 @@ pub use crate::compat::symptom::*;
 /// Maximum number of characters of a message that are included in a cause.
 const CAUSE_CHARS_MAX: usize = 120;
 
+/// Precedes the function at the end of the cause of a real program's crash.
+const FUNCTION_SEPARATOR: &str = ", in function ";
+
 /// Signatures that are grouped under another one. The linearizability checker names this anomaly
 /// differently depending on which of its algorithms finds it.
 const MERGED_SIGNATURES: [(&str, &str); 1] =
@@ -108,13 +111,16 @@ pub fn strip_line_and_column(cause: &str) -> &str {
 }
 
 /// Returns true if two causes describe the same failure. Lines and columns are ignored. So is the
-/// file, if both are in squall, because squall's own files move between versions.
+/// file, if both are in squall, because squall's own files move between versions. A stored
+/// cause without a function matches a crash in any, because older versions recorded none.
 pub(crate) fn is_same_cause(stored: &str, current: &str) -> bool {
     fn message_raised_in_squall(cause: &str) -> Option<&str> {
         let (message, location) = cause.rsplit_once(" at ")?;
         is_squall_source(location).then_some(message)
     }
-    strip_line_and_column(stored) == strip_line_and_column(current)
+    let is_stored = |cause| strip_line_and_column(stored) == strip_line_and_column(cause);
+    is_stored(current)
+        || current.rsplit_once(FUNCTION_SEPARATOR).is_some_and(|(before, _)| is_stored(before))
         || message_raised_in_squall(stored)
             .is_some_and(|message| message_raised_in_squall(current) == Some(message))
 }

@@ -24,6 +24,8 @@ const MARGIN: Span = Span::secs(1);
 const CHUNKS_MAX: usize = 16;
 /// The `[config]` keys of commands that rely on the calm.
 const COMMAND_KEYS: [&str; 2] = ["drivers", "final_checks"];
+/// The `[config]` key from which real programs derive their deadlines in a shortened run.
+pub(super) const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 impl Shrinker<'_, '_> {
     pub(super) fn run_program_passes(&mut self) {
@@ -62,6 +64,23 @@ impl Shrinker<'_, '_> {
             PlanList::ALL.into_iter().for_each(|list| self.remove_single_items(list));
         }
         self.limit_reached = self.should_stop();
+    }
+
+    /// Records the original duration in a candidate that is shorter. Otherwise the default
+    /// deadlines of programs would shrink too, and a correct program could miss them.
+    pub(super) fn with_original_deadlines(&self, plan: Plan) -> Plan {
+        let duration = self.best.scenario.duration;
+        if !self.subject.starts_programs()
+            || plan.scenario.duration >= duration
+            || !plan.config.is_object()
+            || !plan.config[ORIGINAL_DURATION_KEY].is_null()
+        {
+            return plan;
+        }
+        let mut marked = plan.clone();
+        marked.config[ORIGINAL_DURATION_KEY] = serde_json::json!(duration);
+        // A subject from another crate does not know the key.
+        if self.is_valid(&marked) { marked } else { plan }
     }
 
     /// Returns true if the violation may come from a check that waits for the calm. Such a check

@@ -31,6 +31,7 @@ const BATCH: (u64, u64) = (4, 32);
 impl Shrinker<'_, '_> {
     /// Accepts the plan if it reproduces the symptom with its own seeds.
     pub(super) fn try_without_reseeding(&mut self, plan: Plan) -> bool {
+        let plan = self.with_original_deadlines(plan);
         self.should_try_plan(&plan)
             && self.accept_first_failing(u64::MAX, once(Candidate::new(plan)))
     }

@@ -1,13 +1,14 @@
 //! Runs a user's command on a node of a stopped run, which continues without new faults.
 
 use super::Run;
-use crate::config::{Config, kind_of};
-use crate::executable::{check_installed, locate_on_user_path};
+use crate::config::{Config, Program, kind_of};
+use crate::executable::{check_installed, has_script_extension, locate_on_user_path};
 use crate::process::launch_command;
 use squall::engine::inspection::{Inspection, StoppedRun};
 use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall_tracer::ipc::{Input, JobId, Response, Stream};
+use std::path::Path;
 
 /// How long the run continues after the command, so that a program can react to a signal.
 const LINGER: Span = Span::millis(100);
@@ -17,7 +18,7 @@ const PRIVATE_DIRECTORIES: [&str; 4] = ["/run", "/srv", "/tmp", "/var"];
 
 /// What the command and the programs of its node have printed.
 pub(super) struct CommandTap {
-    node: NodeId,
+    pub(super) node: NodeId,
     job: JobId,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
@@ -68,8 +69,14 @@ pub(crate) fn run_command(
     let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
     let mut command = launch_command(&[], &program, node, run);
     command.words = words.to_vec();
-    if let Some(word) = command.words.first_mut().filter(|word| !word.contains('/')) {
-        *word = find_program(word)?;
+    for (index, word) in command.words.iter_mut().enumerate() {
+        if index == 0 && !word.contains('/') {
+            *word = find_program(word)?;
+        } else if (index == 0 || has_script_extension(word))
+            && let Some(path) = find_scenario_file(word, &program, config, run)
+        {
+            *word = path;
+        }
     }
     let (job, (stdout, stderr, others)) = (run.next_job_id(), Default::default());
     run.command_tap.replace(Some(CommandTap {
@@ -91,6 +98,21 @@ pub(crate) fn run_command(
     let others = String::from_utf8_lossy(&tap.others);
     result.lines = others.lines().map(|line| format!("{name} | {line}")).collect();
     Ok(())
+}
+
+/// Returns the absolute path of a host file that `word` names as a scenario would: relative to the
+/// working directory, or as one of the scenario's commands does.
+fn find_scenario_file(word: &str, program: &Program, config: &Config, run: &Run) -> Option<String> {
+    let path = Path::new(word);
+    if path.is_absolute() || program.provides(word) {
+        return None;
+    } else if path.is_file() {
+        return Some(std::path::absolute(path).ok()?.to_string_lossy().into_owned());
+    }
+    let suffix = path.strip_prefix(".").unwrap_or(path);
+    let mut words = config.all_commands(&run.roster).into_iter().flat_map(|(_, words)| words);
+    let is_same = |other: &Path| other.is_absolute() && other.ends_with(suffix) && other.is_file();
+    words.find(|other| is_same(Path::new(other))).cloned()
 }
 
 /// Returns the word with which a node starts a program of its own `PATH`, or of the user's.

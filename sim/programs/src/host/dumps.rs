@@ -1,7 +1,7 @@
 //! Asks the tracer for the cores, stacks and files of nodes, and formats them for people.
 
 use super::Run;
-use super::frames::{abridge, is_runtime};
+use super::frames::{abridge, fold_recursion, is_runtime};
 use crate::process::describe_exit;
 use squall::engine::inspection::StoppedRun;
 use squall::engine::run::{Ending, Outcome};
@@ -115,6 +115,7 @@ fn summarize_stack(stack: &[Frame]) -> String {
         }
         frame.to_string()
     };
-    let texts: Vec<String> = frames.iter().take(MAX_FRAMES_IN_MESSAGE).map(format).collect();
+    let mut texts = fold_recursion(&frames.iter().map(format).collect::<Vec<_>>());
+    texts.truncate(MAX_FRAMES_IN_MESSAGE);
     texts.join(", called by ")
 }

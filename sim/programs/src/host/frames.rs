@@ -23,9 +23,45 @@ const RUNTIME_FILES: [&str; 7] =
 pub(super) fn is_runtime(frame: &Frame) -> bool {
     let function = frame.function.as_deref().unwrap_or_default();
     let file = frame.file.rsplit('/').next().unwrap_or_default();
-    file.is_empty()
+    file.is_empty() && function.is_empty()
         || RUNTIME_FILES.iter().any(|it| file.starts_with(it))
         || RUNTIME_FUNCTIONS.iter().any(|it| function.starts_with(it))
+}
+
+/// Returns the innermost function of the program itself, without the suffix that a compiler gives
+/// to a specialised copy. The system's libraries are skipped, because they differ between hosts.
+pub(super) fn innermost_function(stack: &[Frame]) -> Option<&str> {
+    const SUFFIXES: [&str; 6] =
+        [".cold", ".constprop.", ".isra.", ".llvm.", ".lto_priv.", ".part."];
+    let is_own = |frame: &&Frame| {
+        let is_system = ["/lib", "/usr/lib"].iter().any(|it| frame.file.starts_with(it));
+        frame.file.starts_with('/')
+            && !is_runtime(frame)
+            && !(is_system && frame.file.contains(".so"))
+    };
+    let function = stack.iter().find(is_own)?.function.as_deref()?;
+    let end = SUFFIXES.iter().filter_map(|suffix| function.find(suffix)).min();
+    Some(&function[..end.unwrap_or(function.len())])
+}
+
+/// Keeps one round of each cycle of frames that occurs at least three times in a row.
+pub(super) fn fold_recursion(mut frames: &[String]) -> Vec<String> {
+    const MAX_CYCLE: usize = 8;
+    let mut folded = Vec::new();
+    while let Some(first) = frames.first() {
+        let repeating = |period: usize| {
+            period
+                + frames.iter().zip(frames.iter().skip(period)).take_while(|(a, b)| a == b).count()
+        };
+        if let Some(period) = (1..=MAX_CYCLE).find(|period| repeating(*period) >= 3 * period) {
+            folded.extend(frames[..period].iter().map(|frame| format!("{frame} (recursive)")));
+            frames = &frames[repeating(period)..];
+        } else {
+            folded.push(first.clone());
+            frames = &frames[1..];
+        }
+    }
+    folded
 }
 
 /// Formats the program's frames, and each frame of the runtime that one of them has called. Of a
@@ -37,7 +73,7 @@ pub(super) fn abridge(stack: &[Frame]) -> Vec<String> {
     if lines.is_empty() {
         lines.extend(stack.first().map(|frame| format!("{frame}, in the runtime")));
     }
-    lines
+    fold_recursion(&lines)
 }
 
 #[cfg(test)]

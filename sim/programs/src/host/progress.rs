@@ -88,6 +88,7 @@ pub(crate) struct ClusterProgress {
     now: Span,
     /// The value of `now` at time 0 of the run, or `None` while programs start up before time 0.
     origin: Option<Span>,
+    /// The value of [`Run::duration`](super::Run::duration).
     duration: Span,
     storm: Span,
     members: Vec<NodeProgress>,
@@ -101,7 +102,7 @@ pub(crate) struct ClusterProgress {
 }
 
 impl ClusterProgress {
-    pub(crate) fn new(plan: &Plan, config: &Config, roster: &Roster) -> ClusterProgress {
+    pub(crate) fn new(plan: &Plan, config: &Config, roster: &Roster, duration: Span) -> Self {
         let member = |node| NodeProgress {
             status: if roster.is_spare(node) { Status::Absent } else { Status::Down },
             since: Span::ZERO,
@@ -117,7 +118,7 @@ impl ClusterProgress {
         ClusterProgress {
             now: Span::ZERO,
             origin: None,
-            duration: plan.scenario.duration,
+            duration,
             storm: plan.scenario.duration.saturating_sub(plan.scenario.calm),
             members: roster.nodes().map(member).collect(),
             assignments: assign_commands(config, roster),

@@ -1,6 +1,7 @@
 //! The state that all nodes of a run share: the tracer, the machines, and errors and warnings.
 
 use super::branch::CommandTap;
+use super::frames::innermost_function;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, tracer_settings};
 use super::{ClusterProgress, Machine};
@@ -21,7 +22,8 @@ use squall::engine::subject::PlanError;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{
-    CoreSettings, Crash, DumpRequest, JobId, NodeDump, Packet, Request, Response, Warning,
+    CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
+    Warning,
 };
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
@@ -33,6 +35,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 pub(crate) struct Run {
     pub(crate) roster: Roster,
     pub(crate) addresses: RefCell<Addresses>,
+    /// The duration from which default deadlines are derived. Shrinking does not lower it.
     pub(crate) duration: Span,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
@@ -59,6 +62,8 @@ pub(crate) struct Run {
     pub(super) command_tap: RefCell<Option<CommandTap>>,
     /// The latest process that a signal such as SIGSEGV has killed.
     pub(super) last_crash: RefCell<Option<(NodeId, Crash)>>,
+    /// The latest crash on each node: its signal, and the program's innermost function.
+    crash_sites: RefCell<VecMap<NodeId, (String, Option<String>)>>,
     pub(super) writes_cores: bool,
     /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
     /// removes its supervisor from this map at its first event.
@@ -101,20 +106,16 @@ impl Run {
         stdout: StdoutUse,
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
-        for (kind, words) in config.all_commands(&roster) {
-            if let Some((word, program)) = words.first().zip(config.programs.get(kind))
-                && !is_on_node(word, program)
-            {
-                check_installed(word)?;
-            }
-        }
+        check_commands_installed(config, &roster)?;
         let create_transcript = |directory: &String| {
             Transcript::create(Path::new(directory), &roster, stdout)
                 .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
         };
         let transcript = config.keep.as_ref().map(create_transcript).transpose()?;
         let mut settings = tracer_settings(plan, config, &roster);
-        let TracerOptions { syscall_log, has_change_steps, has_name_server } = options;
+        let TracerOptions { syscall_log, has_change_steps, has_name_server, original_duration } =
+            options;
+        let duration = plan.scenario.duration.max(original_duration.unwrap_or_default());
         settings.syscall_log = syscall_log;
         settings.has_name_faults |= has_name_server;
         let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
@@ -131,7 +132,7 @@ impl Run {
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
             addresses: RefCell::default(),
-            duration: plan.scenario.duration,
+            duration,
             can_fill_disk: settings.disk.can_fill,
             failure_cause: RefCell::default(),
             failed_commands: RefCell::default(),
@@ -146,9 +147,10 @@ impl Run {
             interleaving: RefCell::new(Interleaving::new(stdout)),
             command_tap: RefCell::default(),
             last_crash: RefCell::default(),
+            crash_sites: RefCell::default(),
             writes_cores: settings.cores.is_some(),
             supervisors: RefCell::default(),
-            cluster: RefCell::new(ClusterProgress::new(plan, config, &roster)),
+            cluster: RefCell::new(ClusterProgress::new(plan, config, &roster, duration)),
             last_job: Cell::new(0),
             label: format!("{}, seed {}", plan.name, plan.seed),
             machines: roster.nodes().map(|id| RefCell::new(Machine::new(id))).collect(),
@@ -185,6 +187,18 @@ impl Run {
         (kind == kind_of(node, &self.roster)).then_some(*port)
     }
 
+    /// Returns the function in which the latest crash on `node` happened, if `status` is that of
+    /// the crashed process, or of a shell that has passed on its signal.
+    pub(crate) fn crash_function(&self, node: NodeId, status: &ExitStatus) -> Option<String> {
+        let (signal, function) = self.crash_sites.borrow().get(&node)?.clone();
+        function.filter(|_| ExitStatus::Signal(signal).shell_code() == status.shell_code())
+    }
+
+    /// Returns true if `squall inspect` is running a command on `node`.
+    pub(crate) fn is_inspected(&self, node: NodeId) -> bool {
+        self.command_tap.borrow().as_ref().is_some_and(|tap| tap.node == node)
+    }
+
     /// Returns a nonzero job id that is unique within the run.
     pub(crate) fn next_job_id(&self) -> JobId {
         self.last_job.set(self.last_job.get() + 1);
@@ -208,6 +222,8 @@ impl Run {
             tap.intercept(node, &mut response);
         }
         if let Some(crash) = response.crash.take() {
+            let site = (crash.signal.clone(), innermost_function(&crash.stack).map(String::from));
+            self.crash_sites.borrow_mut().insert(node, site);
             self.last_crash.replace(Some((node, crash)));
         }
         if let Err(error) = self.assertions.take_records(request, &self.roster, &mut response) {
@@ -361,6 +377,17 @@ impl Run {
             format!("{summary}{separator}{} last printed: {}{details}", names[node], lines[node])
         })
     }
+}
+
+fn check_commands_installed(config: &Config, roster: &Roster) -> Result<(), PlanError> {
+    for (kind, words) in config.all_commands(roster) {
+        if let Some((word, program)) = words.first().zip(config.programs.get(kind))
+            && !is_on_node(word, program)
+        {
+            check_installed(word)?;
+        }
+    }
+    Ok(())
 }
 
 fn client_target(plan: &Plan, config: &Config) -> Option<(String, u16)> {

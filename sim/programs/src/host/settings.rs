@@ -9,13 +9,15 @@ use squall::prelude::*;
 use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
 
-/// The tracer's settings that a plan has outside the protocol's configuration.
+/// The settings that a plan has outside the protocol's configuration.
 pub(crate) struct TracerOptions {
     pub(crate) syscall_log: Option<PathBuf>,
     /// Whether each change to a file is a step of its node.
     pub(crate) has_change_steps: bool,
     /// Whether names come from the name server, even if no fault of the plan needs that.
     pub(crate) has_name_server: bool,
+    /// The duration of the run before it was shrunk.
+    pub(crate) original_duration: Option<Span>,
 }
 
 pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> Settings {

@@ -1,5 +1,6 @@
 //! Finds the line of a log that explains why a program exited.
 
+use super::go_trace::GoTrace;
 use crate::preview;
 use squall::prelude::Span;
 
@@ -29,6 +30,8 @@ struct CrashLine {
     /// Whether the message continues on the next line, as after Rust's
     /// `panicked at src/main.rs:4:9:`.
     continues: bool,
+    /// The stack trace of a runtime error of Go, whose message does not say where it happened.
+    go_trace: Option<GoTrace>,
 }
 
 /// Tracks the log lines that could explain a crash of a program. Times are in nanoseconds on the
@@ -58,13 +61,17 @@ impl CrashLog {
         if line.starts_with([' ', '\t']) {
             return;
         }
+        if let Some(trace) = self.crash_line.as_mut().and_then(|it| it.go_trace.as_mut()) {
+            trace.push(text);
+        }
         let Some(severity) = line_severity(&preview::truncate(line, 2 * MAX_QUOTE_CHARS)) else {
             return;
         };
         if self.crash_line.as_ref().is_none_or(|old| old.at < at || old.severity <= severity) {
             let continues = text.contains("panicked at ") && text.ends_with(':');
-            self.crash_line =
-                Some(CrashLine { severity, at, text: self.last_line.clone(), continues });
+            let go_trace = text.contains("panic: runtime error: ").then(GoTrace::default);
+            let text = self.last_line.clone();
+            self.crash_line = Some(CrashLine { severity, at, text, continues, go_trace });
         }
     }
 
@@ -80,6 +87,12 @@ impl CrashLog {
             }
         };
         explains.then_some(&crash_line.text)
+    }
+
+    /// Returns the function of a runtime error of Go that explains an exit at `now`.
+    pub(crate) fn go_function(&self, now: u64) -> Option<&str> {
+        self.crash_line(now)?;
+        self.crash_line.as_ref()?.go_trace.as_ref()?.function.as_deref()
     }
 
     /// Returns a crash message without run-specific numbers, so that sweeps can group equal

@@ -7,6 +7,7 @@
 mod crash;
 mod crash_loop;
 mod deadline;
+mod go_trace;
 mod job;
 mod launch;
 mod log;
@@ -160,6 +161,11 @@ impl Process {
         matches!(self.state, State::Stopped | State::Failed { .. })
     }
 
+    /// Returns true if the program has failed, but its node stays up for `squall inspect`.
+    fn is_kept_up(&self) -> bool {
+        matches!(self.state, State::Failed { .. }) && self.run.is_inspected(self.id)
+    }
+
     pub(crate) fn role(&self) -> &'static str {
         self.log.role
     }
@@ -238,7 +244,7 @@ impl Process {
         cx: &mut Context<'_, N>,
         mut inputs: Vec<Input>,
     ) -> Option<(Response, Vec<OutputLine>)> {
-        if self.has_ended() {
+        if self.has_ended() && !self.is_kept_up() {
             return None;
         }
         let now = self.read_clocks(cx);
@@ -322,9 +328,11 @@ impl Process {
     }
 
     /// Halts the node. Call this when [`Timer::Ended`] fires.
-    pub(crate) fn halt<N: Node>(&self, cx: &mut Context<'_, N>) -> ! {
-        self.run.machine(self.id).has_halted = true;
-        cx.halt("its program has ended")
+    pub(crate) fn halt<N: Node>(&self, cx: &mut Context<'_, N>) {
+        if !self.is_kept_up() {
+            self.run.machine(self.id).has_halted = true;
+            cx.halt("its program has ended");
+        }
     }
 
     /// Kills the program if it is still running after SIGTERM. Call this when [`Timer::Patience`]

@@ -16,6 +16,8 @@ pub(super) struct ExitOutput {
     quote: String,
     /// The crash message without run-specific numbers.
     cause: Option<String>,
+    /// The innermost function of the program, after a fatal signal or a runtime error of Go.
+    function: Option<String>,
 }
 
 impl Process {
@@ -125,10 +127,12 @@ impl Process {
         }
     }
 
-    fn exit_output(&self, now: u64) -> ExitOutput {
+    fn exit_output(&self, exit: &Exit, now: u64) -> ExitOutput {
         let (quote, cause) =
             (self.log.describe_output(now), self.log.crash.normalized_message(now));
-        ExitOutput { quote, cause }
+        let function = self.run.crash_function(self.id, &exit.status);
+        let function = self.log.crash.go_function(now).map(String::from).or(function);
+        ExitOutput { quote, cause, function }
     }
 
     fn record_unexpected_exit(&self, exit: &Exit, now: u64, is_excusable: bool) {
@@ -140,7 +144,7 @@ impl Process {
     fn on_process_exit<N: Node>(&mut self, cx: &mut Context<'_, N>, exit: &Exit, is_server: bool) {
         let now = cx.now().as_nanos();
         if is_server {
-            self.server_exit = Some(self.exit_output(now));
+            self.server_exit = Some(self.exit_output(exit, now));
         }
         if exit.is_failure {
             self.record_unexpected_exit(exit, now, !exit.is_crash());
@@ -195,12 +199,16 @@ impl Process {
         }
         self.forget_symptoms_of(exit);
         let earlier = if exit.is_delayed { self.server_exit.take() } else { None };
-        let output = earlier.unwrap_or_else(|| self.exit_output(cx.now().as_nanos()));
+        let output = earlier.unwrap_or_else(|| self.exit_output(exit, cx.now().as_nanos()));
         let status = describe_exit(&exit.status);
-        let cause = match output.cause {
+        let mut cause = match output.cause {
             Some(message) => format!("{} {status}: {message}", self.kind),
             None => format!("{} {status}", self.kind),
         };
+        if let Some(function) = output.function {
+            // Baselines store this text, and sweeps match older ones by removing it.
+            cause += &format!(", in function {function}");
+        }
         let when = if was_ready && self.handshake.is_none() { "" } else { " before it was ready" };
         let problem = format!("{}{when}; {}", exit.text, output.quote);
         self.record_failure(cx, exit.reason, &problem, cause);

@@ -24,6 +24,8 @@ pub(super) const NAME_SERVER_KEY: &str = "name_server";
 const STRACE_KEY: &str = "strace";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";
+/// The shrinker sets this key when it shortens a run.
+const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
 /// The `config` table of a restart fault, which overrides keys of the node's configuration.
 pub(super) type Overrides = BTreeMap<String, Value>;
@@ -45,6 +47,7 @@ impl SplitPlan {
             syscall_log: take_key(&mut plan.config, STRACE_KEY)?,
             has_change_steps: take_key(&mut plan.config, CHANGE_STEPS_KEY)?,
             has_name_server: take_key(&mut plan.config, NAME_SERVER_KEY)?,
+            original_duration: take_key(&mut plan.config, ORIGINAL_DURATION_KEY)?,
         };
         let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run

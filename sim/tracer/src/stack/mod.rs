@@ -66,7 +66,16 @@ impl ProcessCode {
 
     /// See [`stack_of`].
     pub(crate) fn stack_of(&self, tracee: &Tracee) -> Vec<Frame> {
-        tracee.registers().map(|registers| self.stack_at(tracee, &registers)).unwrap_or_default()
+        let Ok(registers) = tracee.registers() else { return Vec::new() };
+        let mut stack = self.stack_at(tracee, &registers);
+        if let Some(frame) = stack.first_mut()
+            && frame.file.is_empty()
+            && self.mapping_at(frame.offset).is_none()
+        {
+            let kind = if frame.offset == 0 { "null function pointer" } else { "invalid address" };
+            frame.function = Some(format!("[{kind}]"));
+        }
+        stack
     }
 
     /// Returns the stack that begins at `registers`, in the memory of `tracee`.

@@ -36,6 +36,26 @@ static NOINLINE void apply_entry(const char *mode) {
   if (strcmp(mode, "serve")) store_entry(ticks); // line: apply
 }
 
+static NOINLINE void first_bug(void) { *missing = 1; }
+
+static NOINLINE void second_bug(void) { missing[1] = 2; }
+
+static NOINLINE int recurse(int depth) {
+  volatile char buffer[200] = {depth};
+  return recurse(depth + 1) + buffer[0]; // line: recurse
+}
+
+// Fails or gets stuck during startup, in the modes that do.
+static NOINLINE void start(const char *mode) {
+  unsigned char random;
+  if (!strcmp(mode, "null")) ((void (*)(void))missing)();
+  if (!strcmp(mode, "wild")) ((void (*)(void))(missing + 4))();
+  if (!strcmp(mode, "recurse")) ticks = recurse(0);
+  if (!strcmp(mode, "either") && !getentropy(&random, 1)) (random & 1 ? first_bug : second_bug)();
+  while (!strcmp(mode, "stuck")) wait_for_work();
+  ticks = 0;
+}
+
 static void report(int signal) { printf("ticks at SIGQUIT: %d\n", ticks); }
 
 static void give_up(int signal) { abort(); }
@@ -53,6 +73,7 @@ int main(int count, char **arguments) {
   secret = malloc(64);
   signal(SIGQUIT, report);
   if (!strcmp(arguments[1], "handler")) signal(SIGSEGV, give_up);
+  start(arguments[1]);
   pthread_create(&thread, NULL, worker, NULL);
   write_file("state", 1);
   for (;;) {

@@ -21,6 +21,13 @@ tests![
     replay_key_shows_stacks_and_command_output,
     fatal_signal_adds_the_stack_to_the_message_and_leaves_a_core,
     hang_leaves_a_core,
+    dump_refuses_an_earlier_dump_with_added_files,
+    command_runs_beside_a_program_that_is_not_ready,
+    command_finds_the_relative_paths_of_the_scenario,
+    stack_names_invalid_calls_and_folds_recursion,
+    sweep_groups_crashes_by_function_and_keeps_older_baselines,
+    sweep_groups_go_runtime_errors_by_function,
+    shrinking_keeps_the_deadlines_of_the_original_run,
 ];
 
 const SOURCE: &str = include_str!("../programs/inspected.c");
@@ -273,4 +280,130 @@ fn dump_has_the_stalls_of_the_original_run() {
     let dump = project.dump("");
     assert!(dump.contains(&format!(", digest {digest}")), "{digest}\n{dump}");
     assert!(!dump.contains("warning"), "{dump}");
+}
+
+fn dump_refuses_an_earlier_dump_with_added_files() {
+    let project = Project::new("added", "serve", "");
+    project.dump("--at 150ms --node n1 --out dump");
+    for (added, entry) in [("notes", "notes"), ("n2/mine", "n2"), (".hidden/a", ".hidden")] {
+        let path = project.0.path().join("dump").join(added);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(&path, "kept").unwrap();
+        let refused = project.squall("inspect", "--at 250ms --out dump", None);
+        assert_eq!((refused.code, &*project.read(&format!("dump/{added}"))), (2, "kept"));
+        assert_in_order(&refused.err, &[&format!("not from an earlier dump, such as {entry}")]);
+        fs::rename(project.0.path().join("dump").join(entry), project.0.path().join(entry))
+            .unwrap();
+    }
+    project.dump("--at 250ms --out dump");
+}
+
+fn command_runs_beside_a_program_that_is_not_ready() {
+    let ready = "config.programs.node.ready = { prints = 'ready', within = '1s' }";
+    for start in ["boot", "ready"] {
+        let extra = format!("{ready}\nconfig.start = '{start}'");
+        let project = Project::new(&format!("stuck-{start}"), "stuck", &extra);
+        let report = project.squall("run", "", None).out;
+        assert_in_order(&report, &["not ready within 1s", "inspect s.toml --seed 1"]);
+        assert_in_order(&project.dump(""), &["wait_for_work at", "start at"]);
+        let Printed { code, out, err } =
+            project.squall("inspect", "", Some("sleep 5; kill -QUIT 2; echo sent"));
+        assert_eq!((code, &*out), (0, "sent\n"), "{start}: {err}");
+        assert_in_order(&err, &["| ticks at SIGQUIT: 0"]);
+    }
+}
+
+fn command_finds_the_relative_paths_of_the_scenario() {
+    let project = Project::new("relative", "serve", "");
+    let scenario = project.0.path().join("s.toml");
+    for directory in [project.0.path(), Path::new("/")] {
+        let mut command = Command::new(TRIAL);
+        command.arg("inspect").arg(&scenario).current_dir(directory);
+        let output = command.args(["--seed=1", "--at=9", "--", "./server", "exit"]).output();
+        let output = output.expect("squall-trial starts");
+        assert_eq!(output.status.code(), Some(3), "{output:?}");
+    }
+}
+
+fn stack_names_invalid_calls_and_folds_recursion() {
+    for (mode, expected) in [
+        ("null", "in [null function pointer] (0x0), called by start at".to_string()),
+        ("wild", "in [invalid address] (0x10), called by start at".to_string()),
+        ("recurse", format!("recurse at {} (recursive)\"", position("recurse"))),
+    ] {
+        let project = Project::new(mode, mode, "");
+        let json = project.squall("run", "--json --dump-limit 0B", None).out;
+        assert_in_order(&json.replace("(recursive).", "(recursive)"), &[&expected]);
+    }
+}
+
+/// Sweeps eight seeds into a new baseline, and returns the causes in it.
+fn sweep_causes(project: &Project) -> Vec<String> {
+    let sweep = "sweep s.toml --seeds 8 --no-shrink --baseline known.json --write-baseline";
+    project.execute(&sweep.split(' ').collect::<Vec<_>>());
+    let text = project.read("known.json");
+    let causes = text.split("\"cause\": \"").skip(1).filter_map(|rest| rest.split('"').next());
+    causes.map(String::from).collect()
+}
+
+fn sweep_groups_crashes_by_function_and_keeps_older_baselines() {
+    let project = Project::new("groups", "either", "");
+    let cause = |function| format!("node was ended by SIGSEGV, in function {function}");
+    assert_eq!(sweep_causes(&project), ["first_bug", "second_bug"].map(cause));
+
+    let known = project.read("known.json");
+    let exit_code_with = |baseline: String| {
+        fs::write(project.0.path().join("known.json"), baseline).unwrap();
+        let sweep = "sweep s.toml --seeds 8 --no-shrink --baseline known.json";
+        project.execute(&sweep.split(' ').collect::<Vec<_>>()).code
+    };
+    let older = known.replace(", in function first_bug", "").replace("second_bug", "other");
+    assert_eq!(exit_code_with(older), 0);
+    assert_eq!(exit_code_with(known.replace("second_bug", "other")), 1);
+}
+
+fn sweep_groups_go_runtime_errors_by_function() {
+    let project = Project::new("go-groups", "serve", "");
+    let script = r"
+        name=$(shuf -n 1 -e 'main.alpha' 'example.com/db.(*Store).Put')
+        printf '%s\n' 'panic: runtime error: nil' '' 'goroutine 7 [running]:' 'main.again.func1()' \
+            'panic({0x1, 0x2})' 'sync.(*Mutex).Lock(...)' $name'(0x0)' 'main.main()' \
+            'goroutine 8 [sleep]:' 'panic({0x1})' 'main.idle()'
+        exit 2";
+    fs::write(project.0.path().join("go.sh"), script).unwrap();
+    let scenario = project.read("s.toml").replace("'./server', 'serve'", "'sh', 'go.sh'");
+    fs::write(project.0.path().join("s.toml"), scenario).unwrap();
+    let cause = |function| {
+        format!("node ended with status 2: panic: runtime error: nil, in function {function}")
+    };
+    assert_eq!(sweep_causes(&project), ["example.com/db.(*Store).Put", "main.alpha"].map(cause));
+}
+
+fn shrinking_keeps_the_deadlines_of_the_original_run() {
+    let project = Project::new("deadlines", "serve", "");
+    let server = "config.programs.node = { command = ['sh', 'a.sh'], ready.prints = 'up' }";
+    let driver = "config.programs.node.command = ['sleep', '999']
+        config.drivers = [{ name = 'load', on = 'n1', command = ['sh', 'a.sh'] }]";
+    for (config, broken, fixed) in [
+        (server, "sleep 999", "sleep 7; echo up; sleep 999"),
+        (server, "exit 1", "sleep 7; echo up; sleep 999"),
+        (driver, "exit 1", "sleep 69"),
+    ] {
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '10s', calm = '1s' }}
+            cluster = {{ nodes = 1, clients = 0 }}
+            {config}"
+        );
+        let write = |name, text: &str| fs::write(project.0.path().join(name), text).unwrap();
+        write("s.toml", &scenario);
+        write("a.sh", broken);
+        let shrunk = project.squall("shrink", "--out small.json", None);
+        assert_in_order(&shrunk.out, &["scenario.duration"]);
+        assert_eq!(project.execute(&["run", "small.json"]).code, 1);
+        write("a.sh", fixed);
+        let Printed { code, out, err } = project.execute(&["run", "small.json"]);
+        assert_eq!(code, 0, "{out}{err}");
+        fs::remove_file(project.0.path().join("small.json")).unwrap();
+    }
 }
