@@ -141,21 +141,18 @@ impl Command {
 
     /// Returns the handler timeout if `--isolate` was given, or `None` if runs share this process.
     pub(crate) fn isolation_timeout(&self) -> Result<Option<Duration>, CliError> {
-        let default_timeout = || Ok(squall_explore::watchdog::DEFAULT_TIMEOUT);
-        let (isolation, timeout) = match self {
+        let limit = match self {
             Command::Run(RunArgs { limit, .. })
             | Command::Sweep(SweepArgs { limit, .. })
             | Command::Shrink(ShrinkArgs { limit, .. })
-            | Command::Explain(ExplainArgs { limit, .. }) => {
-                (&limit.isolation, limit.parse_handler_timeout())
-            }
+            | Command::Explain(ExplainArgs { limit, .. }) => limit,
             Command::Replay(ReplayArgs { source, .. })
             | Command::Inspect(InspectArgs { source, .. })
             | Command::Report(ReportArgs { source, .. })
-            | Command::Export(ExportArgs { source, .. }) => (&source.isolation, default_timeout()),
+            | Command::Export(ExportArgs { source, .. }) => &source.limit,
             _ => return Ok(None),
         };
-        isolation.isolate.then_some(timeout).transpose()
+        limit.isolation.isolate.then(|| limit.parse_handler_timeout()).transpose()
     }
 }
 

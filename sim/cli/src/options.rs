@@ -130,7 +130,7 @@ pub(crate) struct SourceArgs {
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     pub(crate) sets: Vec<String>,
     #[command(flatten)]
-    pub(crate) isolation: IsolationArgs,
+    pub(crate) limit: LimitArgs,
 }
 
 /// A search strategy, wrapped so that clap can parse it by name.

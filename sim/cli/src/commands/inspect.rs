@@ -4,21 +4,23 @@
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, create_hang_watchdog, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
-use crate::ops::inputs::{self, UNKNOWN_PROTOCOL_HINT};
+use crate::ops::inputs::UNKNOWN_PROTOCOL_HINT;
 use crate::ops::inspection::{
     DEFAULT_COMMAND_TIMEOUT, DEFAULT_DUMP_LIMIT, INSPECT_DIRECTORY, format_moment,
 };
 use crate::ops::recording::{is_stored_run, load_run, resolve_event_id, select_seed};
 use crate::ops::repro_file;
-use crate::options::{LimitArgs, SourceArgs, heading};
+use crate::options::{SourceArgs, heading};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::inspection::{DumpTarget, Inspection, InspectionAction, InspectionRequest};
 use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::Subject;
 use squall_engine::units::{Bytes, Span};
 use squall_explore::Executor;
 use squall_explore::breakpoint::parse_event;
+use squall_explore::symptom::UNDECIDED_SIGNATURE;
 use squall_replay::Recording;
 
 /// Arguments of `squall inspect`.
@@ -46,10 +48,6 @@ pub(crate) struct InspectArgs {
     #[arg(long, value_name = "TIME", default_value_t = DEFAULT_COMMAND_TIMEOUT)]
     #[arg(requires = "command", help_heading = heading::EXECUTION)]
     timeout: Span,
-    /// Abort if one handler runs longer than this.
-    #[arg(long, value_name = "TIME", default_value = LimitArgs::DEFAULT_TIMEOUT)]
-    #[arg(help_heading = heading::EXECUTION)]
-    handler_timeout: String,
     /// Run this command on the node instead, and pass on its output and exit code.
     #[arg(last = true, value_name = "COMMAND")]
     command: Vec<String>,
@@ -82,9 +80,38 @@ pub(crate) fn inspect(
     options: &InspectArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let timeout = inputs::parse_duration("--handler-timeout", &options.handler_timeout)?;
-    let Target { subject, plan, event, time, recording } =
-        find_target(catalogue, options, console)?;
+    if let Some(target) = find_unrecorded_target(catalogue, options, console)? {
+        let (title, is_timed) = (format_title(&target.plan), target.time.is_some());
+        match run_to_target(target, options, console) {
+            // The run may have ended before that time, which its recording shows.
+            Err(_) if is_timed => {}
+            result => return print_inspection(&title, result?, options, console),
+        }
+    }
+    let target = find_recorded_target(catalogue, options, console)?;
+    // With `--isolate`, a run that hangs is recorded without its events.
+    if let Some(recording) = &target.recording
+        && let Ending::Undecided(report) = &recording.outcome.ending
+        && recording.last_event_id() == EventId::BEGINNING
+    {
+        console.eprint_line(&format!("squall: {report}"));
+        return Ok(Exit::Undecided);
+    }
+    let title = format_title(&target.plan);
+    let inspection = run_to_target(target, options, console)?;
+    print_inspection(&title, inspection, options, console)
+}
+
+fn format_title(plan: &Plan) -> String {
+    format!("{}, seed {}", plan.name, plan.seed)
+}
+
+fn run_to_target(
+    Target { subject, plan, event, time, recording }: Target<'_>,
+    options: &InspectArgs,
+    console: &mut Console<'_>,
+) -> Result<Inspection, CliError> {
+    let timeout = options.source.limit.parse_handler_timeout()?;
     let action = if options.command.is_empty() {
         InspectionAction::Dump(DumpTarget::new(options.out.clone(), options.dump_limit.count()))
     } else {
@@ -93,9 +120,9 @@ pub(crate) fn inspect(
     let mut request = InspectionRequest::new(event, action);
     request.time = time;
     request.nodes = find_nodes(&Roster::new(&plan.cluster, &[]), &options.nodes)?;
-    let title = format!("{}, seed {}", plan.name, plan.seed);
+    let moment = time.map_or(event.to_string(), |time| time.since(Time::ZERO).to_string());
     let mut executor = Executor::new(subject, console.clock, create_hang_watchdog(timeout));
-    console.show_progress(&format!("{title}: running up to {event}"));
+    console.show_progress(&format!("{}: running up to {moment}", format_title(&plan)));
     let result = executor.inspect(plan, &request);
     console.show_progress("");
     let inspection = result?;
@@ -104,6 +131,15 @@ pub(crate) fn inspect(
         let warning = "this run differs from the recorded one, so its event numbers do too";
         console.eprint_line(&format!("squall: {warning}"));
     }
+    Ok(inspection)
+}
+
+fn print_inspection(
+    title: &str,
+    inspection: Inspection,
+    options: &InspectArgs,
+    console: &mut Console<'_>,
+) -> Result<Exit, CliError> {
     if !options.command.is_empty() {
         return pass_through(inspection, console);
     }
@@ -123,18 +159,46 @@ fn pass_through(inspection: Inspection, console: &mut Console<'_>) -> Result<Exi
     }
 }
 
-fn find_target<'a>(
+/// Returns the target if `--at` determines it without a recording. A run that hangs cannot be
+/// recorded, but the moments before the hang can be inspected.
+fn find_unrecorded_target<'a>(
+    catalogue: &'a Catalogue,
+    options: &InspectArgs,
+    console: &mut Console<'_>,
+) -> Result<Option<Target<'a>>, CliError> {
+    let SourceArgs { source: name, seed, sets, .. } = &options.source;
+    let Some(at) = options.at else { return Ok(None) };
+    let (subject, plan) = if !is_stored_run(name) {
+        let (selected, seed) = select_seed(catalogue, &options.source)?;
+        (selected.planner.subject(), selected.planner.plan(seed)?)
+    } else if name.ends_with(repro_file::EXTENSION) && seed.is_none() && sets.is_empty() {
+        let (subject, repro) = repro_file::read(catalogue, name)?;
+        // The repro of a violation may be stale, which only its recording shows.
+        if repro.signature.as_deref() != Some(UNDECIDED_SIGNATURE) {
+            return Ok(None);
+        }
+        repro_file::announce_commands(subject, &repro, name, console);
+        repro_file::warn_changed_files(subject, &repro, name, console);
+        (subject, repro.repro.plan)
+    } else {
+        return Ok(None);
+    };
+    let (event, time) = match at {
+        Moment::Event(event) => (event, None),
+        Moment::Time(time) if time < Time::ZERO + plan.scenario.duration => {
+            (InspectionRequest::LAST_EVENT_BY_TIME, Some(time))
+        }
+        Moment::Time(_) => return Ok(None),
+    };
+    Ok(Some(Target { subject, plan, event, time, recording: None }))
+}
+
+fn find_recorded_target<'a>(
     catalogue: &'a Catalogue,
     options: &InspectArgs,
     console: &mut Console<'_>,
 ) -> Result<Target<'a>, CliError> {
     let name = &options.source.source;
-    // A run that hangs cannot be recorded, but the events before the hang can be inspected.
-    if let (Some(Moment::Event(event)), false) = (options.at, is_stored_run(name)) {
-        let (selected, seed) = select_seed(catalogue, &options.source)?;
-        let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-        return Ok(Target { subject, plan, event, time: None, recording: None });
-    }
     let loaded = load_run(catalogue, &options.source, console)?;
     let (recording, plan) = (&loaded.recording, loaded.recording.header.plan.clone());
     let subject = match loaded.code {
@@ -143,6 +207,8 @@ fn find_target<'a>(
     };
     let (mut event, mut time) = (recording.last_event_id(), None);
     match options.at {
+        _ if event == EventId::BEGINNING
+            && matches!(recording.outcome.ending, Ending::Undecided(_)) => {}
         None => event = recording.violation().map_or(event, |violation| violation.event),
         Some(Moment::Event(id)) => event = resolve_event_id(recording, id.0)?,
         Some(Moment::Time(at)) if at > recording.outcome.simulated => {

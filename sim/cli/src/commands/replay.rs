@@ -72,12 +72,14 @@ pub(crate) fn replay(
         view.remark = Some(format!("{seeds}{greeting}"));
     }
     let planner = code.as_ref().and_then(|(subject, origin)| planner_from_origin(*subject, origin));
+    let handler_timeout = options.source.limit.parse_handler_timeout()?;
     let mut replay_runner = code.map(|(subject, origin)| ReplayRunner {
         subject,
         origin,
         planner: planner.as_ref(),
         program: console.program.clone(),
-        flags: options.source.isolation.format_flag(),
+        flags: options.source.limit.format_flags(),
+        handler_timeout,
         clock: console.clock,
     });
     let runner = replay_runner.as_mut().map(|replay_runner| replay_runner as &mut dyn Runner);

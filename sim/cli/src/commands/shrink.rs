@@ -114,13 +114,9 @@ pub(crate) fn shrink(
 
 /// Formats the suggested `run`, `replay` and `explain` commands for a repro.
 fn format_next_commands(path: &str, limit: &LimitArgs, console: &Console<'_>) -> [String; 3] {
-    let (all, path) = (limit.format_flags(), shell_quote_path(path));
-    let commands = [
-        ("again", "run", all.as_str()),
-        ("watch", "replay", limit.isolation.format_flag()),
-        ("why", "explain", all.as_str()),
-    ];
-    commands.map(|(name, verb, flags)| {
+    let (flags, path) = (limit.format_flags(), shell_quote_path(path));
+    let commands = [("again", "run"), ("watch", "replay"), ("why", "explain")];
+    commands.map(|(name, verb)| {
         let name = console.paint.bold(&format!("{name:<8}"));
         format!("{name}{} {verb} {path}{flags}", console.program)
     })

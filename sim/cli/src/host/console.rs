@@ -10,7 +10,7 @@ use crate::host::signals;
 use crate::output::formatting::WIDTH;
 use squall_check::markup::is_unsafe_char;
 use squall_explore::text::{truncate_middle, wrap_words};
-use squall_explore::watchdog::{HangReport, Watchdog, cleanup};
+use squall_explore::watchdog::{HangReport, Watchdog, cleanup, print_before_exit};
 use std::borrow::Cow;
 use std::io::{self, ErrorKind, IsTerminal, Read, Write};
 use std::time::{Duration, Instant};
@@ -93,9 +93,11 @@ impl Console<'_> {
     }
 }
 
+const CLEAR_LINE: &str = "\r\x1b[2K";
+
 /// Overwrites the current line of a terminal, ignoring write errors.
 pub(crate) fn write_progress(terminal: &mut dyn Write, text: &str) {
-    let _ = write!(terminal, "\r\x1b[2K{text}");
+    let _ = write!(terminal, "{CLEAR_LINE}{text}");
     let _ = terminal.flush();
 }
 
@@ -287,10 +289,9 @@ pub(crate) fn create_hang_watchdog(timeout: Duration) -> Watchdog {
 /// Restores the terminal, reports the stuck handler, and exits the process.
 pub(crate) fn exit_on_stuck_handler(stuck: HangReport) {
     squall_replay::restore_terminal();
-    if io::stderr().is_terminal() {
-        write_progress(&mut io::stderr(), "");
-    }
-    eprintln!("{}", sanitize(&format!("squall: {stuck}"), OutputStyle::default()));
+    let clear = if io::stderr().is_terminal() { CLEAR_LINE } else { "" };
+    let report = stuck.to_string();
+    print_before_exit(format!("{clear}squall: {}", sanitize(&report, OutputStyle::default())));
     cleanup::run();
     std::process::exit(i32::from(Exit::Undecided.code()));
 }

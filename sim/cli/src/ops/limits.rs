@@ -15,7 +15,7 @@ const MAX_JOBS: usize = 64;
 /// Time and parallelism limits for a command that runs many plans.
 #[derive(Clone, Copy)]
 pub(crate) struct SearchLimits {
-    handler_timeout: Duration,
+    pub(crate) handler_timeout: Duration,
     /// The time on the console's clock after which no new run is started.
     deadline: Option<Duration>,
     jobs: usize,

@@ -1,8 +1,7 @@
 //! Loads or records the run that `replay`, `report` and `export` operate on.
 
 use crate::catalogue::Catalogue;
-use crate::host::console;
-use crate::host::console::Console;
+use crate::host::console::{Console, create_hang_watchdog};
 use crate::host::exit::CliError;
 use crate::ops::inputs::SelectedScenario;
 use crate::ops::load_progress::LoadProgress;
@@ -17,7 +16,6 @@ use squall_engine::trace::Reader;
 use squall_explore::files::{self, format_read_error};
 use squall_explore::log_filter;
 use squall_explore::repro::{Origin, StoredRepro};
-use squall_explore::watchdog::{DEFAULT_TIMEOUT, Watchdog};
 use squall_explore::{Executor, Readers};
 use squall_replay::{Recording, RecordingBuilder};
 use std::fs::File;
@@ -42,7 +40,8 @@ pub(crate) fn load_run<'a>(
     console: &mut Console<'_>,
 ) -> Result<LoadedRun<'a>, CliError> {
     let name = source.source.as_str();
-    let args = format!("{}{}", shell_quote_path(name), source.isolation.format_flag());
+    let args = format!("{}{}", shell_quote_path(name), source.limit.format_flags());
+    let timeout = source.limit.parse_handler_timeout()?;
     if is_stored_run(name) && (source.seed.is_some() || !source.sets.is_empty()) {
         let message = format!("{name} already determines the run: omit --seed and --set");
         return Err(CliError::Usage(message));
@@ -56,13 +55,13 @@ pub(crate) fn load_run<'a>(
         let (subject, repro) = repro_file::read(catalogue, name)?;
         repro_file::announce_commands(subject, &repro, name, console);
         repro_file::warn_changed_files(subject, &repro, name, console);
-        let mut recording = record_with_progress(subject, repro.plan.clone(), console)?;
+        let mut recording = record_with_progress(subject, repro.plan.clone(), timeout, console)?;
         let mut is_shrunk = repro.is_shrunk(Some(subject));
-        let executor = &mut Executor::new(subject, console.clock, default_watchdog());
+        let executor = &mut Executor::new(subject, console.clock, create_hang_watchdog(timeout));
         if let Some(substitute) =
             repro_file::find_substitute(executor, (name, &repro), &recording.outcome, console)?
         {
-            recording = record_with_progress(subject, substitute.plan, console)?;
+            recording = record_with_progress(subject, substitute.plan, timeout, console)?;
             is_shrunk = substitute.is_shrunk;
         }
         let code = Some((subject, repro.repro.origin));
@@ -70,7 +69,7 @@ pub(crate) fn load_run<'a>(
     }
     let (selected, seed) = select_seed(catalogue, source)?;
     let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
-    let recording = record_with_progress(subject, plan, console)?;
+    let recording = record_with_progress(subject, plan, timeout, console)?;
     let sets: String =
         source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let origin = repro_file::build_origin(&selected, seed, &source.sets);
@@ -127,37 +126,36 @@ fn read_trace(path: &str, console: &mut Console<'_>) -> Result<Recording, CliErr
 pub(crate) fn record_run(
     subject: &dyn Subject,
     plan: Plan,
+    timeout: Duration,
     clock: &dyn Fn() -> Duration,
 ) -> Result<Recording, CliError> {
-    record(subject, plan, clock, None)
+    record(subject, plan, timeout, clock, None)
 }
 
 fn record_with_progress(
     subject: &dyn Subject,
     plan: Plan,
+    timeout: Duration,
     console: &mut Console<'_>,
 ) -> Result<Recording, CliError> {
     let (clock, is_terminal) = (console.clock, console.err_is_terminal);
     let show = show_on_stderr(console.err, is_terminal);
     let mut progress = RunProgress::for_recording(subject, &plan, clock, is_terminal, show);
-    record(subject, plan, clock, progress.as_mut().map(|progress| progress as _))
+    record(subject, plan, timeout, clock, progress.as_mut().map(|progress| progress as _))
 }
 
 fn record(
     subject: &dyn Subject,
     plan: Plan,
+    timeout: Duration,
     clock: &dyn Fn() -> Duration,
     progress: Option<&mut dyn Reader>,
 ) -> Result<Recording, CliError> {
     let mut builder = RecordingBuilder::new(&plan, &subject.facts().kinds);
     let mut readers = Readers::default().and(Some(&mut builder)).and(progress);
-    let run = Executor::new(subject, clock, default_watchdog()).run(plan, readers.as_reader())?;
+    let run = Executor::new(subject, clock, create_hang_watchdog(timeout))
+        .run(plan, readers.as_reader())?;
     builder.finish(run.report).map_err(CliError::Usage)
-}
-
-/// Creates a watchdog with the default handler timeout.
-pub(super) fn default_watchdog() -> Watchdog {
-    console::create_hang_watchdog(DEFAULT_TIMEOUT)
 }
 
 /// Validates the value of `--at` and returns the id of that event.

@@ -3,11 +3,12 @@
 //!
 //! Invariant: an existing file is never overwritten.
 
+use crate::host::console::create_hang_watchdog;
 use crate::host::exit::CliError;
 use crate::ops::inspection::{
     DEFAULT_COMMAND_TIMEOUT, DEFAULT_DUMP_LIMIT, INSPECT_DIRECTORY, format_moment,
 };
-use crate::ops::recording::{default_watchdog, record_run};
+use crate::ops::recording::record_run;
 use crate::ops::repro_file;
 use crate::output::formatting::shell_quote;
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
@@ -49,13 +50,14 @@ pub(crate) struct ReplayRunner<'a> {
     pub(crate) planner: Option<&'a Planner<'a>>,
     pub(crate) program: String,
     /// Flags to append to printed commands.
-    pub(crate) flags: &'static str,
+    pub(crate) flags: String,
+    pub(crate) handler_timeout: Duration,
     pub(crate) clock: &'a (dyn Fn() -> Duration + Sync),
 }
 
 impl<'a> ReplayRunner<'a> {
     fn executor(&self) -> Executor<'a> {
-        Executor::new(self.subject, self.clock, default_watchdog())
+        Executor::new(self.subject, self.clock, create_hang_watchdog(self.handler_timeout))
     }
 
     fn run_plan(
@@ -71,8 +73,8 @@ impl<'a> ReplayRunner<'a> {
         let ModifiedPlan { plan, what: description } = changed;
         self.subject.check("what if", &plan).map_err(|error| error.to_string())?;
         let added = plan.faults.last().map(|fault| fault.name.clone());
-        let recording =
-            record_run(self.subject, plan, self.clock).map_err(CliError::into_message)?;
+        let recording = record_run(self.subject, plan, self.handler_timeout, self.clock)
+            .map_err(CliError::into_message)?;
         let injections = &recording.outcome.strikes;
         let skipped = injections.iter().find(|injection| Some(&injection.fault) == added.as_ref());
         if let Some(reason) = skipped.and_then(|injection| injection.skipped.as_ref()) {

@@ -176,7 +176,11 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
             format_violation(input, violation, verdict, paint)
         }
         (Ending::Undecided(reason), _) => {
-            vec![format!("{}: {reason}; {timing}", paint.warning("UNDECIDED"))]
+            // The report of a hang continues on further lines.
+            let mut lines = reason.lines();
+            let first = lines.next().unwrap_or_default();
+            let head = format!("{}: {first}; {timing}", paint.warning("UNDECIDED"));
+            std::iter::once(head).chain(lines.map(str::to_string)).collect()
         }
         (Ending::OutOfSteps(reason), _) => {
             let mut lines = vec![format!("{}: {reason}; {timing}", paint.warning("OUT OF STEPS"))];

@@ -55,6 +55,10 @@ pub struct InspectionRequest {
 }
 
 impl InspectionRequest {
+    /// An `event` that stands for the last event at or before `time`, which must be before the end
+    /// of the scenario's duration. No later step is taken.
+    pub const LAST_EVENT_BY_TIME: EventId = EventId(u64::MAX);
+
     /// Creates a request for the default nodes.
     #[must_use]
     pub fn new(event: EventId, action: InspectionAction) -> InspectionRequest {

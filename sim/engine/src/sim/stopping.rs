@@ -3,7 +3,7 @@
 use super::{Overflow, Sim};
 use crate::api::decider::Decider;
 use crate::api::host::Host;
-use crate::api::inspection::StoppedRun;
+use crate::api::inspection::{InspectionRequest, StoppedRun};
 use crate::api::machine::MachineClock;
 use crate::api::protocol::Protocol;
 use crate::base::digest::Digest;
@@ -14,12 +14,19 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// and calls `visit`. If the run ends before the event, `visit` is not called.
     pub(crate) fn stop_at(
         &mut self,
-        event: EventId,
+        mut event: EventId,
         time: Option<Time>,
         visit: &mut dyn FnMut(&mut dyn StoppedRun),
     ) {
         let _scope = self.enter_scope();
         let end = Time::ZERO + self.core.plan.scenario.duration;
+        if let (InspectionRequest::LAST_EVENT_BY_TIME, Some(time)) = (event, time) {
+            self.advance_through(time.min(end));
+            if !self.can_continue() {
+                return;
+            }
+            event = self.core.last_event;
+        }
         let mut is_due = true;
         let mut after_step = |sim: &mut Self| {
             if sim.core.last_event >= event && std::mem::take(&mut is_due) {
@@ -38,6 +45,17 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             self.extend_run(&mut after_step);
         }
         after_step(self);
+    }
+
+    /// Takes all steps that are due by `time`, and keeps the events of the last one.
+    fn advance_through(&mut self, time: Time) {
+        while self.can_continue() {
+            let last_step = std::mem::take(&mut self.core.events);
+            if !self.advance(time) {
+                self.core.events = last_step;
+                return;
+            }
+        }
     }
 }
 

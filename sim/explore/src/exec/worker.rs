@@ -3,10 +3,10 @@
 //! A worker reads a request from stdin and writes the response as the last line of stdout, after
 //! any output from the protocol's own code. The parent survives any failure of the worker.
 
-use crate::exec::watchdog::{Watchdog, cleanup};
+use crate::exec::watchdog::{Watchdog, cleanup, print_before_exit};
 use crate::text::to_single_line;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use std::io::{self, Write};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -16,6 +16,12 @@ pub use crate::compat::worker::*;
 
 /// The exit code of a worker whose handler did not return.
 const STUCK_EXIT_CODE: i32 = 4;
+
+/// What a stuck worker writes to stderr, since its main thread may hold the lock of stdout.
+#[derive(Serialize, Deserialize)]
+struct StuckResponse {
+    hang_report: String,
+}
 
 /// The reason why a worker exited without a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,14 +56,19 @@ pub fn call_worker<T: DeserializeOwned>(
     response.ok_or_else(|| {
         let stderr = String::from_utf8_lossy(&output.stderr);
         let last = stderr.lines().last().map_or("nothing".to_string(), to_single_line);
-        match output.status.code() == Some(STUCK_EXIT_CODE) {
-            true => WorkerFailure::Stuck(last),
-            false => WorkerFailure::Ended(format!(
-                "the process exited ({}); last output: {last}",
-                output.status
-            )),
+        if output.status.code() == Some(STUCK_EXIT_CODE) {
+            return WorkerFailure::Stuck(find_hang_report(&stderr).unwrap_or(last));
         }
+        WorkerFailure::Ended(format!("the process exited ({}); last output: {last}", output.status))
     })
+}
+
+/// Returns the report that a worker's watchdog wrote to stderr. The stuck code may have printed
+/// more after it.
+fn find_hang_report(stderr: &str) -> Option<String> {
+    let StuckResponse { hang_report } =
+        stderr.lines().rev().find_map(|line| serde_json::from_str(line).ok())?;
+    Some(hang_report.lines().map(to_single_line).collect::<Vec<_>>().join("\n"))
 }
 
 /// Reads the parent's request from stdin. Called in the worker process.
@@ -90,7 +101,7 @@ fn exit_with_parent() {
 #[must_use]
 pub fn exit_on_hang_watchdog(timeout: Duration) -> Watchdog {
     Watchdog::for_worker(timeout, |stuck| {
-        eprintln!("{stuck}");
+        print_before_exit(format_response(&StuckResponse { hang_report: stuck.to_string() }));
         cleanup::run();
         std::process::exit(STUCK_EXIT_CODE);
     })

@@ -18,6 +18,9 @@ const CAUSE_CHARS_MAX: usize = 120;
 /// Precedes the function at the end of the cause of a real program's crash.
 const FUNCTION_SEPARATOR: &str = ", in function ";
 
+/// The signature of a run without a verdict, such as one that hangs.
+pub const UNDECIDED_SIGNATURE: &str = "undecided";
+
 /// Signatures that are grouped under another one. The linearizability checker names this anomaly
 /// differently depending on which of its algorithms finds it.
 const MERGED_SIGNATURES: [(&str, &str); 1] =
@@ -62,7 +65,9 @@ impl Symptom {
                     panic_message(violation).map(|message| normalize_message(message) + &location);
                 (group_signature(&violation.signature()).to_string(), cause)
             }
-            Ending::Undecided(reason) => ("undecided".to_string(), Some(normalize_message(reason))),
+            Ending::Undecided(reason) => {
+                (UNDECIDED_SIGNATURE.to_string(), Some(normalize_message(reason)))
+            }
             Ending::OutOfSteps(reason) => {
                 ("out of steps".to_string(), Some(normalize_message(reason)))
             }

@@ -9,6 +9,7 @@ use crate::exec::threads::lock;
 use crate::store::files::{BYTE_ORDER_MARK, describe_io_error};
 use crate::store::json::InvalidValue;
 use crate::store::repro::{Repro, ReproError, StoredRepro};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -16,6 +17,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
 const SUMMARY_FILE: &str = "summary.json";
+/// Lists the stems of the repros that a sweep has written but not reported, one per line. The other
+/// repros in the directory are from sweeps that ended normally.
+const UNREPORTED_FILE: &str = ".unreported";
 /// File extension of a repro.
 const REPRO_EXTENSION: &str = ".json";
 /// Suffix added to the file stem of a shrunk repro left by an earlier sweep.
@@ -33,6 +37,8 @@ pub struct OutputDir {
     _lock: File,
     /// The first write error, including the file's path.
     first_error: Mutex<Option<String>>,
+    /// The contents of [`UNREPORTED_FILE`], while a sweep maintains it.
+    unreported: Mutex<Option<BTreeSet<String>>>,
 }
 
 /// An error reading or writing an output directory. The failed operation left the directory
@@ -104,6 +110,7 @@ impl OutputDir {
                 path: path.to_path_buf(),
                 _lock: file,
                 first_error: Mutex::new(None),
+                unreported: Mutex::new(None),
             }),
             Err(TryLockError::WouldBlock) => {
                 Err(OutputDirError::new(path, "another sweep is writing to this directory"))
@@ -165,6 +172,11 @@ impl OutputDir {
     /// Returns an error if a file cannot be written, renamed or removed.
     pub fn write_repro(&self, stem: &str, repro: &Repro) -> Result<(), OutputDirError> {
         let path = self.file_path(&format!("{stem}{REPRO_EXTENSION}"));
+        if let Some(stems) = &mut *lock(&self.unreported)
+            && stems.insert(stem.to_string())
+        {
+            self.write_unreported(stems)?;
+        }
         // Any existing file that is not a shrunk repro is overwritten.
         let is_shrunk = |repro: &Repro| repro.digest.is_some();
         if is_shrunk(repro) {
@@ -195,6 +207,56 @@ impl OutputDir {
     /// Returns an error if the file cannot be written.
     pub fn write_summary(&self, summary: &Summary) -> Result<(), OutputDirError> {
         self.write(SUMMARY_FILE, (crate::pretty(summary) + "\n").as_bytes())
+    }
+
+    /// Returns the repros that killed sweeps wrote and that no sweep has reported since. From now
+    /// on, every repro that is written counts as unreported, until [`OutputDir::mark_reported`].
+    ///
+    /// # Errors
+    /// Returns an error if a file cannot be read or written.
+    pub fn track_unreported(
+        &self,
+        recovered: &RecoveredSweep,
+    ) -> Result<Vec<(String, Repro)>, OutputDirError> {
+        let mut repros = Vec::new();
+        if let Some(stems) = read_unreported(&self.path)? {
+            for stem in stems {
+                if self.file_path(&format!("{stem}{REPRO_EXTENSION}")).exists() {
+                    let repro = self.read_repro(&stem)?;
+                    repros.push((stem, repro));
+                }
+            }
+        } else if let Some(remains) = &recovered.remains {
+            // Earlier releases kept no list.
+            repros.clone_from(&remains.repros);
+        }
+        let stems = repros.iter().map(|(stem, _)| stem.clone()).collect();
+        self.write_unreported(&stems)?;
+        *lock(&self.unreported) = Some(stems);
+        Ok(repros)
+    }
+
+    /// Ends [`OutputDir::track_unreported`]. The repros that `is_reported` rejects are left for a
+    /// later sweep to resume.
+    ///
+    /// # Errors
+    /// Returns an error if the list of unreported repros cannot be written or removed.
+    pub fn mark_reported(
+        &self,
+        is_reported: &dyn Fn(&Repro) -> bool,
+    ) -> Result<(), OutputDirError> {
+        let Some(mut stems) = lock(&self.unreported).take() else { return Ok(()) };
+        stems.retain(|stem| self.read_repro(stem).is_ok_and(|repro| !is_reported(&repro)));
+        if !stems.is_empty() {
+            return self.write_unreported(&stems);
+        }
+        let path = self.file_path(UNREPORTED_FILE);
+        fs::remove_file(&path).map_err(io_error_at(&path))
+    }
+
+    fn write_unreported(&self, stems: &BTreeSet<String>) -> Result<(), OutputDirError> {
+        let lines: String = stems.iter().flat_map(|stem| [stem.as_str(), "\n"]).collect();
+        self.write(UNREPORTED_FILE, lines.as_bytes())
     }
 
     /// Recovers the state of a killed sweep and removes its temporary files.
@@ -283,9 +345,26 @@ impl SummaryFile {
 
     /// Reads the repros in the same directory and validates the summary against them.
     fn load(self, dir: &Path) -> Result<StoredSweep, OutputDirError> {
-        let stored = StoredSweep { summary: self.summary, repros: read_all_repros(dir)? };
+        let mut stored = StoredSweep { summary: self.summary, repros: read_all_repros(dir)? };
         validate::validate_sweep(&stored).map_err(|error| locate_error(error, dir, &self.text))?;
+        if stored.summary.state == SweepStatus::Running {
+            // The outdated summary of a killed sweep does not say which repros are its own.
+            let (unreported, lanes) = (read_unreported(dir)?, &stored.summary.lanes);
+            stored.repros.retain(|(stem, repro)| {
+                lanes.iter().any(|lane| lane.scenario == repro.origin.scenario)
+                    && unreported.as_ref().is_none_or(|stems| stems.contains(stem))
+            });
+        }
         Ok(stored)
+    }
+}
+
+fn read_unreported(dir: &Path) -> Result<Option<BTreeSet<String>>, OutputDirError> {
+    let path = dir.join(UNREPORTED_FILE);
+    match read_text(&path) {
+        Ok(text) => Ok(Some(text.lines().map(str::to_string).collect())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(io_error_at(&path)(error)),
     }
 }
 

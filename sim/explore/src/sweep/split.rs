@@ -288,7 +288,8 @@ fn split_group(
             let mut group = build_shrunk_group(finding, &samples[index], result, (matching, total));
             if position > 0 {
                 group.finding.stem.push_str(&format!("+{}", result.fingerprints.1));
-                group.finding.runs = matching;
+                // The samples of a killed sweep are not runs of this one.
+                group.finding.runs = matching.min(finding.runs);
             } else {
                 group.finding.runs = finding.runs.saturating_sub(others);
             }

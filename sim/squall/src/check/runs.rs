@@ -62,7 +62,7 @@ pub(super) fn new_executor(subject: &dyn Subject) -> Executor<'_> {
 /// returns.
 pub(super) fn create_abort_on_hang_watchdog() -> Watchdog {
     Watchdog::new(DEFAULT_TIMEOUT, |stuck| {
-        eprintln!("squall: {stuck}");
+        squall_explore::watchdog::print_before_exit(format!("squall: {stuck}"));
         squall_explore::watchdog::cleanup::run();
         std::process::abort();
     })

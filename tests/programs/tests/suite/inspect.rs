@@ -28,6 +28,11 @@ tests![
     sweep_groups_crashes_by_function_and_keeps_older_baselines,
     sweep_groups_go_runtime_errors_by_function,
     shrinking_keeps_the_deadlines_of_the_original_run,
+    hang_ends_every_command_that_records_a_run,
+    time_before_a_hang_is_inspected,
+    hang_ends_the_process_when_stderr_is_closed,
+    isolated_hang_keeps_its_whole_report,
+    sweep_resumes_only_unreported_failures_of_its_scenario,
 ];
 
 const SOURCE: &str = include_str!("../programs/inspected.c");
@@ -270,6 +275,74 @@ fn hang_leaves_a_core() {
     assert_in_order(&err, &["apply_entry", "core: gdb squall-cores/hang/bin.2/server"]);
     assert!(project.read("squall-cores/hang/core.2").contains("heap at tick 5"));
     assert_in_order(&project.dump("--at 4"), &["wait_for_work"]);
+}
+
+fn hang_ends_every_command_that_records_a_run() {
+    let project = Project::new("hang-commands", "hang", "");
+    for (command, flags) in [
+        ("inspect", ""),
+        ("inspect", "--isolate"),
+        ("inspect", "--at 1s"),
+        ("replay", "--headless"),
+        ("report", ""),
+        ("export", "--format jsonl"),
+    ] {
+        let flags = format!("{flags} --handler-timeout 2s");
+        let Printed { code, err, .. } = project.squall(command, &flags, None);
+        assert!(code == 4 && err.contains("has not returned for 2 s"), "{command} {flags}: {err}");
+    }
+}
+
+fn time_before_a_hang_is_inspected() {
+    let project = Project::new("before-hang", "hang", "");
+    project.dump("--at 250ms");
+    assert_eq!(project.read("squall-inspect/n1/files/srv/state"), "2\n");
+}
+
+fn hang_ends_the_process_when_stderr_is_closed() {
+    let project = Project::new("hang-pipe", "hang", "");
+    let (reader, writer) = std::io::pipe().expect("a pipe can be created");
+    drop(reader);
+    let mut command = Command::new("timeout");
+    command.args(["-s", "KILL", "60", TRIAL]);
+    command.args("shrink s.toml --seed 1 --handler-timeout 2s".split(' '));
+    let output = command.current_dir(project.0.path()).stderr(writer).output();
+    assert_eq!(output.expect("timeout starts").status.code(), Some(4));
+}
+
+fn isolated_hang_keeps_its_whole_report() {
+    let project = Project::new("hang-isolated", "hang", "");
+    for command in ["run s.toml --seed 1", "sweep s.toml --seeds 1..1 --no-shrink"] {
+        let line = format!("{command} --isolate --handler-timeout 3s");
+        let Printed { code, out, err } = project.execute(&line.split(' ').collect::<Vec<_>>());
+        assert_eq!(code, 4, "{out}{err}");
+        assert_in_order(&out, &["has not returned for 3 s", "\n", "apply_entry", "\n"]);
+    }
+}
+
+fn sweep_resumes_only_unreported_failures_of_its_scenario() {
+    let project = Project::new("resume", "exit", "");
+    for (name, mode) in [("hang.toml", "'hang'"), ("pass.toml", "'serve'")] {
+        let scenario = project.read("s.toml").replace("'exit'", mode);
+        fs::write(project.0.path().join(name), scenario).expect("the directory is writable");
+    }
+    let sweep = |scenarios: &str, code: i32, is_resumed: bool| {
+        let line = format!("sweep {scenarios} --seeds 1 --jobs 1 --no-shrink --handler-timeout 3s");
+        let printed = project.execute(&line.split(' ').collect::<Vec<_>>());
+        let got = (printed.code, printed.err.contains("resumed"));
+        assert_eq!(got, (code, is_resumed), "{scenarios}: {}{}", printed.out, printed.err);
+        printed.out
+    };
+    // A failure that was reported is not a finding of the sweep that hangs afterwards.
+    sweep("s.toml", 1, false);
+    sweep("hang.toml", 4, false);
+    sweep("s.toml", 1, false);
+    // An unreported failure waits for a sweep of its own scenario and overrides.
+    sweep("s.toml hang.toml", 4, false);
+    sweep("pass.toml", 0, false);
+    sweep("s.toml --set scenario.duration=200ms", 0, false);
+    assert_in_order(&sweep("s.toml", 1, true), &["1 group of failures in 1 of 1 run"]);
+    sweep("s.toml", 1, false);
 }
 
 fn dump_has_the_stalls_of_the_original_run() {

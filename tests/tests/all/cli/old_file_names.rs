@@ -24,11 +24,12 @@ fn killed_sweep_with_old_names_resumes() {
         dir.path().display()
     );
     let output = run_cli(&squall_scenarios::catalogue(), &sweep);
-    assert!(output.exit == 1 && output.err.contains("resumed with 2 groups"), "{}", output.err);
+    assert!(output.exit == 1 && output.err.contains("resumed with 1 group "), "{}", output.err);
     let text = fs::read_to_string(dir.path().join("summary.json")).expect("a summary");
     let summary: Value = serde_json::from_str(&text).expect("valid JSON");
     let groups = summary["groups"].as_array().expect("a list");
-    assert_eq!(groups.len(), 2);
+    // The shard's other group belongs to a scenario that this sweep does not have.
+    assert_eq!(groups.len(), 1);
     for group in groups {
         let file = format!("{}.json", group["stem"].as_str().expect("a name"));
         assert!(!file.contains('~') && dir.file_names().contains(&file), "{file}");

@@ -173,7 +173,7 @@ fn printed_commands_are_quoted_and_keep_their_options() {
     let file = format!(r"'{path}/it'\''s$.json'");
     let want = format!(
         "again   squall run {file} --handler-timeout 5m\n\
-         watch   squall replay {file}\n\
+         watch   squall replay {file} --handler-timeout 5m\n\
          why     squall explain {file} --handler-timeout 5m\n"
     );
     assert!(output.out.ends_with(&want), "{}", output.out);

@@ -144,8 +144,11 @@ fn killed_sweep_is_resumed() {
     dir.write_file("in-hand-1.seed", "office/panics, seed 7   \n");
     dir.write_file(".summary.json.part", "{");
     let output = run_sweep(&dir, "office/quiet --seeds 5");
-    let want = "squall: an earlier sweep in this directory was killed during office/panics, seed \
-         7\nsquall: resumed with 1 group from a killed sweep\n";
+    let want =
+        "squall: an earlier sweep in this directory was killed during office/panics, seed 7\n";
+    assert!(output.exit == 0 && output.err.starts_with(want), "{}", output.err);
+    let output = run_sweep(&dir, "office/panics --seeds 1");
+    let want = "squall: resumed with 1 group from a killed sweep\n";
     assert_eq!((output.exit, output.err.as_str()), (1, want), "{}", output.out);
     assert!(dir.file_names().contains(&format!("{}.trace", panic_group_stem(&dir))));
     assert!(

@@ -19,7 +19,6 @@ use crate::output::shrink_summary::format_shrink_summary;
 use squall_explore::explain::Scope;
 use squall_explore::files;
 use squall_explore::repro::Origin;
-use squall_explore::watchdog::DEFAULT_TIMEOUT;
 use std::path::Path;
 
 /// Arguments of `squall report`.
@@ -62,7 +61,8 @@ pub(crate) fn write_report(
     options: &ReportArgs,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let limits = SearchLimits::from_args(&options.search, DEFAULT_TIMEOUT, console)?;
+    let timeout = options.source.limit.parse_handler_timeout()?;
+    let limits = SearchLimits::from_args(&options.search, timeout, console)?;
     let name = &options.source.source;
     if sweep::is_sweep_argument(catalogue, &options.source) {
         return sweep::write_sweep_reports(catalogue, options, limits, console);
@@ -110,7 +110,8 @@ fn render_report(
                 console.eprint_line(&line);
             }
             if shrunk.is_smaller() {
-                recording = record_run(subject, shrunk.result.plan, console.clock)?;
+                recording =
+                    record_run(subject, shrunk.result.plan, limits.handler_timeout, console.clock)?;
                 verbs.insert(1, "shrink");
                 is_shrunk = true;
             }
@@ -156,7 +157,7 @@ fn format_portable_arguments(source: &SourceArgs, seed: Option<u64>, paths: &Hos
     let seed = seed.map(|seed| format!(" --seed {seed}")).unwrap_or_default();
     let sets: String =
         source.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    format!("{}{seed}{sets}{}", shell_quote_path(&name), source.isolation.format_flag())
+    format!("{}{seed}{sets}{}", shell_quote_path(&name), source.limit.format_flags())
 }
 
 /// Returns the default report path, such as `small.html` or `raft-partition-42.html`.

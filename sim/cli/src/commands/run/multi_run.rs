@@ -395,7 +395,9 @@ fn format_run_line(run: &FinishedRun, indent: usize, paint: OutputStyle) -> Stri
             let (property, event) = (&violation.property, violation.event);
             format!("{property} at {event}: {}", violation.sentence)
         }
-        Ending::Undecided(reason) | Ending::OutOfSteps(reason) => reason.clone(),
+        Ending::Undecided(reason) | Ending::OutOfSteps(reason) => {
+            reason.lines().next().unwrap_or_default().to_string()
+        }
     };
     let (label, color) = verdict_label(run.judgement);
     let details = match outcome.ending {

@@ -43,7 +43,7 @@ pub(super) fn format_command(
 ) -> String {
     let sets: String =
         options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
-    let flags = format_limit_flags(subcommand, options) + &format_log_flag(subcommand, options);
+    let flags = options.limit.format_flags() + &format_log_flag(subcommand, options);
     format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote_path(name))
 }
 
@@ -54,23 +54,13 @@ pub(super) fn format_repro_command(
     path: &str,
     options: &RunArgs,
 ) -> String {
-    let flags = format_limit_flags(subcommand, options) + &format_log_flag(subcommand, options);
+    let flags = options.limit.format_flags() + &format_log_flag(subcommand, options);
     format!("{program} {subcommand} {}{flags}", shell_quote_path(path))
 }
 
 /// Formats `--log` for a suggested command that accepts it.
 fn format_log_flag(subcommand: &str, options: &RunArgs) -> String {
     if matches!(subcommand, "run" | "replay") { options.log.format_flag() } else { String::new() }
-}
-
-/// Formats `--isolate` and `--handler-timeout` for a suggested command. `replay` accepts only
-/// `--isolate`.
-fn format_limit_flags(subcommand: &str, options: &RunArgs) -> String {
-    if subcommand == "replay" {
-        options.limit.isolation.format_flag().to_string()
-    } else {
-        options.limit.format_flags()
-    }
 }
 
 #[cfg(test)]
@@ -93,7 +83,7 @@ mod tests {
             (" --handler-timeout 5m", "run", " --handler-timeout 5m"),
             (" --handler-timeout 5m", "explain", " --handler-timeout 5m"),
             (" --handler-timeout 5m --isolate", "shrink", " --isolate --handler-timeout 5m"),
-            (" --handler-timeout 5m --isolate", "replay", " --isolate"),
+            (" --handler-timeout 5m --isolate", "replay", " --isolate --handler-timeout 5m"),
         ] {
             let Command::Run(options) = parse_command(&format!("squall run a/b{given}")) else {
                 panic!("expected the run command");

@@ -12,6 +12,7 @@ mod output;
 mod progress;
 mod recheck;
 mod report;
+mod resume;
 mod shard;
 mod shrinking;
 
@@ -23,7 +24,6 @@ use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{self, SelectedScenario};
 use crate::ops::limits::job_count;
-use crate::ops::repro_file;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
 use args::SweepStrategy;
@@ -33,12 +33,10 @@ use report::{ReportOptions, print_sweep_report};
 use shrinking::{FinalGroups, Finalizer, ShrinkMode};
 use squall_engine::scenario::GridCell;
 use squall_engine::subject::Planner;
-use squall_explore::repro::Repro;
 use squall_explore::sweep::{
-    CrashPointResult, EARLIER_SUFFIX, ExhaustiveOptions, Finding, Findings, KnownFailures,
-    OutputDir, OutputDirError, Progress, RecoveredSweep, RunSpace, Shard, StoredSweep, Strategy,
-    StrategyKind, Sweep, SweepEnvironment, SweepError, SweepParams, SweepStatus, Variant,
-    search_exhaustively, sweep as run_all,
+    CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
+    Progress, RunSpace, Shard, Strategy, StrategyKind, Sweep, SweepError, SweepParams, SweepStatus,
+    Variant, search_exhaustively, sweep as run_all,
 };
 use std::mem::take;
 use std::ops::RangeInclusive;
@@ -92,9 +90,10 @@ pub(crate) fn sweep(
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
-    let findings = resume_killed_sweep(catalogue, &leftovers, known.clone(), &host, console)?;
+    let findings = Findings::with_baseline(known.clone());
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
-    let sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
+    let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
+    resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
     let (progress, points) =
@@ -113,6 +112,7 @@ pub(crate) fn sweep(
         if let Some(path) = options.baseline.as_ref().filter(|_| options.write_baseline) {
             baseline::write_baseline(path, known, &failures)?;
         }
+        dir.mark_reported(&|repro| resume::is_from_swept_scenario(&sweep, repro))?;
         Ok(divergence)
     });
     let command = options.format_rerun_command(&console.program);
@@ -360,75 +360,4 @@ fn print_heading(
         false => console.print_title(&line)?,
     }
     Ok(())
-}
-
-/// If an earlier sweep in this output directory was killed, recovers its findings by rerunning its
-/// repros.
-fn resume_killed_sweep(
-    catalogue: &Catalogue,
-    leftovers: &RecoveredSweep,
-    known: KnownFailures,
-    host: &SweepHost<'_>,
-    console: &mut Console<'_>,
-) -> Result<Findings, CliError> {
-    let mut findings = Findings::with_baseline(known);
-    for run in &leftovers.in_hand {
-        console.eprint_line(&format!(
-            "squall: an earlier sweep in this directory was killed during {run}"
-        ));
-    }
-    let Some(remains) = &leftovers.remains else { return Ok(findings) };
-    for (stem, repro) in &remains.repros {
-        if catalogue.subject(&repro.plan.scenario.protocol).is_some() {
-            let path = host.dir.file_path(&format!("{stem}{}", repro_file::EXTENSION));
-            repro_file::read(catalogue, &path.display().to_string())?;
-        }
-    }
-    for (finding, repro) in rerun_saved_repros(catalogue, remains, host)? {
-        findings.add(finding, || repro.clone());
-    }
-    match findings.count() {
-        0 => {}
-        groups => {
-            let description = format_count(groups, "group");
-            console.eprint_line(&format!("squall: resumed with {description} from a killed sweep"));
-        }
-    }
-    Ok(findings)
-}
-
-/// Reruns the repros that an earlier sweep saved and returns those that still fail.
-fn rerun_saved_repros<'a>(
-    catalogue: &Catalogue,
-    remains: &'a StoredSweep,
-    host: &SweepHost<'_>,
-) -> Result<Vec<(Finding, &'a Repro)>, CliError> {
-    let groups = &remains.summary.groups;
-    let mut watchdog = host.watchdog(0);
-    let mut findings = Vec::new();
-    for (stem, repro) in &remains.repros {
-        let recorded_runs = match groups.iter().find(|group| group.stem == *stem) {
-            Some(group) => group.runs,
-            None => u64::from(!stem.ends_with(EARLIER_SUFFIX)),
-        };
-        let finding = rerun_repro(catalogue, repro, host, &mut watchdog)?;
-        findings.extend(finding.map(|finding| (Finding { runs: recorded_runs, ..finding }, repro)));
-    }
-    Ok(findings)
-}
-
-/// Reruns a repro and returns its finding, or `None` if the run passes or the protocol is no longer
-/// in the catalogue.
-fn rerun_repro(
-    catalogue: &Catalogue,
-    repro: &Repro,
-    host: &SweepHost<'_>,
-    watchdog: &mut squall_explore::watchdog::Watchdog,
-) -> Result<Option<Finding>, CliError> {
-    let Some(subject) = catalogue.subject(&repro.plan.scenario.protocol) else { return Ok(None) };
-    let run = host.run(subject, repro.plan.clone(), None, watchdog)?;
-    let finding = Finding::from_run(&repro.origin.scenario, &run);
-    // Shrinking may have changed the plan's seed, so report the original seed.
-    let seed = repro.origin.seed.parse();
-    Ok(finding.map(|finding| Finding { seed: seed.unwrap_or(finding.seed), ..finding }))
 }

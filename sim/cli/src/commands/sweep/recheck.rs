@@ -2,7 +2,7 @@
 //! since the sweep.
 
 use super::host::SweepHost;
-use super::rerun_saved_repros;
+use super::resume::rerun_saved_repros;
 use super::shrinking::sample_stem;
 use crate::catalogue::Catalogue;
 use crate::host::exit::CliError;

@@ -126,7 +126,11 @@ fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> Stri
             let groups = format_count(new_groups.len() as u64, "group");
             let runs = new_groups.iter().map(|group| group.runs).sum::<u64>();
             let head = paint.failure(&format!("{groups} of failures"));
-            format!("{head} in {} of {total}", format_number(runs))
+            let resumed = match new_groups.iter().filter(|group| group.runs == 0).count() {
+                0 => String::new(),
+                count => format!("; {count} found only by a killed sweep"),
+            };
+            format!("{head} in {} of {total}{resumed}", format_number(runs))
         }
         Exit::Undecided => format!("{}: {total}", paint.warning("undecided")),
         Exit::Fine if expected > 0 => {
@@ -196,10 +200,20 @@ fn format_group(
         true => paint.failure(&group.signature),
         false => paint.success(&group.signature),
     };
-    let runs = format_count(group.runs, "run");
+    let runs = match group.runs {
+        0 => "resumed".to_string(),
+        runs => format_count(runs, "run"),
+    };
     let scenario = &group.scenario;
     let mut lines = vec![format!("{:>3}  {signature}{note} · {scenario} · {runs}", index + 1)];
-    lines.extend(paint.wrap_message(&group.sentence, 5));
+    match group.sentence.split_once('\n') {
+        // The report of a hang has a stack and advice, whose lines must stay as they are.
+        Some((first, rest)) if group.judgement == RunVerdict::Undecided => {
+            lines.extend(paint.wrap_message(first, 5));
+            lines.extend(rest.lines().map(|line| format!("     {line}")));
+        }
+        _ => lines.extend(paint.wrap_message(&group.sentence, 5)),
+    }
     lines.push(format!("     {}", paint.dim(&describe_shortest_run(group, faults))));
     if let Some(shrunk) = &group.shrunk {
         let is_smaller = shrunk.after.is_smaller_than(&shrunk.before);
@@ -328,8 +342,7 @@ fn format_next_commands(
         let (program, file) =
             (&console.program, shell_quote_path(&plan_file_path(first, options.out)));
         let flags = options.limit.map(LimitArgs::format_flags).unwrap_or_default();
-        let isolate = options.limit.map_or("", |limit| limit.isolation.format_flag());
-        lines.push(line("watch", &format!("{program} replay {file}{isolate}")));
+        lines.push(line("watch", &format!("{program} replay {file}{flags}")));
         // A run without a verdict has no violation to shrink or explain.
         if !matches!(first.judgement, RunVerdict::Undecided | RunVerdict::OutOfSteps) {
             let (name, verb) =
@@ -337,7 +350,7 @@ fn format_next_commands(
             lines.push(line(name, &format!("{program} {verb} {file}{flags}")));
         }
         let dir = shell_quote_path(options.out);
-        lines.push(line("report", &format!("{program} report {dir}{isolate}")));
+        lines.push(line("report", &format!("{program} report {dir}{flags}")));
     }
     if lines.is_empty() && is_plain_pass(summary) {
         lines.push(line("next", "`--strategy portfolio` finds rare bugs sooner than plain seeds"));

@@ -11,6 +11,7 @@ use squall_engine::handler_tracker::{Callback, HandlerTracker};
 use squall_engine::ids::{EventId, NodeId};
 use std::fs::{self, File};
 use std::io::{Seek, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,6 +24,9 @@ pub use crate::compat::watchdog::*;
 
 /// Default wall-clock limit for a single handler call.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// How long the report of a hang waits for stderr to accept it.
+const PRINT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sentinel meaning that no protocol code is running. It is set between runs, and also during
 /// history checking, which has its own limit.
@@ -58,6 +62,19 @@ impl std::fmt::Display for HangReport {
     }
 }
 
+/// Writes a line to stderr for a process that is about to exit. Returns even if stderr is closed,
+/// or is a full pipe that nobody reads.
+pub fn print_before_exit(line: String) {
+    let (written, wait) = std::sync::mpsc::channel();
+    let writer = std::thread::Builder::new().spawn(move || {
+        let _ = writeln!(std::io::stderr(), "{line}");
+        let _ = written.send(());
+    });
+    if writer.is_ok() {
+        let _ = wait.recv_timeout(PRINT_TIMEOUT);
+    }
+}
+
 /// Monitors a thread's runs from a background thread and reports hangs.
 #[derive(Debug)]
 pub struct Watchdog {
@@ -81,6 +98,14 @@ struct WatchdogState {
 /// Describes what the programs of the current run are doing.
 #[derive(Default)]
 struct Diagnose(Option<Box<dyn Fn() -> String + Send>>);
+
+impl Diagnose {
+    /// A panic only costs the diagnosis, because the watchdog must still end the process.
+    fn describe(&self) -> String {
+        let Some(diagnose) = &self.0 else { return String::new() };
+        catch_unwind(AssertUnwindSafe(diagnose)).unwrap_or_default()
+    }
+}
 
 impl std::fmt::Debug for Diagnose {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -189,7 +214,7 @@ fn watch_for_hangs(shared: &WatchdogState, timeout: Duration, on_hang: impl Fn(H
                 handler,
                 outside: callback,
                 patience: timeout,
-                diagnosis: lock(&shared.diagnose).0.as_ref().map_or_else(String::new, |it| it()),
+                diagnosis: lock(&shared.diagnose).describe(),
             });
         }
     }
