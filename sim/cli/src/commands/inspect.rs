@@ -14,7 +14,6 @@ use crate::options::{SourceArgs, heading};
 use squall_engine::ids::{EventId, NodeId, Time};
 use squall_engine::inspection::{DumpTarget, Inspection, InspectionAction, InspectionRequest};
 use squall_engine::plan::Plan;
-use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
 use squall_engine::subject::Subject;
 use squall_engine::units::{Bytes, Span};
@@ -89,14 +88,6 @@ pub(crate) fn inspect(
         }
     }
     let target = find_recorded_target(catalogue, options, console)?;
-    // With `--isolate`, a run that hangs is recorded without its events.
-    if let Some(recording) = &target.recording
-        && let Ending::Undecided(report) = &recording.outcome.ending
-        && recording.last_event_id() == EventId::BEGINNING
-    {
-        console.eprint_line(&format!("squall: {report}"));
-        return Ok(Exit::Undecided);
-    }
     let title = format_title(&target.plan);
     let inspection = run_to_target(target, options, console)?;
     print_inspection(&title, inspection, options, console)
@@ -207,8 +198,6 @@ fn find_recorded_target<'a>(
     };
     let (mut event, mut time) = (recording.last_event_id(), None);
     match options.at {
-        _ if event == EventId::BEGINNING
-            && matches!(recording.outcome.ending, Ending::Undecided(_)) => {}
         None => event = recording.violation().map_or(event, |violation| violation.event),
         Some(Moment::Event(id)) => event = resolve_event_id(recording, id.0)?,
         Some(Moment::Time(at)) if at > recording.outcome.simulated => {

@@ -82,6 +82,8 @@ pub(crate) enum CliError {
     BrokenPipe,
     /// The command that `inspect` ran on a node ended with this code, which is not 0.
     CommandFailed(u8),
+    /// A run hung in a worker process, so there is nothing to show. Holds the watchdog's report.
+    Hang(String),
 }
 
 impl From<ScenarioError> for CliError {
@@ -116,7 +118,7 @@ impl CliError {
     /// Returns the message, for a caller that shows the error and continues.
     pub(crate) fn into_message(self) -> String {
         match self {
-            CliError::Usage(message) => message,
+            CliError::Usage(message) | CliError::Hang(message) => message,
             CliError::Scenario(error) => error.to_string(),
             CliError::BrokenPipe => "the output was closed".to_string(),
             CliError::CommandFailed(code) => format!("the command ended with status {code}"),
@@ -128,6 +130,10 @@ impl CliError {
         let line = match self {
             CliError::BrokenPipe => return Exit::Fine,
             CliError::CommandFailed(_) => return Exit::Violated,
+            CliError::Hang(report) => {
+                console.eprint_line(&format!("squall: {report}"));
+                return Exit::Undecided;
+            }
             CliError::Usage(message) => format!("squall: {}", to_single_line(&message)),
             CliError::Scenario(error) => error.to_string(),
         };

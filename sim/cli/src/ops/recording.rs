@@ -11,6 +11,7 @@ use crate::options::SourceArgs;
 use crate::output::formatting::{shell_quote, shell_quote_path};
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
+use squall_engine::run::Ending;
 use squall_engine::subject::Subject;
 use squall_engine::trace::Reader;
 use squall_explore::files::{self, format_read_error};
@@ -155,6 +156,10 @@ fn record(
     let mut readers = Readers::default().and(Some(&mut builder)).and(progress);
     let run = Executor::new(subject, clock, create_hang_watchdog(timeout))
         .run(plan, readers.as_reader())?;
+    if let (Ending::Undecided(report), 0) = (&run.report.outcome.ending, run.report.outcome.events)
+    {
+        return Err(CliError::Hang(report.clone()));
+    }
     builder.finish(run.report).map_err(CliError::Usage)
 }
 

@@ -284,6 +284,7 @@ fn hang_ends_every_command_that_records_a_run() {
         ("inspect", "--isolate"),
         ("inspect", "--at 1s"),
         ("replay", "--headless"),
+        ("export", "--format jsonl --isolate"),
         ("report", ""),
         ("export", "--format jsonl"),
     ] {
@@ -312,7 +313,7 @@ fn hang_ends_the_process_when_stderr_is_closed() {
 
 fn isolated_hang_keeps_its_whole_report() {
     let project = Project::new("hang-isolated", "hang", "");
-    for command in ["run s.toml --seed 1", "sweep s.toml --seeds 1..1 --no-shrink"] {
+    for command in ["run s.toml --seed 1", "sweep s.toml --seeds 1 --no-shrink"] {
         let line = format!("{command} --isolate --handler-timeout 3s");
         let Printed { code, out, err } = project.execute(&line.split(' ').collect::<Vec<_>>());
         assert_eq!(code, 4, "{out}{err}");
