@@ -30,7 +30,8 @@ fn main() -> ExitCode {
         ["run", file, seed] if *seed != "--json" => run(file, seed, None),
         ["events", file, seed] => run(file, seed, Some(&mut EventPrinter)),
         [
-            "run" | "sweep" | "merge" | "shrink" | "explain" | "worker" | "inspect" | "replay",
+            "run" | "sweep" | "merge" | "shrink" | "explain" | "worker" | "inspect" | "replay"
+            | "report" | "export",
             ..,
         ] => squall_cli::main(&Catalogue::new().with_protocols([squall_programs::subject()])),
         ["sleep"] => sleep(),

@@ -157,7 +157,7 @@ groups of their own.
 
 For each group, the output directory holds a repro (a .json file for `run`) and its trace. It
 also has summary.json, coverage.json and junit.xml. Failures are written as soon as they are found:
-if a sweep is killed, the next one of that scenario and directory resumes them. Ctrl-C stops cleanly.
+if a sweep is killed, the next one of that scenario there resumes them. Ctrl-C stops cleanly.
 
 With --crash-points, the directory has crash-points.csv with the outcome of each crash.
 

@@ -77,7 +77,7 @@ pub(crate) fn sweep(
     let leftovers = dir.recover()?;
     let search_options = exhaustive::parse_options(options, &settings, &variants)?;
     let space = RunSpace { lanes: variants.len(), seeds: settings.seeds.clone(), shard };
-    let jobs = settings.jobs;
+    let (jobs, findings) = (settings.jobs, Findings::with_baseline(known.clone()));
     let host = SweepHost::new(&dir, &settings, console);
     let search = match (search_options, options.strategy) {
         (Some(search), _) => Search::exhaustive(search, &settings, (&variants, shard), &host)?,
@@ -90,7 +90,6 @@ pub(crate) fn sweep(
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
-    let findings = Findings::with_baseline(known.clone());
     let (sets, stop_after) = (options.sets.clone(), options.stop_after);
     let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
