@@ -41,11 +41,10 @@ n1 | main.main()
 $ squall inspect orders.toml --seed 1 --at 2s -- kill -QUIT 2
 n1 | …at Orders.awaitPayment(Orders.java:4)
 $ squall inspect orders.toml --seed 1 --at 2s
-      JVM_Sleep …
-      JavaMain …
+      …, in the runtime
     $ jhsdb jstack --exe …/java --core squall-inspect/n1/core.2
 $ squall inspect mailer.toml --seed 1 --at 2s
-      _PyEval_EvalFrameDefault …
+      …clock_nanosleep…, in the runtime
     $ py-spy dump --locals --core squall-inspect/n1/core.2
 $ squall run index.toml --seed 1 --json
 … in index::look_up at index.rs:6, called by index::main at index.rs:12"…
