@@ -61,9 +61,16 @@ fn killed_sweep_keeps_earlier_findings() {
         kept = plans;
     }
     assert!(!kept.is_empty(), "nothing was found before the last kill");
-    let last = ["sweep", "raft/steady", "--seeds", "1", "--no-shrink", "--out", &out];
-    squall_command(&last).status().expect("cannot run squall");
-    let summary = fs::read_to_string(dir.0.join("summary.json")).expect("no summary");
-    let summary: serde_json::Value = serde_json::from_str(&summary).expect("invalid JSON");
-    assert_eq!(summary["groups"].as_array().map(Vec::len), Some(kept.len()));
+    let reported = |scenarios: &str| -> BTreeSet<String> {
+        let last = ["sweep", scenarios, "--seeds", "1", "--no-shrink", "--out", &out];
+        squall_command(&last).status().expect("cannot run squall");
+        let summary = fs::read_to_string(dir.0.join("summary.json")).expect("no summary");
+        let summary: serde_json::Value = serde_json::from_str(&summary).expect("invalid JSON");
+        let groups = summary["groups"].as_array().expect("a list of groups").iter();
+        groups.map(|group| format!("{}.json", group["stem"].as_str().expect("a stem"))).collect()
+    };
+    // A sweep of another scenario neither reports the findings nor loses them.
+    assert_eq!(reported("raft/steady"), BTreeSet::new());
+    let resumed = reported("raft/bugs/*");
+    assert!(kept.is_subset(&resumed), "lost: {:?}", kept.difference(&resumed));
 }
