@@ -4,6 +4,7 @@
 mod compose;
 mod diagnostics;
 mod health;
+mod images;
 mod keep;
 mod maelstrom;
 mod needs;
@@ -34,6 +35,7 @@ fn main() -> ExitCode {
         compose::services_are_renamed_only_if_their_names_are_ambiguous,
         compose::files_saved_on_windows_give_the_same_scenario,
         compose::bad_input_is_one_error_with_its_line_and_writes_nothing,
+        images::bad_settings_are_one_error_with_their_line,
         needs::another_version_in_the_cache_is_not_used,
         needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
         needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
@@ -44,6 +46,17 @@ fn main() -> ExitCode {
         diagnostics::repro_names_its_commands_and_changed_files,
         health::silent_cluster_is_vacuous,
         health::warnings_are_part_of_every_kind_of_output,
+        images::settings_come_from_the_image_unless_overridden,
+        images::only_volumes_outlast_a_boot_and_meet_disk_faults,
+        images::files_and_copies_go_anywhere_in_the_image,
+        images::restart_sends_the_stop_signal_and_can_change_the_image,
+        images::health_check_decides_readiness,
+        images::entrypoint_drops_privileges_or_gets_advice,
+        images::run_is_independent_of_the_cache,
+        images::repro_records_the_digest,
+        images::inspect_runs_commands_of_the_image,
+        images::name_is_exported_once_by_the_installed_tool,
+        images::links_of_the_image_never_lead_to_the_host,
         keep::only_requested_run_writes_to_keep_directory,
         keep::hung_run_keeps_files_and_prints_events,
         keep::interrupted_run_keeps_files,

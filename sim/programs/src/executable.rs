@@ -74,6 +74,9 @@ pub(crate) fn resolve_command(
             && (Path::new(word).is_file() || scenario_dir.join(word).is_file())
     };
     let mut command = words.to_vec();
+    if program.has_image() {
+        return Ok(command);
+    }
     for (index, word) in command.iter_mut().enumerate() {
         if needs::has_placeholder(word) {
             continue;
@@ -89,9 +92,10 @@ pub(crate) fn resolve_command(
     Ok(command)
 }
 
-/// Returns true if the executable `word` is a file on the node's own disk rather than on the host.
+/// Returns true if the executable `word` is on the node's own disk or in its image, not on the host.
 pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
-    word.contains('/') && program.provides(word)
+    program.has_image()
+        || word.contains('/') && program.provides(word)
         || word.starts_with("/srv/") && locate(word).is_none()
 }
 

@@ -17,6 +17,7 @@ mod executable;
 mod health;
 mod history;
 mod host;
+mod image;
 mod log_patterns;
 pub mod maelstrom;
 mod needs;

@@ -211,9 +211,14 @@ fn user_installation(name: &str) -> Option<PathBuf> {
     path_from_environment(&variable_name(name))
 }
 
-fn cache_dir(name: &str) -> PathBuf {
+/// Returns squall's directory in the user's cache.
+pub(crate) fn cache_root() -> PathBuf {
     let default = || path_from_environment("HOME").unwrap_or_default().join(".cache");
-    path_from_environment("XDG_CACHE_HOME").unwrap_or_else(default).join("squall/needs").join(name)
+    path_from_environment("XDG_CACHE_HOME").unwrap_or_else(default).join("squall")
+}
+
+fn cache_dir(name: &str) -> PathBuf {
+    cache_root().join("needs").join(name)
 }
 
 pub(crate) fn has_placeholder(text: &str) -> bool {

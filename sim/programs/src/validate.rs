@@ -1,6 +1,6 @@
 //! Checks that a scenario can be run with its programs.
 
-use crate::config::{Client, Config, Limits, Program};
+use crate::config::{Client, Config, Limits, Program, parse_signal};
 use crate::{client, placeholders, validate_commands};
 use squall::engine::scenario::fault::{Disk, Fault};
 use squall::engine::scenario::{Roster, Scenario};
@@ -32,6 +32,7 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     validate_kinds(&roster, config)?;
     for (kind, program) in &config.programs {
         validate_program(&["config", "programs", kind], program, &roster)?;
+        validate_container(&["config", "programs", kind], program, &roster)?;
     }
     validate_commands::validate(scenario, config, &roster)?;
     validate_target_kind(scenario, config)?;
@@ -97,6 +98,50 @@ fn validate_program(
     if preempt_at.texts().next().is_some() && !has_delays {
         let message = "`limits.preempt_at` needs `limits.preempt` or `limits.stall` above 0%";
         return invalid(&["limits", "preempt_at"], message.into());
+    }
+    Ok(())
+}
+
+/// Validates the settings of a program that concern its image.
+fn validate_container(
+    table: &[&str],
+    program: &Program,
+    roster: &Roster,
+) -> Result<(), InvalidSetting> {
+    let invalid = |key: &str, message: String| invalid(&[table, &[key]].concat(), message);
+    let container = program.container();
+    if let Some(name) = container.stop_signal.as_ref().filter(|it| parse_signal(it).is_none()) {
+        return invalid("stop_signal", format!("`{name}` is not a signal, such as SIGQUIT or 3"));
+    }
+    for (key, is_set) in [
+        ("entrypoint", container.entrypoint.is_some()),
+        ("working_dir", container.working_dir.is_some()),
+        ("volumes", !container.volumes.is_empty()),
+        ("healthcheck", container.healthcheck.is_some()),
+    ] {
+        if is_set && !program.has_image() {
+            return invalid(key, format!("`{key}` needs an `image`"));
+        }
+    }
+    for word in container.entrypoint.iter().flatten() {
+        if let Some(name) = placeholders::find_unknown_name(word, roster) {
+            let message = format!("`{{ip.{name}}}` is the address of nobody in this cluster");
+            return invalid("entrypoint", message);
+        }
+    }
+    if let Some(path) = container.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
+        return invalid("working_dir", format!("`{path}` must be an absolute path"));
+    }
+    for path in &container.volumes {
+        let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
+        if !path.starts_with('/') || path.contains(':') {
+            return invalid(
+                "volumes",
+                format!("`{path}` must be one absolute path, such as /data"),
+            );
+        } else if let [] | ["etc" | "run"] | ["dev" | "proc" | "sys", ..] = names[..] {
+            return invalid("volumes", format!("`{path}` cannot be a volume"));
+        }
     }
     Ok(())
 }

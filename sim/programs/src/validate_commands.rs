@@ -34,7 +34,7 @@ pub(crate) fn validate(
     for (kind, program) in &config.programs {
         let is_asked = scenario.cluster.clients > 0 && config.target_kind() == Some(kind);
         let is_unused = program.init.is_empty() && !used_kinds.contains(kind.as_str());
-        if program.command.is_empty() && (is_asked || is_unused) {
+        if !program.may_have_command() && (is_asked || is_unused) {
             let message = format!("`{kind}` has no `command`: which program does it run?");
             return invalid(&["config", "programs", kind], message);
         }
@@ -84,7 +84,7 @@ fn validate_startup(kind: &str, program: &Program, roster: &Roster) -> Result<()
         ("roles", !program.roles.is_empty()),
         ("stop_timeout", program.stop_timeout.is_some()),
     ];
-    match needs_program.iter().find(|(_, is_set)| *is_set && program.command.is_empty()) {
+    match needs_program.iter().find(|(_, is_set)| *is_set && !program.may_have_command()) {
         Some((key, _)) => invalid(key, format!("`{key}` needs a `command`, and `{kind}` has none")),
         None => Ok(()),
     }

@@ -41,6 +41,7 @@ pages! {
     }
     "real programs" {
         programs "programs": "every scenario key for real programs"
+        images "images": "container images as nodes"
         servers "servers": "shipped scenarios for real servers, and how the models compare"
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"

@@ -42,6 +42,8 @@ pub struct Settings {
     pub shuffle_threads: bool,
     /// Whether the simulator may send [`SyscallFault::Exhaust`], which needs more syscalls trapped.
     pub can_exhaust: bool,
+    /// Whether a node may have a [`Container`], for which the tracer needs subordinate ids.
+    pub has_images: bool,
 }
 
 /// The behaviour of a node's disk.
@@ -252,6 +254,26 @@ pub struct Boot {
     pub settings_table: Option<String>,
     /// If set, the node reports its delays in [`Response::delays`].
     pub delay_script: Option<DelayScript>,
+    /// The node's image, if it does not run the host's programs. All boots of a node have one, or
+    /// none has.
+    pub container: Option<Container>,
+}
+
+/// The root file system of a node that runs an image. Each boot begins with the image's files.
+///
+/// [`Boot::user`] is then a user of the image, with an optional `:group`, and defaults to root. The
+/// paths in [`Boot::files`] are absolute or relative to `working_dir`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Container {
+    /// The value of [`Image::directory`](crate::image::Image::directory).
+    pub image: PathBuf,
+    /// The absolute path of the directory in which commands start.
+    pub working_dir: String,
+    /// The directories that are on the node's disk. A new disk gets the image's files in them.
+    pub volumes: Vec<String>,
+    /// The directories whose contents come only from [`Boot::files`], and not from the image.
+    pub hidden: Vec<String>,
 }
 
 impl Boot {
@@ -272,6 +294,7 @@ impl Boot {
             preempt_at: Vec::new(),
             settings_table: None,
             delay_script: None,
+            container: None,
         }
     }
 }
@@ -289,6 +312,8 @@ pub struct Command {
     pub has_stdin: bool,
     /// Whether the command is the node's program, and not a probe or a script of the test.
     pub is_program: bool,
+    /// The number of the signal that [`Input::Terminate`] sends instead of SIGTERM.
+    pub stop_signal: Option<i32>,
 }
 
 /// An action of a simulated client on its TCP connection to a node.
@@ -381,7 +406,9 @@ impl ExitStatus {
     }
 }
 
-pub(crate) fn signal_name(signal: i32) -> String {
+/// Returns the name of a signal, such as `SIGTERM`, or `signal 40` if it has none.
+#[must_use]
+pub fn signal_name(signal: i32) -> String {
     const NAMES: &str = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM \
         STKFLT CHLD CONT STOP TSTP TTIN TTOU URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS";
     let name = NAMES.split(' ').nth((signal as usize).wrapping_sub(1));
@@ -498,6 +525,8 @@ pub enum Warning {
     /// Files with shared writable mappings were too large to be compared at every syscall, so a
     /// power loss could keep only some of the versions that their pages had.
     SampledStores,
+    /// A program synced a file in this directory of its image, which the next boot resets.
+    SyncOutsideVolume(String),
 }
 
 /// What a node did during a request.

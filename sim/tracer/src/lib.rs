@@ -34,6 +34,7 @@ mod dump_report;
 mod error;
 mod fault;
 mod frame;
+pub mod image;
 mod interleaving;
 pub mod ipc;
 mod net;

@@ -112,7 +112,8 @@ impl Server {
                 std::mem::forget(sandbox);
             }
             if let Some(keep) = &self.keep {
-                keep.save(&node.boot.name, &node.volumes.disk().join("srv"))?;
+                let top = if node.boot.container.is_some() { "" } else { "srv" };
+                keep.save(&node.boot.name, &node.volumes.disk().join(top))?;
             }
         }
         self.shared.log.as_ref().map_or(Ok(()), |log| log.borrow_mut().finish())

@@ -4,10 +4,12 @@
 mod code_points;
 mod commands;
 pub(crate) mod environment;
+mod program_file;
 
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
+pub(crate) use program_file::{Container, parse_signal};
 
 use crate::needs::Need;
 use crate::workloads::Workload;
@@ -133,53 +135,38 @@ pub enum Filesystem {
 /// placeholders. `{ip}`, `{name}` and `{index}` (from 1) are the node's own values. `{ip.redis1}`
 /// is the address of the node `redis1`. `{peers}` is the comma-separated addresses of the other
 /// nodes of the same kind.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Program {
     /// The program and its arguments; no shell is involved. If this is omitted, the node only runs
     /// `init`, setup commands, drivers and final checks.
     pub command: Vec<String>,
     /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    #[serde(deserialize_with = "environment::deserialize")]
-    #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
     pub environment: BTreeMap<String, String>,
     /// Files to create in the node's working directory, as a map from path to contents.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub files: BTreeMap<String, String>,
     /// Host files and directories to copy into the node's working directory, as a map from
     /// destination to source. Sources are relative to the scenario file.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub copy: BTreeMap<String, String>,
     /// Commands that run in order before the program starts. After they have succeeded, they run
     /// again only if the node's disk is wiped.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub init: Vec<Vec<String>>,
     /// The kinds whose nodes must be ready before the program starts for the first time.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub after: Vec<String>,
     /// The restart policy for when the program exits by itself.
-    #[serde(skip_serializing_if = "is_default")]
     pub restart: Restart,
     /// An output line that contains one of these strings violates the property `logs`. The entry
     /// `{panic}` matches any panic or uncaught exception that the program survives.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
     pub fail_on: Vec<String>,
     /// The readiness condition. Default: the program is ready as soon as it starts.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub ready: Option<Ready>,
     /// Roles that are detected in the program's output, so that faults can select nodes by role.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub roles: BTreeMap<String, Role>,
     /// The user who runs the program and owns the node's directory. Default: the user who runs
     /// squall.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// How long a `restart` fault waits after SIGTERM before it kills the program. Default: 10s.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub stop_timeout: Option<Span>,
     /// The resources that each node may use.
-    #[serde(skip_serializing_if = "is_default")]
     pub limits: Limits,
 }
 
@@ -229,6 +216,9 @@ pub struct Limits {
     /// The report of a hang suggests an entry.
     #[serde(skip_serializing_if = "is_default")]
     pub yield_at: CodePoints,
+    /// The program's keys that [`Program`] has no field for.
+    #[serde(skip)]
+    container: Option<&'static Container>,
 }
 
 /// The readiness condition of a program: it listens on a port, prints a string, or passes a probe.
@@ -381,7 +371,8 @@ impl Program {
             return Err(format!("`fail_on` of `{kind}` has an empty text, which is in every line"));
         }
         let escapes = |path: &str| {
-            path.is_empty() || path.starts_with('/') || path.split('/').any(|it| it == "..")
+            let is_absolute = path.starts_with('/') && !self.has_image();
+            path.is_empty() || is_absolute || path.split('/').any(|it| it == "..")
         };
         if let Some(path) = self.files.keys().chain(self.copy.keys()).find(|path| escapes(path)) {
             return Err(format!("`{path}` is outside the node's directory; name a file in it"));

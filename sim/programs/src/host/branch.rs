@@ -70,7 +70,9 @@ pub(crate) fn run_command(
     let mut command = launch_command(&[], &program, node, run);
     command.words = words.to_vec();
     for (index, word) in command.words.iter_mut().enumerate() {
-        if index == 0 && !word.contains('/') {
+        if program.has_image() {
+            break;
+        } else if index == 0 && !word.contains('/') {
             *word = find_program(word)?;
         } else if (index == 0 || has_script_extension(word))
             && let Some(path) = find_scenario_file(word, &program, config, run)

@@ -332,6 +332,10 @@ impl Run {
                     let limit = "a power loss keeps only sampled versions of their unsynced pages";
                     ("sampled-stores", format!("{name} stores to large mapped files, so {limit}"))
                 }
+                Warning::SyncOutsideVolume(directory) => {
+                    let advice = "which each boot resets; add it to `volumes` if it must last";
+                    ("sync-outside-volume", format!("{name} syncs files in {directory}, {advice}"))
+                }
                 _ => return None,
             };
             let (reason, event) = (reason.to_string(), EventId::BEGINNING);

@@ -1,7 +1,7 @@
 //! Derives the tracer's settings from a plan.
 
 use crate::address::{Addresses, hosts_file};
-use crate::config::{Config, Filesystem, Threads};
+use crate::config::{Config, Filesystem, Program, Threads};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::fault::{Crash, Fault};
@@ -30,6 +30,7 @@ pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> 
     settings.keep = config.keep.as_ref().map(PathBuf::from);
     settings.shuffle_threads = config.threads == Threads::Shuffled;
     settings.can_exhaust = plan.faults.iter().any(|fault| fault.added_keys().exhaust.is_some());
+    settings.has_images = config.programs.values().any(Program::has_image);
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;

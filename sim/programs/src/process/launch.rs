@@ -2,7 +2,7 @@
 
 use crate::config::Program;
 use crate::host::Run;
-use crate::{copy, placeholders};
+use crate::{copy, image, placeholders};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
 use squall_tracer::ipc::{Boot, Command};
@@ -17,9 +17,16 @@ const DEFAULT_MAX_STALL: Span = Span::millis(2);
 pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &Run) -> Command {
     let expand = |text: &String| placeholders::expand(text, node, run);
     let mut command = Command::default();
-    command.words = words.iter().map(expand).collect();
-    command.environment =
-        program.environment.iter().map(|(name, value)| (name.clone(), expand(value))).collect();
+    let image = image::loaded(program);
+    let is_literal = |word| image.as_ref().is_some_and(|image| image::has_word(image, word));
+    for word in words {
+        command.words.push(if is_literal(word) { word.clone() } else { expand(word) });
+    }
+    command.environment = image.map(|image| image.config.environment.clone()).unwrap_or_default();
+    for (name, value) in &program.environment {
+        command.environment.retain(|(other, _)| other != name);
+        command.environment.push((name.clone(), expand(value)));
+    }
     command
 }
 
@@ -35,6 +42,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
         boot.files.push((path.clone(), expand(text).into_bytes()));
     }
     boot.user.clone_from(&program.user);
+    image::prepare_boot(program, &mut boot);
     let words = program.commands().flatten().chain(program.environment.values());
     boot.referenced = words.map(expand).collect();
     boot.referenced.extend(run.cluster().command_words_on(node).map(expand));

@@ -339,7 +339,8 @@ impl Process {
     /// fires.
     pub(crate) fn enforce_stop_timeout<N: Node>(&self, cx: &mut Context<'_, N>) {
         if matches!(self.state, State::Stopping) {
-            cx.note(format_args!("did not exit within {} of SIGTERM", self.stop_timeout()));
+            let (timeout, signal) = (self.stop_timeout(), self.stop_signal());
+            cx.note(format_args!("did not exit within {timeout} of {signal}"));
             cx.halt("its program is killed");
         }
     }
@@ -420,6 +421,11 @@ impl Process {
         self.supervisor.config.stop_timeout.unwrap_or(DEFAULT_STOP_TIMEOUT)
     }
 
+    fn stop_signal(&self) -> String {
+        let signal = crate::image::stop_signal(&self.supervisor.config);
+        signal.map_or_else(|| "SIGTERM".to_string(), squall_tracer::ipc::signal_name)
+    }
+
     fn read_clocks<N: Node>(&self, cx: &Context<'_, N>) -> Now {
         self.run.cluster().sync_time_with_engine();
         let monotonic = self.run.machine(self.id).set_clock(cx.now(), cx.wall_clock());
@@ -435,7 +441,7 @@ impl Process {
         if self.supervisor.is_running() {
             self.state = State::Stopping;
             inputs.push(Input::Terminate(self.supervisor.job.id));
-            cx.note("receives SIGTERM");
+            cx.note(format_args!("receives {}", self.stop_signal()));
             cx.set_timer(Timer::Patience, self.stop_timeout());
         } else {
             self.state = State::Stopped;

@@ -270,6 +270,9 @@ impl Supervisor {
         let mut command = launch::command(words, &self.config, self.node, run);
         command.has_stdin = has_stdin;
         command.is_program = words == self.config.command;
+        if command.is_program {
+            command.stop_signal = crate::image::stop_signal(&self.config);
+        }
         let id = run.next_job_id();
         self.inputs.push(Input::Spawn(id, Box::new(command)));
         id

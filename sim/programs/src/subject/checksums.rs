@@ -1,16 +1,19 @@
 //! Checksums of programs and scripts. When a stored failure is replayed, they reveal which files
 //! have changed since it was recorded.
 
-use crate::config::Program;
-use crate::copy;
+use crate::config::{Config, Program};
 use crate::executable::{has_script_extension, is_on_node, locate};
+use crate::{copy, image};
+use squall::engine::scenario::Roster;
+use squall::engine::subject::{PlanError, ProgramCommand};
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-/// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program.
+/// Maps a path to `crc32:CHECKSUM:LENGTH`, or to an empty string for a missing program. Maps an
+/// image to its digest.
 pub(super) type Checksums = BTreeMap<String, String>;
 
 /// Records the checksums of the executable and scripts of `command`, and of the host files in
@@ -26,12 +29,45 @@ pub(super) fn record(command: &[String], program: &Program, checksums: &mut Chec
     }
 }
 
-/// Returns the files of a command whose checksum differs from the recorded one.
-pub(super) fn changed_files(
-    command: &[String],
-    program: &Program,
+/// Records the digest of a program's image, and the checksums of the host files in `program.copy`.
+pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Result<(), PlanError> {
+    if let Some(source) = &program.container().image {
+        checksums.insert(source.clone(), image::load(source)?.digest.clone());
+        record(&[], program, checksums);
+    }
+    Ok(())
+}
+
+/// Returns what a configuration starts, with the files that have changed since `recorded`. An image
+/// is listed as `image SOURCE`, followed by the scenario's `entrypoint`.
+pub(super) fn list_commands(
+    config: &Config,
+    roster: &Roster,
     recorded: &Checksums,
-) -> Vec<PathBuf> {
+) -> Vec<ProgramCommand> {
+    let mut commands = Vec::new();
+    for (kind, program) in &config.programs {
+        let Some(source) = &program.container().image else { continue };
+        let mut changed = changed_files(&[], program, recorded);
+        if let Some(digest) = recorded.get(source)
+            && image::load(source).is_ok_and(|image| image.digest != *digest)
+        {
+            changed.push(source.into());
+        }
+        let mut words = vec!["image".to_string(), source.clone()];
+        words.extend(program.container().entrypoint.iter().flatten().cloned());
+        commands.push(ProgramCommand::new(kind.clone(), words, changed));
+    }
+    for (kind, words) in config.all_commands(roster) {
+        let Some(program) = config.programs.get(kind) else { continue };
+        let changed = changed_files(words, program, recorded);
+        commands.push(ProgramCommand::new(kind.to_string(), words.to_vec(), changed));
+    }
+    commands
+}
+
+/// Returns the files of a command whose checksum differs from the recorded one.
+fn changed_files(command: &[String], program: &Program, recorded: &Checksums) -> Vec<PathBuf> {
     let has_changed =
         |path: &String| recorded.get(path).is_some_and(|old| *old != cached_checksum(path));
     host_files(command, program).into_iter().filter(has_changed).map(PathBuf::from).collect()
@@ -40,6 +76,9 @@ pub(super) fn changed_files(
 /// Returns the path of the command's program, the absolute paths of its scripts, and the sources of
 /// `copy`.
 fn host_files(command: &[String], program: &Program) -> Vec<String> {
+    if program.has_image() {
+        return program.copy.values().cloned().collect();
+    }
     let Some((first, arguments)) = command.split_first() else { return Vec::new() };
     let mut files = Vec::new();
     if !is_on_node(first, program) {

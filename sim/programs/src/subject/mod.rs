@@ -8,7 +8,7 @@ mod unused_properties;
 use crate::config::Config;
 use crate::host::{ProgramHost, ProgramProtocol, Run, dumps, prelude};
 use crate::validate::InvalidSetting;
-use crate::{doctor, health, needs, validate_commands};
+use crate::{doctor, health, image, needs, validate_commands};
 use checksums::Checksums;
 use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, declared_needs};
 use serde_json::Value;
@@ -194,10 +194,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         for config in [plan.config.clone()].into_iter().chain(overridden) {
             let Ok(config) = plan_config::parse::<P>(&config) else { continue };
             let (config, roster) = (P::programs(&config), Roster::new(&plan.cluster, &[]));
-            for (kind, words) in config.all_commands(&roster) {
-                let Some(program) = config.programs.get(kind) else { continue };
-                let changed = checksums::changed_files(words, program, &checksums);
-                let command = ProgramCommand::new(kind.to_string(), words.to_vec(), changed);
+            for command in checksums::list_commands(&config, &roster, &checksums) {
                 if !commands.contains(&command) {
                     commands.push(command);
                 }
@@ -274,7 +271,12 @@ fn start_run<P: ProgramProtocol>(
     require_installed(check_needs(plan))?;
     let SplitPlan { plan, mut tracing, delay_script, .. } = SplitPlan::new(plan)?;
     let config = plan_config::parse::<P>(&plan.config)?;
-    let mut programs = P::programs(&config);
+    let mut programs = image::complete_all(P::programs(&config))?;
+    for restart in plan.faults.iter().filter_map(|fault| fault.restart.as_ref()) {
+        let overridden = plan_config::parse::<P>(&merge_config(&plan.config, &restart.config))?;
+        check_restart_images(&programs, &image::complete_all(P::programs(&overridden))?)
+            .map_err(PlanError)?;
+    }
     programs.keep = paths.keep.clone().or(programs.keep);
     tracing.syscall_log = paths.strace.as_ref().map(Into::into).or(tracing.syscall_log);
     let cores = paths.cores.as_ref().map(|target| {
@@ -296,6 +298,18 @@ fn start_run<P: ProgramProtocol>(
     }
     run.cluster().begin_run();
     Ok(StartedRun { plan, config, programs, run })
+}
+
+/// Checks that a restart leaves each node with an image, or without one.
+fn check_restart_images(base: &Config, overridden: &Config) -> Result<(), String> {
+    for (kind, program) in &overridden.programs {
+        if base.programs.get(kind).is_some_and(|old| old.has_image() != program.has_image()) {
+            return Err(format!(
+                "a restart can change the `image` of `{kind}`, but not add or remove it"
+            ));
+        }
+    }
+    Ok(())
 }
 
 fn check_needs(plan: &Plan) -> Vec<Finding> {
@@ -333,6 +347,8 @@ fn validate_restarts<P: ProgramProtocol>(
         let merged = merge_config(config, overrides);
         needs::validate(&declared_needs(config), &merged).map_err(|error| locate(error.message))?;
         let merged = plan_config::parse::<P>(&merged).map_err(|error| locate(error.0))?;
+        let base = plan_config::parse::<P>(config).map_err(|error| locate(error.0))?;
+        check_restart_images(&P::programs(&base), &P::programs(&merged)).map_err(locate)?;
         P::validate(scenario, &merged).map_err(|error| locate(error.message))?;
     }
     Ok(())
@@ -364,6 +380,18 @@ fn resolve_host_files<P: ProgramProtocol>(
         let config = P::programs(&parse(config)?);
         for (kind, words) in config.all_commands(&roster) {
             checksums::record(words, &config.programs[kind], &mut checksums);
+        }
+        for (kind, program) in &config.programs {
+            let locate =
+                |message| InvalidSetting::new(&["config", "programs", kind, "image"], message);
+            checksums::record_image(program, &mut checksums).map_err(|error| locate(error.0))?;
+            if program.has_image()
+                && program.container().entrypoint.is_none()
+                && image::complete(program.clone()).command.is_empty()
+            {
+                let advice = "set `command`, or `entrypoint = []` for a node without a program";
+                return Err(locate(format!("the image of `{kind}` has no command; {advice}")));
+            }
         }
     }
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);

@@ -3,7 +3,7 @@
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod affinity;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
-mod id_maps;
+pub(crate) mod id_maps;
 #[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "unsupported.rs")]
 mod process;
 

@@ -45,7 +45,7 @@ impl Process {
         let stderr = Arc::new(child.stderr.take().expect("stderr is piped").into());
         let mut process = Process { child, output, stderr, _pin: pin };
         process.receive()?;
-        if let Err(error) = id_maps::write(process.child.id()) {
+        if let Err(error) = id_maps::write(process.child.id(), settings.has_images) {
             let _ = process.child.kill();
             return Err(Error::Namespaces(format!("map user ids: {error}")));
         }

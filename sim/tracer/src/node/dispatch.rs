@@ -65,11 +65,12 @@ impl Node {
         }
         // Pass-through syscalls are trapped only for breakpoints, for the syscall log and in case a
         // fault makes them fail. That must not change the run otherwise.
-        if self.maps_code_with_points(call) && table::passes_through(call) {
+        let passes_through = || table::passes_through(call) && !self.lacks_ids_for(call.number);
+        if self.maps_code_with_points(call) && passes_through() {
             return self.map_code(tid, call);
         }
         if (is_logged || self.shared.settings.can_exhaust)
-            && table::passes_through(call)
+            && passes_through()
             && self.find_exhausting_fault(tid, call).is_none()
         {
             return Ok(Flow::Continue);

@@ -132,6 +132,9 @@ impl Node {
         copy_tree(writer, self.volumes.disk(), files)?;
         copy_tree(writer, &self.volumes.memory().join("run"), &files.join("run"))?;
         copy_tree(writer, &self.volumes.memory().join("shm"), &files.join("dev/shm"))?;
+        if let Some(changes) = self.volumes.image_changes() {
+            copy_tree(writer, &changes, &directory.join("root"))?;
+        }
         let disk = self.storage.disk_after_power_loss(clock).map_err(io::Error::other)?;
         write_image(
             writer,

@@ -67,7 +67,8 @@ impl Node {
     pub(super) fn damage_file(&mut self, damage: &Damage) -> Result<(), Error> {
         // A full disk would refuse a write to a hole.
         self.set_disk_full(false)?;
-        let description = self.storage.damage(damage).during("damage a file")?;
+        let directories = self.volumes.data_directories();
+        let description = self.storage.damage(damage, &directories).during("damage a file")?;
         self.response.has_fault_had_effect = description.is_some();
         self.response.fault_notes.extend(description);
         Ok(())

@@ -17,8 +17,9 @@ pub(super) struct Job {
     /// The wait status of the job's first process, once that has exited.
     status: Option<i32>,
     has_ended: bool,
-    /// The processes that have been sent SIGTERM, or `None` if the job is not being terminated.
+    /// The processes that have got `stop_signal`, or `None` if the job is not being terminated.
     terminated: Option<BTreeSet<Tid>>,
+    stop_signal: i32,
     stdin: Option<OwnedFd>,
     /// Bytes for standard input that do not fit into the pipe yet.
     unwritten: VecDeque<u8>,
@@ -53,6 +54,7 @@ impl Node {
             status: None,
             has_ended: false,
             terminated: None,
+            stop_signal: command.stop_signal.unwrap_or(libc::SIGTERM),
             stdin: spawned.stdin,
             unwritten: VecDeque::new(),
             outputs,
@@ -99,8 +101,8 @@ impl Node {
         chunks.into_iter().for_each(|(job, stream, bytes)| self.add_output(job, stream, bytes));
     }
 
-    /// Sends SIGTERM to the job's processes that are children of init: the first process and any
-    /// orphans. No process gets it twice.
+    /// Sends the job's stop signal to its processes that are children of init: the first process
+    /// and any orphans. No process gets it twice.
     pub(super) fn terminate(&mut self, id: JobId) -> Result<(), Error> {
         let (Some(job), Some(sandbox)) = (self.jobs.get_mut(&id), &self.sandbox) else {
             return Ok(());
@@ -109,7 +111,7 @@ impl Node {
         for (pid, process) in self.processes.iter().filter(|(_, process)| process.job == id) {
             if read_status(process.host_pid)?.ppid == sandbox.init_pid() && terminated.insert(*pid)
             {
-                self.threads[pid].tracee.raise(libc::SIGTERM);
+                self.threads[pid].tracee.raise(job.stop_signal);
             }
         }
         self.check_all_signals()

@@ -323,6 +323,10 @@ impl Node {
             self.network.reboot(boot.address, &shared.settings, self.random.next());
             self.network.set_time(self.clock.monotonic);
         }
+        if boot.container.is_some() {
+            // Each start of a container has a new `/dev/shm`.
+            self.volumes.reset_memory(&shared.host, &boot)?;
+        }
         if std::mem::take(&mut self.is_wiped) {
             self.volumes.reset_disk(&shared.host, &boot)?;
             let (disk, memory) = (self.volumes.disk(), self.volumes.memory());
@@ -332,11 +336,13 @@ impl Node {
             self.storage.adopt(&changes.files, Numbering::Sequential)?;
             self.storage.adopt(&changes.imports, Numbering::ByPath)?;
         }
+        self.storage.image_device = self.volumes.image_device();
         self.sdk_files.reset(&self.volumes);
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
         let (is_logged, has_points) = (shared.log.is_some(), code_points::has_points(&boot));
-        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points);
+        let lacks_ids = boot.container.is_some() && shared.host.has_single_id();
+        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points, lacks_ids);
         let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         (self.sandbox, self.boot) = (Some(sandbox), boot);
@@ -362,6 +368,13 @@ impl Node {
         if self.warnings.insert(warning.clone()) {
             self.response.warnings.push(warning);
         }
+    }
+
+    /// Returns true if this syscall needs ids that the node's image may use but the host denies.
+    pub(crate) fn lacks_ids_for(&self, number: i64) -> bool {
+        self.boot.container.is_some()
+            && self.shared.host.has_single_id()
+            && crate::syscall::changes_ids(number)
     }
 
     pub(crate) fn cpus(&self) -> CpuSet {

@@ -3,7 +3,7 @@
 use super::sys;
 use super::user::User;
 use crate::error::{During, Error};
-use crate::ipc::{self, Command, Limits};
+use crate::ipc::{self, Boot, Command, Limits};
 use rustix::io::retry_on_intr;
 use rustix::net::{self, RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags};
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
@@ -20,10 +20,11 @@ use std::os::unix::process::CommandExt;
 /// to the tracer.
 pub(super) const FAILED: i32 = 127;
 
-const ENVIRONMENT: [(&str, &str); 5] = [
+/// The environment variables of a node without an image, besides [`ENVIRONMENT`].
+const HOST_ENVIRONMENT: [(&str, &str); 2] = [("HOME", "/srv"), ("LANG", "C.UTF-8")];
+
+const ENVIRONMENT: [(&str, &str); 3] = [
     ("PATH", "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"),
-    ("HOME", "/srv"),
-    ("LANG", "C.UTF-8"),
     ("PYTHONUNBUFFERED", "1"),
     // LeakSanitizer needs ptrace, and fails the program without it.
     ("LSAN_OPTIONS", "detect_leaks=0"),
@@ -80,7 +81,7 @@ fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {
 pub(super) struct Launcher<'a> {
     pub(super) user: User,
     pub(super) filter: &'a BpfProgram,
-    pub(super) limits: Limits,
+    pub(super) boot: &'a Boot,
 }
 
 impl Launcher<'_> {
@@ -97,9 +98,15 @@ impl Launcher<'_> {
         let mut process = std::process::Command::new(program);
         process.args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
         process.env_clear().envs(ENVIRONMENT).envs(super::SDK_VARIABLES);
+        match &self.user.home {
+            Some(home) => process.env("HOME", home).env("HOSTNAME", &self.boot.name),
+            None => process.envs(HOST_ENVIRONMENT),
+        };
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);
 
-        let limits = configured_limits(self.limits)?;
+        let limits = configured_limits(self.boot.limits)?;
+        let directory = self.boot.container.as_ref().map_or("/srv", |it| &it.working_dir);
+        process::chdir(directory).during(format_args!("enter {directory}"))?;
         reset_attributes(&limits).during("prepare a process")?;
         self.user.switch_to()?;
         let forbidden = |what: &str, error: &dyn std::error::Error| {
@@ -140,7 +147,6 @@ fn configured_limits(limits: Limits) -> Result<Vec<(Resource, u64)>, Error> {
 fn reset_attributes(configured: &[(Resource, u64)]) -> io::Result<()> {
     sys::reset_signals();
     process::setsid()?;
-    process::chdir("/srv")?;
     process::umask(0o022.into());
     for (resource, default) in LIMITS {
         let wanted = configured.iter().find(|it| it.0 == resource).map_or(default, |it| it.1);

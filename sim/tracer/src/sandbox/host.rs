@@ -41,6 +41,8 @@ pub(crate) struct Host {
     scratch: PathBuf,
     directories: Cell<u32>,
     pub(super) has_name_faults: bool,
+    /// The names and contents of the files in `/etc` that describe the simulated network.
+    pub(super) network_files: [(&'static str, String); 3],
     pub(super) id_mapping: IdMapping,
     pub(super) var: Skeleton,
     pub(super) run: Skeleton,
@@ -78,14 +80,22 @@ impl Host {
         let base = MOUNT_POINTS.iter().map(Path::new).find(|path| path.is_dir());
         let base = base.ok_or("/dev/pts does not exist").during("mount a tmpfs")?;
         mounts::tmpfs(base, 1 << 40)?;
+        // The node's network stack answers the queries to this address.
+        let server =
+            if settings.has_name_faults { RESERVED_NAME_SERVER } else { Ipv4Addr::LOCALHOST };
         let host = Host {
             base: base.to_owned(),
             scratch: base.join("scratch"),
             directories: Cell::new(0),
             has_name_faults: settings.has_name_faults,
+            network_files: [
+                ("hostname", String::new()),
+                ("hosts", settings.hosts.clone()),
+                ("resolv.conf", format!("nameserver {server}\n")),
+            ],
             id_mapping,
-            var: Skeleton::scan(Path::new("/var")),
-            run: Skeleton::scan(Path::new("/run")),
+            var: Skeleton::scan(Path::new("/var"), id_mapping == IdMapping::Full),
+            run: Skeleton::scan(Path::new("/run"), id_mapping == IdMapping::Full),
             snapshot: Snapshot::default(),
         };
         let root = host.root();
@@ -96,7 +106,7 @@ impl Host {
         for name in PRIVATE {
             create_directory(&root.join(name))?;
         }
-        host.replace_etc_files(&settings.hosts)?;
+        host.replace_etc_files()?;
         sysfs::write_all(&root.join("sys"), CpuSet::single(0)).during("create /sys")?;
         mounts::restrict(&root)?;
         mount_dev(&root)?;
@@ -121,11 +131,13 @@ impl Host {
         Ok(path)
     }
 
-    fn replace_etc_files(&self, hosts: &str) -> Result<(), Error> {
-        // The node's network stack answers the queries to this address.
-        let server = if self.has_name_faults { RESERVED_NAME_SERVER } else { Ipv4Addr::LOCALHOST };
-        let resolver = format!("nameserver {server}\n");
-        let mut files = vec![("hostname", ""), ("hosts", hosts), ("resolv.conf", &resolver)];
+    /// Returns true if the tracer has only the ids of the user who started it.
+    pub(crate) fn has_single_id(&self) -> bool {
+        matches!(self.id_mapping, IdMapping::Single { .. })
+    }
+
+    fn replace_etc_files(&self) -> Result<(), Error> {
+        let mut files: Vec<_> = self.network_files.iter().map(|it| (it.0, it.1.as_str())).collect();
         let sources = self.has_name_faults.then(name_service_sources);
         files.extend(sources.as_deref().map(|text| ("nsswitch.conf", text)));
         let etc = self.root().join("etc");

@@ -2,9 +2,10 @@
 
 use super::command::Launcher;
 use super::host::Host;
+use super::overlay::Overlay;
 use super::tree::sorted_entries;
 use super::volumes::Volumes;
-use super::{CLOCK_PATH, mounts, sys, sysfs};
+use super::{CLOCK_PATH, SDK_DIRECTORY, mounts, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Boot};
@@ -74,8 +75,11 @@ impl Init<'_> {
             .and_then(|()| rustix::system::setdomainname(b"(none)"))
             .during("set the host name")?;
 
-        let root = self.host.root();
-        self.mount_volumes(&root)?;
+        let root = match &self.volumes.overlay {
+            Some(overlay) => self.mount_on_image(overlay)?,
+            None => self.mount_on_host()?,
+        };
+        self.mount_own_files(&root)?;
         self.mount_cpus(&root)?;
         mount_proc(&root.join("proc"))?;
         let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
@@ -99,17 +103,40 @@ impl Init<'_> {
         mounts::restrict(&system)
     }
 
-    fn mount_volumes(&self, root: &Path) -> Result<(), Error> {
-        let volumes = self.volumes;
+    /// Mounts the node's volumes on its image, and returns the root directory.
+    fn mount_on_image(&self, overlay: &Overlay) -> Result<PathBuf, Error> {
+        let (volumes, root) = (self.volumes, overlay.tree.path());
+        for path in &overlay.volumes {
+            mounts::bind(&volumes.disk().join(path), &root.join(path))?;
+        }
+        let sdk_directory = volumes.memory().join(&SDK_DIRECTORY[1..]);
+        mounts::bind(&sdk_directory, &root.join(&overlay.sdk_directory))?;
+        for name in ["dev", "sys"] {
+            mounts::bind(&self.host.root().join(name), &root.join(name))?;
+        }
+        mounts::bind(&volumes.memory().join("shm"), &root.join("dev/shm"))?;
+        Ok(root.to_owned())
+    }
+
+    /// Mounts the node's volumes on the mirror of the host, and returns the root directory.
+    fn mount_on_host(&self) -> Result<PathBuf, Error> {
+        let (volumes, root) = (self.volumes, self.host.root());
         for name in ["srv", "tmp", "var"] {
             mounts::bind(&volumes.disk().join(name), &root.join(name))?;
         }
         mounts::bind(&volumes.memory().join("run"), &root.join("run"))?;
         mounts::bind(&volumes.memory().join("shm"), &root.join("dev/shm"))?;
+        Ok(root)
+    }
+
+    /// Mounts the node's clock, the files of its identity, and the host files that it imports.
+    fn mount_own_files(&self, root: &Path) -> Result<(), Error> {
+        let volumes = self.volumes;
         mounts::bind(&volumes.directory.join("clock"), &root.join(&CLOCK_PATH[1..]))?;
         for (path, _) in identity(self.host, self.boot) {
+            let is_in_overlay = volumes.overlay.is_some() && path.starts_with("etc/");
             // Not every host has `/etc/machine-id`.
-            if root.join(path).symlink_metadata().is_ok() {
+            if !is_in_overlay && root.join(path).symlink_metadata().is_ok() {
                 mounts::bind(&volumes.identity_file(path), &root.join(path))?;
                 mounts::restrict(&root.join(path))?;
             }

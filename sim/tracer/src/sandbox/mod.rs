@@ -9,6 +9,7 @@ mod imports;
 mod init;
 mod mounts;
 mod node;
+mod overlay;
 mod skeleton;
 mod snapshot;
 mod sys;

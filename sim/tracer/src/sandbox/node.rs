@@ -65,11 +65,7 @@ impl Sandbox {
         boot: &Boot,
         filter: &BpfProgram,
     ) -> Result<Sandbox, Error> {
-        let launcher = Launcher {
-            user: User::find(host.id_mapping, boot.user.as_deref())?,
-            filter,
-            limits: boot.limits,
-        };
+        let launcher = Launcher { user: User::find(host.id_mapping, boot)?, filter, boot };
         let cpus = CpuSet::all(&boot.limits);
         let init = Init { host, volumes, boot, cpus, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;

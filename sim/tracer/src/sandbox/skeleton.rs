@@ -40,7 +40,8 @@ pub(super) struct Skeleton(Vec<Entry>);
 
 impl Skeleton {
     /// Scans the host's directories and symlinks below a top-level directory such as `/var`.
-    pub(super) fn scan(top: &Path) -> Skeleton {
+    /// Without `keeps_owners`, all belong to the tracer's user.
+    pub(super) fn scan(top: &Path, keeps_owners: bool) -> Skeleton {
         let mut entries = Vec::new();
         let mut queue = VecDeque::from([(top.to_owned(), 0)]);
         while let Some((directory, depth)) = queue.pop_front() {
@@ -55,10 +56,11 @@ impl Skeleton {
                 }
                 let path = directory.join(name);
                 let Ok(metadata) = path.symlink_metadata() else { continue };
+                let owner = Owner { uid: metadata.uid(), gid: metadata.gid() };
                 entries.push(Entry {
                     path: path.components().skip(1).collect(),
                     mode: metadata.mode() & 0o7777,
-                    owner: Owner { uid: metadata.uid(), gid: metadata.gid() },
+                    owner: if keeps_owners { owner } else { Owner::default() },
                     link: if kind.is_symlink() { fs::read_link(&path).ok() } else { None },
                 });
                 if kind.is_dir() && !VOLATILE.iter().any(|volatile| path == Path::new(volatile)) {

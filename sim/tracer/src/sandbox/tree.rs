@@ -70,6 +70,19 @@ impl Tree {
         Ok(())
     }
 
+    /// Creates the missing directories above `path`.
+    pub(super) fn create_parents(&self, path: &Path) -> io::Result<()> {
+        let mut parent = PathBuf::new();
+        for component in path.parent().into_iter().flat_map(Path::components) {
+            parent.push(component);
+            match self.create_directory(&parent, 0o755, Owner::default()) {
+                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+                result => result?,
+            }
+        }
+        Ok(())
+    }
+
     pub(super) fn create_symlink(&self, path: &Path, to: &Path, owner: Owner) -> io::Result<()> {
         let (parent, name) = self.parent(path)?;
         at::symlinkat(to, &parent, name)?;

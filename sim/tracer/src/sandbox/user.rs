@@ -2,9 +2,12 @@
 
 use super::{mounts, sys};
 use crate::error::{During, Error};
+use crate::image::{resolve_below, root_of};
+use crate::ipc::Boot;
 use rustix::process::{Gid, Uid};
 use rustix::thread::{self, CapabilitySet};
 use std::fs;
+use std::path::Path;
 
 /// The capability bounding set of a command, which is Docker's default. The capabilities apply only
 /// within the tracer's user namespace.
@@ -37,6 +40,8 @@ pub(super) enum IdMapping {
     Full,
     /// Only the ids of the user who started the tracer are mapped, both to 0.
     Single { uid: u32, gid: u32 },
+    /// As with `Single`, and the user's subordinate ids are mapped from 1 on, for images.
+    Subordinate { uid: u32, gid: u32 },
 }
 
 impl IdMapping {
@@ -44,7 +49,8 @@ impl IdMapping {
     /// namespace.
     pub(super) fn detect(uid: u32, gid: u32) -> IdMapping {
         match fs::read("/proc/self/setgroups") {
-            Ok(policy) if policy.starts_with(b"allow") => IdMapping::Full,
+            Ok(policy) if policy.starts_with(b"allow") && uid == 0 => IdMapping::Full,
+            Ok(policy) if policy.starts_with(b"allow") => IdMapping::Subordinate { uid, gid },
             _ => IdMapping::Single { uid, gid },
         }
     }
@@ -53,8 +59,10 @@ impl IdMapping {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct User {
     /// The value of the `USER` environment variable. It is set only if `Boot::user` selects a user
-    /// who has a name.
+    /// of the host who has a name.
     pub(super) name: Option<String>,
+    /// The home directory of a user of an image.
+    pub(super) home: Option<String>,
     uid: u32,
     gid: u32,
     groups: Vec<u32>,
@@ -62,19 +70,53 @@ pub(super) struct User {
 }
 
 impl User {
-    /// Looks up a user name or a numeric uid in `/etc/passwd`. NSS is not used, because a node
-    /// cannot reach the host's name services.
-    pub(super) fn find(id_mapping: IdMapping, wanted: Option<&str>) -> Result<User, Error> {
-        let Some(wanted) = wanted else {
-            let (uid, gid) = match id_mapping {
-                IdMapping::Full => (0, 0),
-                IdMapping::Single { uid, gid } => (uid, gid),
-            };
-            return Ok(User { name: None, uid, gid, groups: vec![gid], id_mapping });
+    /// Looks up a user name or a numeric uid in the node's `/etc/passwd`. NSS is not used, because a
+    /// node cannot reach the host's name services.
+    pub(super) fn find(id_mapping: IdMapping, boot: &Boot) -> Result<User, Error> {
+        let id_mapping = match id_mapping {
+            IdMapping::Subordinate { .. } if boot.container.is_some() => IdMapping::Full,
+            IdMapping::Subordinate { uid, gid } => IdMapping::Single { uid, gid },
+            other => other,
         };
-        let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
-        User::parse(id_mapping, wanted, &read("/etc/passwd"), &read("/etc/group"))
-            .ok_or_else(|| Error::UnknownUser(wanted.to_owned()))
+        let read =
+            |path: &Path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into();
+        let files = ["/etc/passwd", "/etc/group"].map(Path::new);
+        if let Some(container) = &boot.container {
+            let (root, wanted) = (root_of(&container.image), boot.user.as_deref().unwrap_or("0"));
+            let paths = files.map(|path| resolve_below(&root, path).unwrap_or_default());
+            let [passwd, group]: [String; 2] = paths.map(|path| read(&root.join(path)));
+            let user = User::parse_for_image(id_mapping, wanted, &passwd, &group);
+            return user
+                .ok_or("the image has no such user or group")
+                .during(format_args!("become `{wanted}`"));
+        }
+        let Some(wanted) = &boot.user else {
+            let (uid, gid) = match id_mapping {
+                IdMapping::Single { uid, gid } => (uid, gid),
+                _ => (0, 0),
+            };
+            return Ok(User { name: None, home: None, uid, gid, groups: vec![gid], id_mapping });
+        };
+        let [passwd, group] = files.map(read);
+        let user = User::parse(id_mapping, wanted, &passwd, &group);
+        Ok(User { home: None, ..user.ok_or_else(|| Error::UnknownUser(wanted.clone()))? })
+    }
+
+    /// Parses `user` or `user:group` as Docker does: a uid without an entry has the gid 0.
+    fn parse_for_image(ids: IdMapping, wanted: &str, passwd: &str, groups: &str) -> Option<User> {
+        let (wanted, group) = wanted.split_once(':').unwrap_or((wanted, ""));
+        let mut user = User::parse(ids, wanted, &format!("{passwd}\nroot:x:0:0"), groups)?;
+        if !group.is_empty() {
+            let mut entries = groups.lines().chain(["root:x:0"]).map(|line| line.split(':'));
+            let entry = entries.find(|fields| fields.clone().next() == Some(group));
+            user.gid = entry.and_then(|mut fields| fields.nth(2)).unwrap_or(group).parse().ok()?;
+            user.groups = vec![user.gid];
+        } else if user.name.is_none() {
+            (user.gid, user.groups) = (0, vec![0]);
+        }
+        let home = user.home.filter(|home| !home.is_empty()).unwrap_or_else(|| "/".to_string());
+        let is_valid = user.uid != u32::MAX && user.gid != u32::MAX;
+        is_valid.then_some(User { name: None, home: Some(home), ..user })
     }
 
     fn parse(id_mapping: IdMapping, wanted: &str, passwd: &str, group: &str) -> Option<User> {
@@ -82,7 +124,14 @@ impl User {
         let Some(entry) = users.find(|it| it.len() > 3 && (it[0] == wanted || it[2] == wanted))
         else {
             let id = wanted.parse().ok().filter(|id| *id < u32::MAX - 1)?;
-            return Some(User { name: None, uid: id, gid: id, groups: vec![id], id_mapping });
+            return Some(User {
+                name: None,
+                home: None,
+                uid: id,
+                gid: id,
+                groups: vec![id],
+                id_mapping,
+            });
         };
         let (name, uid, gid) = (entry[0], entry[2].parse().ok()?, entry[3].parse().ok()?);
         let mut groups = vec![gid];
@@ -93,7 +142,8 @@ impl User {
                 groups.extend(id.parse::<u32>().ok().filter(|id| *id != gid));
             }
         }
-        Some(User { name: Some(name.to_owned()), uid, gid, groups, id_mapping })
+        let home = entry.get(5).map(ToString::to_string);
+        Some(User { name: Some(name.to_owned()), home, uid, gid, groups, id_mapping })
     }
 
     /// Returns the uid and gid that the tracer passes to `chown` to give a file to this user. They
@@ -101,7 +151,7 @@ impl User {
     pub(super) fn owner(&self) -> Owner {
         match self.id_mapping {
             IdMapping::Full => Owner { uid: self.uid, gid: self.gid },
-            IdMapping::Single { .. } => Owner::default(),
+            _ => Owner::default(),
         }
     }
 
@@ -111,6 +161,7 @@ impl User {
         if self.id_mapping != IdMapping::Full {
             if (self.uid, self.gid) != (0, 0) {
                 sys::unshare(libc::CLONE_NEWUSER)
+                    .and_then(|()| fs::write("/proc/self/setgroups", "deny"))
                     .and_then(|()| fs::write("/proc/self/uid_map", format!("{} 0 1", self.uid)))
                     .and_then(|()| fs::write("/proc/self/gid_map", format!("{} 0 1", self.gid)))
                     .map_err(|error| mounts::classify("create a nested user namespace", error))?;
@@ -156,6 +207,21 @@ mod tests {
         let user = parse("db").unwrap();
         assert_eq!((user.uid, user.gid, &user.groups[..]), (101, 104, &[104, 9][..]));
         assert_eq!(parse("101"), Some(user));
+    }
+
+    #[test]
+    fn user_of_an_image_may_name_a_group() {
+        let (passwd, groups) = ("db:x:101:104::/data:/bin/sh", "db:x:104:\ntls:x:9:db\n");
+        let parse = |wanted| {
+            let user = User::parse_for_image(IdMapping::Full, wanted, passwd, groups)?;
+            Some(format!("{}:{} {:?} {}", user.uid, user.gid, user.groups, user.home?))
+        };
+        assert_eq!(parse("db").unwrap(), "101:104 [104, 9] /data");
+        assert_eq!(parse("db:tls").unwrap(), "101:9 [9] /data");
+        assert_eq!(parse("7").unwrap(), "7:0 [0] /");
+        assert_eq!(parse("7:8").unwrap(), "7:8 [8] /");
+        assert_eq!(parse("root").unwrap(), "0:0 [0] /");
+        assert_eq!((parse("web"), parse("db:web")), (None, None));
     }
 
     #[test]

@@ -2,11 +2,13 @@
 
 use super::host::{Host, create_directory};
 use super::imports::{self, Import, Imports};
+use super::overlay::Overlay;
 use super::tree::Tree;
 use super::user::{Owner, User};
 use super::{SDK_DIRECTORY, SDK_FILE, mounts};
 use crate::error::{During, Error};
-use crate::ipc::Boot;
+use crate::image::resolve_below;
+use crate::ipc::{Boot, Container};
 use rustix::fs::{Mode, OFlags};
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -17,6 +19,9 @@ use std::path::{Path, PathBuf};
 const PAGE_SIZE: u64 = 4096;
 /// The temporary size of a volume while host files are copied to it. The copies can never fill it.
 const UNLIMITED: u64 = 1 << 60;
+
+/// Maps a relative path to a file's mode and contents. A directory's path ends with a slash.
+type Files = BTreeMap<String, (u32, Vec<u8>)>;
 
 /// A tmpfs of a node. It grows by the size of the host files that are copied into it, so the copies
 /// do not reduce its free space.
@@ -76,7 +81,7 @@ impl Volume {
 pub(crate) struct BootChanges {
     /// The changes due to [`Boot::files`].
     pub(crate) files: Vec<PathBuf>,
-    /// The newly imported host files.
+    /// The newly imported host files, or the files of the image in new volumes.
     pub(crate) imports: Vec<PathBuf>,
 }
 
@@ -90,7 +95,10 @@ pub(crate) struct Volumes {
     /// An unnamed one-page file that keeps the disk from being empty. A full disk is simulated by
     /// shrinking the tmpfs to its used size, and `size=0` would mean no limit.
     ballast: File,
-    files: BTreeMap<String, Vec<u8>>,
+    /// The root file system of the latest boot, if the node has an image.
+    pub(super) overlay: Option<Overlay>,
+    /// The entries of [`Boot::files`] that are on the disk, by their path there.
+    files: Files,
     imports: Imports,
     has_mounted_directories: bool,
 }
@@ -109,19 +117,39 @@ impl Volumes {
             disk,
             memory,
             is_full: Cell::new(false),
+            overlay: None,
             files: BTreeMap::new(),
             imports: Imports::new(),
             has_mounted_directories: false,
         };
         volumes.ballast.write_all(&[0]).during("create the disk")?;
-        volumes.reset_disk(host, boot)?;
+        // The first boot fills the volumes of an image, which it has to mount anyway.
+        if boot.container.is_none() {
+            volumes.reset_disk(host, boot)?;
+        }
         volumes.reset_memory(host, boot)?;
         Ok(volumes)
     }
 
-    /// Returns the path of the disk's tmpfs, which contains `srv`, `tmp` and `var`.
+    /// Returns the path of the disk's tmpfs, which contains `srv`, `tmp` and `var`, or else the
+    /// volumes of an image at their paths.
     pub(crate) fn disk(&self) -> &Path {
         self.disk.tree.path()
+    }
+
+    /// Returns the directories for the node's data, relative to the disk.
+    pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
+        self.overlay.as_ref().map_or_else(|| vec!["srv".into()], |it| it.volumes.clone())
+    }
+
+    /// Returns the host's device number of the root file system, if the node has an image.
+    pub(crate) fn image_device(&self) -> Option<u64> {
+        self.overlay.as_ref().map(|overlay| overlay.device)
+    }
+
+    /// Returns the directory with the latest boot's changes to its image, outside the volumes.
+    pub(crate) fn image_changes(&self) -> Option<PathBuf> {
+        self.overlay.as_ref().map(Overlay::changes)
     }
 
     /// Returns the path of the memory volume's tmpfs, which contains `run` and `shm`.
@@ -136,9 +164,12 @@ impl Volumes {
 
     /// Resets the disk to the contents that it has at a first boot.
     pub(crate) fn reset_disk(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
+        let owner = User::find(host.id_mapping, boot)?.owner();
         self.with_free_space(|volumes| {
-            create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
+            volumes.disk.tree.clear().during("create the disk")?;
+            if boot.container.is_none() {
+                create_disk_layout(&volumes.disk.tree, host, owner).during("create the disk")?;
+            }
             volumes.files.clear();
             volumes.disk.imported = 0;
             volumes.imports.retain(|path, _| in_memory(path).is_some());
@@ -148,8 +179,11 @@ impl Volumes {
 
     /// Resets `/run` and `/dev/shm` to their initial contents.
     pub(crate) fn reset_memory(&mut self, host: &Host, boot: &Boot) -> Result<(), Error> {
-        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
-        create_memory_layout(&self.memory.tree, host, owner).during("create /run")?;
+        let owner = User::find(host.id_mapping, boot)?.owner();
+        create_memory_layout(&self.memory.tree, owner).during("create /run")?;
+        if boot.container.is_none() {
+            host.run.create_in(&self.memory.tree).during("create /run")?;
+        }
         self.memory.imported = 0;
         let imports = self.imports.iter();
         let imports = imports.filter_map(|(path, import)| Some((in_memory(path)?, import)));
@@ -200,15 +234,19 @@ impl Volumes {
     }
 
     fn install(&mut self, host: &Host, boot: &Boot) -> Result<BootChanges, Error> {
-        let owner = User::find(host.id_mapping, boot.user.as_deref())?.owner();
-        let files = self.install_files(boot, owner)?;
+        let owner = User::find(host.id_mapping, boot)?.owner();
+        if let Some(container) = &boot.container {
+            return self.install_image(host, boot, container, owner);
+        }
+        let files = list_files(boot, &|name| Ok(Path::new("srv").join(name)))?;
+        let files = self.install_files(files, owner)?;
         let mut added = imports::select(&boot.referenced, &host.snapshot);
         added.retain(|path, import| {
             let is_new = match (self.imports.get(path), import) {
                 (None, _) | (Some(Import::Bind { .. }), Import::Directory { .. }) => true,
                 (Some(_), _) => false,
             };
-            let hides_file = |name: &String| Path::new("/srv").join(name).starts_with(path);
+            let hides_file = |name: &String| Path::new("/").join(name).starts_with(path);
             is_new && !self.files.keys().any(hides_file)
         });
         let (mut for_disk, mut for_memory) = (Vec::new(), Vec::new());
@@ -225,47 +263,111 @@ impl Volumes {
         Ok(BootChanges { files, imports })
     }
 
-    fn install_files(&mut self, boot: &Boot, owner: Owner) -> Result<Vec<PathBuf>, Error> {
-        let files: BTreeMap<_, _> = boot.files.iter().cloned().collect();
-        let mut changed = Vec::new();
-        for name in self.files.keys().filter(|name| !files.contains_key(*name)) {
-            let path = Path::new("srv").join(name);
-            if self.disk.tree.remove_file(&path) {
-                changed.push(path);
+    /// Replaces the root file system with a new one, and fills the volumes that the disk lacks.
+    fn install_image(
+        &mut self,
+        host: &Host,
+        boot: &Boot,
+        container: &Container,
+        owner: Owner,
+    ) -> Result<BootChanges, Error> {
+        self.overlay.take().map_or(Ok(()), Overlay::unmount)?;
+        let overlay = Overlay::mount(self.directory.join("image"), host, boot, container, owner)?;
+        let mut imports = Vec::new();
+        for volume in &overlay.volumes {
+            let filled = self.fill_volume(&overlay, volume, &mut imports);
+            filled.during(format_args!("create the volume /{}", volume.display()))?;
+        }
+        let working_dir = Path::new(&container.working_dir);
+        let mut on_disk = Files::new();
+        for (path, file) in list_files(boot, &|name| overlay.resolve(working_dir.join(name)))? {
+            if overlay.is_in_volume(path.as_ref()) {
+                on_disk.insert(path, file);
+            } else {
+                write_file(&overlay.tree, &path, &file, owner, &mut Vec::new())?;
             }
         }
-        for (name, contents) in &files {
-            if self.files.get(name) == Some(contents) {
-                continue;
+        self.overlay = Some(overlay);
+        Ok(BootChanges { files: self.install_files(on_disk, owner)?, imports })
+    }
+
+    fn fill_volume(
+        &mut self,
+        overlay: &Overlay,
+        volume: &Path,
+        created: &mut Vec<PathBuf>,
+    ) -> io::Result<()> {
+        // An earlier image may have had a volume above this one. Init would follow a link in it.
+        if resolve_below(self.disk(), volume)? != volume {
+            return Err(io::Error::other("the disk has a symbolic link there"));
+        }
+        if self.disk().join(volume).exists() {
+            return Ok(());
+        }
+        self.files.retain(|path, _| !Path::new(path).starts_with(volume));
+        self.disk.tree.create_parents(volume)?;
+        overlay.copy_to(&self.disk.tree, volume, created)
+    }
+
+    /// Makes the disk's configured files equal to `files`. Returns the paths that have changed.
+    fn install_files(&mut self, files: Files, owner: Owner) -> Result<Vec<PathBuf>, Error> {
+        let mut changed = Vec::new();
+        for path in self.files.keys().filter(|path| !files.contains_key(*path)) {
+            if self.disk.tree.remove_file(path.as_ref()) {
+                changed.push(path.into());
             }
-            let path = Path::new("srv").join(name);
-            let is_directory = name.ends_with('/');
-            let directory = if is_directory { Some(&*path) } else { path.parent() };
-            let mut parent = PathBuf::new();
-            for component in directory.into_iter().flat_map(Path::components) {
-                parent.push(component);
-                if self.disk.tree.create_directory(&parent, 0o755, owner).is_ok() {
-                    changed.push(parent.clone());
-                }
+        }
+        for (path, file) in &files {
+            if self.files.get(path).is_none_or(|(_, contents)| *contents != file.1) {
+                write_file(&self.disk.tree, path, file, owner, &mut changed)?;
             }
-            if is_directory {
-                continue;
-            }
-            self.disk.tree.remove_file(&path);
-            let is_executable = contents.starts_with(b"#!") || boot.executables.contains(name);
-            let mode = if is_executable { 0o755 } else { 0o644 };
-            let file = self.disk.tree.create_file(&path, mode, owner);
-            file.and_then(|mut file| file.write_all(contents))
-                .during(format_args!("write /srv/{name}"))?;
-            changed.push(path);
         }
         self.files = files;
         Ok(changed)
     }
 }
 
+/// Returns the entries of [`Boot::files`], at the paths that `locate` gives for their names.
+fn list_files(boot: &Boot, locate: &dyn Fn(&str) -> io::Result<PathBuf>) -> Result<Files, Error> {
+    let mut files = Files::new();
+    for (name, contents) in &boot.files {
+        let mut path = locate(name).during("write a file")?.to_string_lossy().into_owned();
+        if name.ends_with('/') && !path.ends_with('/') {
+            path.push('/');
+        }
+        let is_executable = contents.starts_with(b"#!") || boot.executables.contains(name);
+        files.insert(path, (if is_executable { 0o755 } else { 0o644 }, contents.clone()));
+    }
+    Ok(files)
+}
+
+/// Writes an entry of [`Files`] with its missing directories, and adds their paths to `changed`.
+fn write_file(
+    tree: &Tree,
+    name: &str,
+    (mode, contents): &(u32, Vec<u8>),
+    owner: Owner,
+    changed: &mut Vec<PathBuf>,
+) -> Result<(), Error> {
+    let (path, is_directory) = (Path::new(name), name.ends_with('/'));
+    let directory = if is_directory { Some(path) } else { path.parent() };
+    let mut parent = PathBuf::new();
+    for component in directory.into_iter().flat_map(Path::components) {
+        parent.push(component);
+        if tree.create_directory(&parent, 0o755, owner).is_ok() {
+            changed.push(parent.clone());
+        }
+    }
+    if !is_directory {
+        tree.remove_file(path);
+        let file = tree.create_file(path, *mode, owner);
+        file.and_then(|mut file| file.write_all(contents)).during(format_args!("write /{name}"))?;
+        changed.push(path.to_owned());
+    }
+    Ok(())
+}
+
 fn create_disk_layout(disk: &Tree, host: &Host, owner: Owner) -> io::Result<()> {
-    disk.clear()?;
     disk.create_directory(Path::new("srv"), 0o755, owner)?;
     disk.create_directory(Path::new("tmp"), 0o1777, Owner::default())?;
     disk.create_directory(Path::new("var"), 0o755, Owner::default())?;
@@ -276,13 +378,13 @@ fn create_disk_layout(disk: &Tree, host: &Host, owner: Owner) -> io::Result<()> 
     }
 }
 
-fn create_memory_layout(memory: &Tree, host: &Host, owner: Owner) -> io::Result<()> {
+fn create_memory_layout(memory: &Tree, owner: Owner) -> io::Result<()> {
     memory.clear()?;
     memory.create_directory(Path::new("run"), 0o755, Owner::default())?;
     memory.create_directory(Path::new("shm"), 0o1777, Owner::default())?;
     memory.create_directory(Path::new(&SDK_DIRECTORY[1..]), 0o777, owner)?;
     rustix::fs::fchmod(memory.create_file(Path::new(&SDK_FILE[1..]), 0, owner)?, 0o666.into())?;
-    host.run.create_in(memory)
+    Ok(())
 }
 
 /// Converts a path below `/run` or `/dev/shm` to one relative to [`Volumes::memory`]. Returns

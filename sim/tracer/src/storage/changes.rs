@@ -40,6 +40,7 @@ impl Storage {
         if self.model_for(file.stat.st_dev).is_some_and(|model| model.image().get(id).is_none()) {
             self.add_inode(file, false)?;
         }
+        self.pin(file);
         self.track_reservation(file)?;
         self.change_names(NameOperation::Link, &[(name, None, Some(file.key()))]);
         Ok(())
@@ -83,6 +84,7 @@ impl Storage {
         accessed: Option<i128>,
         modified: Option<i128>,
     ) -> Result<()> {
+        self.pin(file);
         self.scan_if_stale(file.key());
         let now = self.now();
         let identity = self.identities.get_or_assign(file.key());

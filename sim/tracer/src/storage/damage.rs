@@ -8,6 +8,7 @@ use crate::random::Random;
 use rustix::fs::{AtFlags, CWD, FileType, OFlags};
 use rustix::io::{Result, pread, pwrite};
 use std::ops::Range;
+use std::path::PathBuf;
 
 /// The maximum number of flipped bytes that a description lists.
 const MAX_LISTED_BYTES: usize = 8;
@@ -85,13 +86,19 @@ fn choose_offset(ranges: &[Range<u64>], random: &mut Random) -> u64 {
 
 impl Storage {
     /// Damages one of the files that match. Returns a description of the damage, or `None` if no
-    /// file that it would change matches.
-    pub(crate) fn damage(&mut self, damage: &Damage) -> Result<Option<String>> {
-        let start = if damage.files.starts_with('/') { "" } else { "srv" };
-        let names = std::iter::once(start).chain(damage.files.split('/'));
-        let pattern: Vec<_> = names.filter(|name| !matches!(*name, "" | ".")).collect();
+    /// file that it would change matches. A relative pattern applies in each of `directories`.
+    pub(crate) fn damage(
+        &mut self,
+        damage: &Damage,
+        directories: &[PathBuf],
+    ) -> Result<Option<String>> {
         let (root, mut paths) = (OpenFile::at(CWD, &self.disk.path)?, Vec::new());
-        find(&root, b"", &pattern, &mut paths)?;
+        let starts = if damage.files.starts_with('/') { &[PathBuf::new()] } else { directories };
+        for start in starts {
+            let pattern = format!("{}/{}", start.display(), damage.files);
+            let names = pattern.split('/').filter(|name| !matches!(*name, "" | "."));
+            find(&root, b"", &names.collect::<Vec<_>>(), &mut paths)?;
+        }
         paths.sort();
         paths.dedup();
         let mut random = Random::new(damage.seed);

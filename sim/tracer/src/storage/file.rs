@@ -61,7 +61,7 @@ impl OpenFile {
     }
 
     /// Opens a new file description for the file, with its own offset and access mode.
-    pub(super) fn reopen(&self, flags: OFlags) -> Result<OwnedFd> {
+    pub(crate) fn reopen(&self, flags: OFlags) -> Result<OwnedFd> {
         fs::open(self.proc_path(), flags | OFlags::CLOEXEC, Mode::empty())
     }
 

@@ -1,8 +1,9 @@
 //! The inode numbers, device numbers and timestamps that programs see.
 
-use super::{FileKey, Storage};
+use super::{FileKey, OpenFile, Storage};
 use crate::disk::{InodeId, Times};
-use rustix::fs::makedev;
+use rustix::fs::{FileType, OFlags, makedev};
+use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The first sequential inode number. A file gets the next number when a program creates it or
@@ -16,6 +17,10 @@ const FIRST_HASH: u64 = 1 << 40;
 /// `FIRST_OTHER_MINOR`.
 const MEMORY_MINOR: u32 = 20;
 const FIRST_OTHER_MINOR: u32 = 21;
+/// The minor device number of the root file system of a node with an image.
+const IMAGE_MINOR: u32 = 19;
+/// A node may use one in this many of the tracer's descriptors for [`Storage::pin`].
+const PINNED_SHARE: u64 = 16;
 
 #[derive(Clone, Copy)]
 pub(super) struct Identity {
@@ -99,6 +104,23 @@ impl Storage {
         self.identities.get_or_assign(key).id
     }
 
+    /// Keeps the host's inode number of a file of the image that a program changes. The overlay
+    /// would give its copy of the file a new number once the host evicts it from its caches.
+    pub(crate) fn pin(&mut self, file: &OpenFile) {
+        // With `xino`, the highest bits of an inode number identify the lower layer.
+        let is_from_image = self.is_image(file.stat.st_dev) && file.stat.st_ino >> 48 != 0;
+        if !is_from_image || file.file_type() == FileType::Directory {
+            return;
+        }
+        let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX) / PINNED_SHARE;
+        // An open file description would delay the release of its locks, unlike `O_PATH`.
+        if (self.pinned.len() as u64) < limit
+            && let Ok(fd) = file.reopen(OFlags::PATH)
+        {
+            self.pinned.insert(file.key(), fd);
+        }
+    }
+
     /// Whether the file has been given an inode number.
     pub(crate) fn has_inode_number(&self, key: FileKey) -> bool {
         self.identities.get(key).is_some()
@@ -109,6 +131,8 @@ impl Storage {
     pub(crate) fn virtual_device(&self, device: u64) -> Option<u64> {
         if self.is_disk(device) {
             Some(makedev(8, 1))
+        } else if self.is_image(device) {
+            Some(makedev(0, IMAGE_MINOR))
         } else if self.is_node_volume(device) {
             Some(makedev(0, MEMORY_MINOR))
         } else {
@@ -127,6 +151,10 @@ impl Storage {
     /// systems keep their modification time, since caches such as `.pyc` files depend on it.
     pub(crate) fn virtual_times(&mut self, key: FileKey, host_modified: i128) -> Times {
         if self.identities.devices.get(&key.device).is_some_and(|device| device.is_persistent) {
+            return Times::all(host_modified);
+        }
+        // The times in an unpacked image are whole seconds, unlike those from the host's clock.
+        if self.is_image(key.device) && host_modified % 1_000_000_000 == 0 {
             return Times::all(host_modified);
         }
         self.scan_if_stale(key);

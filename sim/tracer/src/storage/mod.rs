@@ -33,6 +33,7 @@ use identity::Identities;
 use mappings::Mappings;
 use reservations::Reservations;
 use std::collections::{BTreeMap, BTreeSet};
+use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use syncs::Syncs;
 
@@ -53,6 +54,10 @@ impl Volume {
 pub(crate) struct Storage {
     disk: Volume,
     memory: Volume,
+    /// The device of the root file system during this boot, if the node has an image.
+    pub(crate) image_device: Option<u64>,
+    /// The files of the image that programs may have changed; see [`Storage::pin`].
+    pinned: BTreeMap<FileKey, OwnedFd>,
     settings: DiskSettings,
     clock: Clock,
     /// Nanoseconds since the storage was created.
@@ -90,6 +95,8 @@ impl Storage {
         let mut storage = Storage {
             disk: Volume::new(disk)?,
             memory: Volume::new(memory)?,
+            image_device: None,
+            pinned: BTreeMap::new(),
             settings,
             clock,
             elapsed: 0,
@@ -126,7 +133,9 @@ impl Storage {
         self.syncs.clear();
         self.aio.contexts.clear();
         self.identities.forget_devices_except([self.disk.device, self.memory.device]);
-        self.reservations.retain(|_, reservation| reservation.file.is_some());
+        self.pinned.clear();
+        let image_device = self.image_device.take();
+        self.reservations.retain(|key, it| it.file.is_some() && Some(key.device) != image_device);
     }
 
     /// Rebuilds the disk in its state after a power loss.
@@ -157,9 +166,13 @@ impl Storage {
         self.model.as_mut().ok_or("the settings exclude power loss").during("rebuild the disk")
     }
 
-    /// Whether a host device is one of the node's two volumes.
+    /// Whether a host device is one of the node's two volumes, or the overlay on its image.
     pub(crate) fn is_node_volume(&self, device: u64) -> bool {
-        self.is_disk(device) || device == self.memory.device
+        self.is_disk(device) || device == self.memory.device || self.is_image(device)
+    }
+
+    pub(crate) fn is_image(&self, device: u64) -> bool {
+        self.image_device == Some(device)
     }
 
     pub(crate) fn is_disk(&self, device: u64) -> bool {

@@ -6,6 +6,7 @@
 //! partial results in [`Progress`].
 
 mod arguments;
+mod credentials;
 mod descriptor;
 mod diagnostics;
 mod epoll;
@@ -31,6 +32,7 @@ mod time;
 mod timer;
 
 pub(crate) use arguments::{Fd, PathPtr, Timespec, Timeval};
+pub(crate) use credentials::changes_ids;
 pub(crate) use diagnostics::ReportFiles;
 pub(crate) use fs::{Closing, HeldFile, OpenMapping, close_after_exit, close_unmapped};
 pub(crate) use futex::wake_after_exit;

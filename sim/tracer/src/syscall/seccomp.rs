@@ -11,8 +11,13 @@ use std::collections::BTreeMap;
 
 /// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
 /// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are. With
-/// `traps_code`, every `mmap` with `PROT_EXEC` is.
-pub(crate) fn filter(traps_all: bool, can_exhaust: bool, traps_code: bool) -> BpfProgram {
+/// `traps_code`, every `mmap` with `PROT_EXEC` is. With `traps_ids`, changes of user and group are.
+pub(crate) fn filter(
+    traps_all: bool,
+    can_exhaust: bool,
+    traps_code: bool,
+    traps_ids: bool,
+) -> BpfProgram {
     let condition = |argument, mask, value| {
         let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(mask));
         SeccompCondition::new(argument, width, operator, value)
@@ -37,6 +42,9 @@ pub(crate) fn filter(traps_all: bool, can_exhaust: bool, traps_code: bool) -> Bp
     if can_exhaust {
         let creators = table::DESCRIPTOR_CREATORS;
         allowed.retain(|number, _| *number != libc::SYS_fcntl && !creators.contains(number));
+    }
+    if traps_ids {
+        allowed.retain(|number, _| !super::changes_ids(*number));
     }
     let filter =
         SeccompFilter::new(allowed, SeccompAction::Trace(0), SeccompAction::Allow, SECCOMP_ARCH);

@@ -550,6 +550,7 @@ pub(crate) fn passes_through(call: Call) -> bool {
 
 pub(crate) fn dispatch(cx: &mut Context<'_>) -> Handled {
     match row(cx.call.number) {
+        _ if cx.node.lacks_ids_for(cx.call.number) => super::credentials::change_ids(cx),
         Some(row) => (row.handle)(cx),
         None => cx.refuse(name(cx.call.number), Errno::NOSYS),
     }

@@ -2,8 +2,9 @@
 
 use super::resolve::Target;
 use super::{CWD, NANOS_PER_SECOND, or_end_run};
-use crate::ptrace::{Address, Ptr};
-use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, Timeval, ok};
+use crate::ptrace::{Address, Failure, Ptr};
+use crate::syscall::{Context, Fd, Handled, PathPtr, Timespec, Timeval, credentials, ok};
+use rustix::io::Errno;
 
 /// The new access and modification times of a file, in nanoseconds since the epoch. `None` leaves a
 /// time unchanged.
@@ -22,6 +23,20 @@ fn change_attributes(
         or_end_run(cx.node.storage.record_attributes(&file, accessed, modified))?;
     }
     ok(0)
+}
+
+fn change_owner(cx: &mut Context<'_>, target: Target, user: i32, group: i32) -> Handled {
+    let handled = change_attributes(cx, target, SAME_TIMES);
+    // `EINVAL` means that the user namespace does not map an id, or that the flags are wrong.
+    if matches!(handled, Err(Failure::Errno(Errno::INVAL)))
+        && cx.node.boot.container.is_some()
+        && (user > 0 || group > 0)
+        && cx.is_root()?
+    {
+        let id = if user > 0 { user } else { group };
+        return Err(credentials::missing_id(format!("give a file to the id {id}")));
+    }
+    handled
 }
 
 pub(in crate::syscall) fn chmod(cx: &mut Context<'_>, path: PathPtr, _mode: u32) -> Handled {
@@ -54,34 +69,34 @@ pub(in crate::syscall) fn fchmodat2(
 pub(in crate::syscall) fn chown(
     cx: &mut Context<'_>,
     path: PathPtr,
-    _user: i32,
-    _group: i32,
+    user: i32,
+    group: i32,
 ) -> Handled {
-    change_attributes(cx, Target::path(path), SAME_TIMES)
+    change_owner(cx, Target::path(path), user, group)
 }
 
 pub(in crate::syscall) fn lchown(
     cx: &mut Context<'_>,
     path: PathPtr,
-    _user: i32,
-    _group: i32,
+    user: i32,
+    group: i32,
 ) -> Handled {
-    change_attributes(cx, Target::link(path), SAME_TIMES)
+    change_owner(cx, Target::link(path), user, group)
 }
 
-pub(in crate::syscall) fn fchown(cx: &mut Context<'_>, fd: Fd, _user: i32, _group: i32) -> Handled {
-    change_attributes(cx, Target::descriptor(fd), SAME_TIMES)
+pub(in crate::syscall) fn fchown(cx: &mut Context<'_>, fd: Fd, user: i32, group: i32) -> Handled {
+    change_owner(cx, Target::descriptor(fd), user, group)
 }
 
 pub(in crate::syscall) fn fchownat(
     cx: &mut Context<'_>,
     dirfd: Fd,
     path: PathPtr,
-    _user: i32,
-    _group: i32,
+    user: i32,
+    group: i32,
     flags: i32,
 ) -> Handled {
-    change_attributes(cx, Target::at(dirfd, path, flags), SAME_TIMES)
+    change_owner(cx, Target::at(dirfd, path, flags), user, group)
 }
 
 pub(in crate::syscall) fn setxattr(

@@ -5,7 +5,10 @@ use super::CWD;
 use super::resolve::Target;
 use crate::node::{File, Object};
 use crate::ptrace::Address;
-use crate::syscall::{Action, Context, Fd, Handled, PathPtr, ok};
+use crate::storage::OpenFile;
+use crate::syscall::{Action, Context, Fd, Handled, PathPtr, fail, ok};
+use rustix::fs::{self, AtFlags, OFlags, SeekFrom};
+use rustix::io::Errno;
 
 /// The offset of `d_reclen` in both `linux_dirent` and `linux_dirent64`. Both begin with `d_ino`.
 const LENGTH_OFFSET: usize = 16;
@@ -23,9 +26,12 @@ pub(in crate::syscall) fn getdents64(
     cx: &mut Context<'_>,
     fd: Fd,
     buffer: Address,
-    _size: u32,
+    size: u32,
 ) -> Handled {
     let File::Regular(directory) = cx.file(fd)? else { return Ok(Action::PassThrough) };
+    if cx.node.storage.is_image(directory.device) {
+        return list_image_directory(cx, fd, buffer, size as usize);
+    }
     let length = cx.execute_original()?;
     let mut entries = cx.tracee.read_array(buffer, length as usize)?;
     let mut rest = &mut entries[..];
@@ -38,6 +44,70 @@ pub(in crate::syscall) fn getdents64(
     }
     cx.tracee.write_array(buffer, &entries)?;
     ok(length)
+}
+
+/// Returns the directory offset that follows an entry of an image: a hash of its name, as on ext4.
+/// The offset has 31 bits, so that every file system accepts it in `lseek`.
+fn offset_after(name: &[u8]) -> u64 {
+    let fnv1a = |hash: u32, &byte: &u8| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193);
+    match name {
+        b"." => 1,
+        b".." => 2,
+        _ => 3 + u64::from(name.iter().fold(0x811c_9dc5, fnv1a) >> 2),
+    }
+}
+
+/// Lists a directory of an image. The kernel's order would be that of the cache's file system.
+fn list_image_directory(cx: &mut Context<'_>, fd: Fd, buffer: Address, size: usize) -> Handled {
+    let directory = OpenFile::new(cx.copy(fd)?)?;
+    let (position, mut entries) = (fs::tell(&directory.fd)?, Vec::new());
+    for entry in fs::Dir::new(directory.reopen(OFlags::DIRECTORY)?)? {
+        let entry = entry?;
+        let name = entry.file_name().to_bytes();
+        if offset_after(name) > position {
+            entries.push((offset_after(name), name.to_vec()));
+        }
+    }
+    entries.sort_unstable();
+    let (mut bytes, mut end) = (Vec::new(), position);
+    // Entries with the same offset cannot be split between two calls.
+    for group in entries.chunk_by(|a, b| a.0 == b.0) {
+        let start = bytes.len();
+        for (offset, name) in group {
+            bytes.extend(encode_entry(cx, &directory, *offset, name)?);
+        }
+        if bytes.len() > size {
+            bytes.truncate(start);
+            break;
+        }
+        end = group[0].0;
+    }
+    if bytes.is_empty() && !entries.is_empty() {
+        return fail(Errno::INVAL);
+    }
+    cx.tracee.write_array(buffer, &bytes)?;
+    fs::seek(&directory.fd, SeekFrom::Start(end))?;
+    ok(bytes.len() as i64)
+}
+
+/// Returns a `linux_dirent64`, or a `linux_dirent` for `getdents`.
+fn encode_entry(
+    cx: &mut Context<'_>,
+    directory: &OpenFile,
+    offset: u64,
+    name: &[u8],
+) -> Result<Vec<u8>, Errno> {
+    let stat = fs::statat(&directory.fd, name, AtFlags::SYMLINK_NOFOLLOW)?;
+    let inode = cx.node.storage.virtual_inode(stat.st_dev, stat.st_ino);
+    let length = (LENGTH_OFFSET + 4 + name.len()).next_multiple_of(8);
+    let mut entry = [inode.to_ne_bytes(), offset.to_ne_bytes()].concat();
+    entry.extend((length as u16).to_ne_bytes());
+    entry.resize(length, 0);
+    let is_old = cx.call.number == libc::SYS_getdents;
+    let (type_at, name_at) = if is_old { (length - 1, 18) } else { (18, 19) };
+    entry[type_at] = (stat.st_mode >> 12) as u8;
+    entry[name_at..][..name.len()].copy_from_slice(name);
+    Ok(entry)
 }
 
 pub(in crate::syscall) fn readlink(

@@ -169,6 +169,7 @@ pub(in crate::syscall) fn renameat2(
     let ((moved, from), (replaced, to)) = (or_end_run(from)?, or_end_run(to)?);
     if cx.node.storage.is_node_volume(moved.stat.st_dev) {
         let (names, is_exchange) = ([&from.name, &to.name], flags & libc::RENAME_EXCHANGE != 0);
+        cx.node.storage.pin(&moved);
         cx.node.storage.record_rename(names, moved.key(), replaced.as_ref(), is_exchange);
         if let Some(replaced) = replaced.filter(|it| !is_exchange && it.key() != moved.key()) {
             close::after_removal(cx.node, &replaced);

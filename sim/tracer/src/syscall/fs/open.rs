@@ -85,9 +85,15 @@ fn open_file(
     let has = |bits: i32| flags & bits == bits;
     let can_open_fifo = !has(libc::O_DIRECTORY) && !has(libc::O_CREAT | libc::O_EXCL);
     let may_have_fifos = cx.node.storage.has_fifos() || cx.node.volumes.has_mounted_directories();
-    if can_open_fifo
-        && (flags & libc::O_ACCMODE != libc::O_RDONLY || may_have_fifos)
-        && let Ok(file) = resolve(cx, dirfd, &path, !has(libc::O_NOFOLLOW))
+    let is_writing = flags & libc::O_ACCMODE != libc::O_RDONLY;
+    let mut existing = None;
+    if can_open_fifo && (is_writing || may_have_fifos) {
+        existing = resolve(cx, dirfd, &path, !has(libc::O_NOFOLLOW)).ok();
+    }
+    if is_writing && let Some(file) = &existing {
+        cx.node.storage.pin(file);
+    }
+    if let Some(file) = existing
         && file.file_type() == FileType::Fifo
         && fstatfs(&file.fd)?.f_type != PIPEFS_MAGIC
     {

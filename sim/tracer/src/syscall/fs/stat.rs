@@ -99,7 +99,8 @@ fn virtualize(cx: &mut Context<'_>, target: Target, host: Status) -> Result<Stat
     let times = storage.virtual_times(key, host.times.modified);
     let mut status = Status { device, inode, times, ..host };
     let is_directory = host.mode & libc::S_IFMT == libc::S_IFDIR;
-    let is_owned = storage.is_node_volume(host.device);
+    // The link and block counts of an image's files depend on the file system of the cache.
+    let is_owned = storage.is_node_volume(host.device) && !storage.is_image(host.device);
     if is_directory {
         status.size = PAGE_SIZE;
         // Directories of the host report a link count of 1, which means unknown. The real count of

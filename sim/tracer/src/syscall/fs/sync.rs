@@ -1,9 +1,10 @@
 //! `fsync` and related syscalls, which block until the simulator completes the sync.
 
 use super::key_of;
-use crate::ipc::SyncId;
-use crate::node::{File, Interruption, Wait, WaitKey};
-use crate::storage::SyncRequest;
+use crate::ipc::{SyncId, Warning};
+use crate::node::{File, Interruption, RegularFile, Wait, WaitKey};
+use crate::ptrace::Failure;
+use crate::storage::{OpenFile, SyncRequest};
 use crate::syscall::{Action, Context, Fd, Handled, Progress, fail, ok};
 use rustix::io::Errno;
 
@@ -65,9 +66,30 @@ fn sync_file(cx: &mut Context<'_>, fd: Fd, data_only: bool) -> Handled {
     }
     let File::Regular(file) = cx.file(fd)? else { return Ok(Action::PassThrough) };
     if !cx.node.storage.is_disk(file.device) {
+        warn_if_in_image(cx, fd, file)?;
         return ok(0);
     }
     begin(cx, vec![SyncRequest::File { key: key_of(file), bytes: 0..u64::MAX, data_only }], 0)
+}
+
+/// Warns if a program syncs data that the next boot discards with the changes to the image.
+pub(super) fn warn_if_in_image(
+    cx: &mut Context<'_>,
+    fd: Fd,
+    file: RegularFile,
+) -> Result<(), Failure> {
+    if !cx.node.storage.is_image(file.device) {
+        return Ok(());
+    }
+    let file = OpenFile::new(cx.copy(fd)?)?;
+    // A server may sync the directory above its volume.
+    if file.file_type() != rustix::fs::FileType::RegularFile {
+        return Ok(());
+    }
+    let path = file.path()?;
+    let end = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0).max(1);
+    cx.node.warn(Warning::SyncOutsideVolume(String::from_utf8_lossy(&path[..end]).into()));
+    Ok(())
 }
 
 pub(in crate::syscall) fn syncfs(cx: &mut Context<'_>, fd: Fd) -> Handled {

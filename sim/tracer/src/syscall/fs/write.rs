@@ -116,6 +116,12 @@ pub(in crate::syscall) fn write_file(
     }
     let write = FileWrite { fd, file, buffers, offset, rwf_flags };
     write.check_alignment(cx)?;
+    // `O_SYNC` includes the bit of `O_DSYNC`.
+    if file.flags.bits() as i32 & libc::O_DSYNC != 0
+        || rwf_flags & (libc::RWF_SYNC | libc::RWF_DSYNC) != 0
+    {
+        sync::warn_if_in_image(cx, fd, file)?;
+    }
     cx.node.inject_io_error(cx.pid, fd, Access::Write)?;
     // A thread can be delayed after a write only if it stops there. Whether the disk tracks the
     // file must not decide that, or `inspect` and a pinned plan would have another run.
@@ -186,6 +192,7 @@ fn resize(cx: &mut Context<'_>, target: Target, length: i64) -> Handled {
     if !storage.is_node_volume(file.stat.st_dev) {
         return ok(0);
     }
+    storage.pin(&file);
     if length > file.stat.st_size {
         storage.record_extension(file.key(), length as u64, 0..0);
     } else {

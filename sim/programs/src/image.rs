@@ -1,0 +1,138 @@
+//! Loads the images that programs name, and combines their settings with the scenario's.
+
+use crate::config::{Config, Program, Ready, parse_signal};
+use crate::needs::cache_root;
+use squall::engine::subject::PlanError;
+use squall::engine::units::NonZeroSpan;
+use squall::prelude::Span;
+use squall_tracer::image::{Image, Location};
+use squall_tracer::ipc::{self, Boot};
+use std::io;
+use std::path::Path;
+use std::sync::{Arc, Mutex, PoisonError};
+
+const ARCHIVE_SUFFIXES: [&str; 4] = [".tar", ".tar.gz", ".tar.zst", ".tgz"];
+/// The bounds on the time that the health check of an image may take to pass. The lower one is the
+/// default of `ready.within`.
+const HEALTH_TIMEOUTS: [Span; 2] = [Span::secs(30), Span::secs(3600)];
+
+/// Splits `PATH:TAG` into its parts, if the path exists in `directory`.
+fn split_tag<'a>(source: &'a str, directory: &Path) -> Option<(&'a str, Option<&'a str>)> {
+    let tagged = source.match_indices(':').map(|(at, _)| (&source[..at], Some(&source[at + 1..])));
+    let mut candidates = [(source, None)].into_iter().chain(tagged);
+    candidates.find(|(path, _)| !path.is_empty() && directory.join(path).exists())
+}
+
+/// Returns the value of `image` for a plan: an absolute path, or else the name of an image.
+pub(crate) fn resolve(source: &str, scenario_dir: &Path) -> io::Result<String> {
+    // A directory such as `redis` is more likely to hold a service's configuration than its image.
+    let is_image = |(path, _): (&str, _)| {
+        let path = scenario_dir.join(path);
+        path.join("oci-layout").exists() || path.join("manifest.json").exists()
+    };
+    let is_archive = |suffix| source.split(':').next().is_some_and(|it| it.ends_with(suffix));
+    if source.starts_with(['.', '/'])
+        || ARCHIVE_SUFFIXES.into_iter().any(is_archive)
+        || split_tag(source, scenario_dir).is_some_and(is_image)
+    {
+        return Ok(std::path::absolute(scenario_dir.join(source))?.to_string_lossy().into_owned());
+    }
+    Ok(source.to_string())
+}
+
+/// Returns the image that a value from [`resolve`] names. A process loads each image once, so all
+/// runs of a sweep have the same one.
+pub(crate) fn load(source: &str) -> Result<Arc<Image>, PlanError> {
+    static LOADED: Mutex<Vec<(String, Arc<Image>)>> = Mutex::new(Vec::new());
+    let mut loaded = LOADED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, image)) = loaded.iter().find(|(other, _)| other == source) {
+        return Ok(image.clone());
+    }
+    let location = if Path::new(source).is_absolute() {
+        let (path, tag) = split_tag(source, Path::new("")).unwrap_or((source, None));
+        Location::Path { path: Path::new(path), tag }
+    } else {
+        Location::Name(source)
+    };
+    let failed = |problem| PlanError(format!("cannot use the image {source}: {problem}"));
+    let image = Image::load(location, &cache_root().join("images"));
+    let image = Arc::new(image.map_err(|error| failed(error.to_string()))?);
+    if let Some(name) = image.config.stop_signal.as_ref().filter(|it| parse_signal(it).is_none()) {
+        return Err(failed(format!("its stop signal `{name}` is unknown")));
+    }
+    loaded.push((source.to_string(), image.clone()));
+    Ok(image)
+}
+
+/// Returns the image of a program, if it has one.
+pub(crate) fn of(program: &Program) -> Result<Option<Arc<Image>>, PlanError> {
+    program.container().image.as_deref().map(load).transpose()
+}
+
+/// Returns the image of a program during a run, which has loaded all of its images at its start.
+pub(crate) fn loaded(program: &Program) -> Option<Arc<Image>> {
+    of(program).expect("the run has loaded the image")
+}
+
+/// Returns `config` with [`complete`] applied to each program.
+pub(crate) fn complete_all(mut config: Config) -> Result<Config, PlanError> {
+    for program in config.programs.values_mut() {
+        of(program)?;
+        *program = complete(program.clone());
+    }
+    Ok(config)
+}
+
+/// Returns a program whose `command` includes the entrypoint, and whose `command`, `ready` and
+/// `user` default to those of its image.
+pub(crate) fn complete(mut program: Program) -> Program {
+    let Some(image) = loaded(&program) else { return program };
+    let (container, image) = (program.container(), &image.config);
+    if program.command.is_empty() && container.entrypoint.is_none() {
+        program.command.clone_from(&image.command);
+    }
+    let entrypoint = container.entrypoint.as_ref().unwrap_or(&image.entrypoint);
+    program.command.splice(..0, entrypoint.iter().cloned());
+    program.user = program.user.or_else(|| image.user.clone());
+    if let Some(check) = &image.health_check
+        && program.ready.is_none()
+        && container.healthcheck != Some(false)
+        && !program.command.is_empty()
+    {
+        let nanos = u64::try_from(check.unhealthy_after.as_nanos()).unwrap_or(u64::MAX);
+        let within =
+            NonZeroSpan::new(Span::nanos(nanos).clamp(HEALTH_TIMEOUTS[0], HEALTH_TIMEOUTS[1]));
+        let command = Some(check.command.clone());
+        program.ready = Some(Ready { command, within, ..Ready::default() });
+    }
+    program
+}
+
+/// Returns true if a word of a command comes from the image, where braces are no placeholders.
+pub(crate) fn has_word(image: &Image, word: &String) -> bool {
+    let config = &image.config;
+    config.entrypoint.contains(word)
+        || config.command.contains(word)
+        || config.health_check.as_ref().is_some_and(|check| check.command.contains(word))
+}
+
+/// Returns the number of the signal that stops a program, unless that is the default.
+pub(crate) fn stop_signal(program: &Program) -> Option<i32> {
+    let own = program.container().stop_signal.clone();
+    parse_signal(&own.or_else(|| loaded(program)?.config.stop_signal.clone())?)
+}
+
+/// Gives a booting node the program's image, if it has one.
+pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
+    let Some(image) = loaded(program) else { return };
+    let (settings, mut container) = (program.container(), ipc::Container::default());
+    container.image.clone_from(&image.directory);
+    let working_dir = settings.working_dir.as_ref().or(image.config.working_dir.as_ref());
+    container.working_dir = format!("/{}", working_dir.map_or("", |it| it.trim_start_matches('/')));
+    container.volumes = [&image.config.volumes[..], &settings.volumes].concat();
+    let directories = program.copy.iter().filter(|(_, source)| Path::new(source).is_dir());
+    // A copy to the working directory itself adds to it.
+    let is_hiding = |name: &String| Path::new(name).file_name().is_some();
+    container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();
+    boot.container = Some(container);
+}

@@ -1,0 +1,271 @@
+//! Applies the layers of an image to a tree in memory, and writes that tree to a directory.
+//!
+//! While layers are read, the contents of files go to numbered files. No path from an archive
+//! reaches the host until [`Tree::write`], where each parent is a directory that it has created.
+
+use super::cache::Ownership;
+use super::source::{Budgeted, Hashing, METADATA_MAX, Source, decompress, verify_name};
+use super::{about, invalid, resolve};
+use rustix::fs::{AtFlags, CWD, Timespec, Timestamps};
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::ffi::OsStr;
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufReader, ErrorKind, Read};
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Component, Path, PathBuf};
+use tar::EntryType;
+
+const WHITEOUT_PREFIX: &[u8] = b".wh.";
+/// What follows [`WHITEOUT_PREFIX`] in the name that hides all entries of its directory.
+const OPAQUE: &[u8] = b".wh..opq";
+/// The latest modification time of a file: a day before a run's clocks begin, 2024-12-31.
+const LATEST_SECONDS: u64 = 1_735_603_200;
+/// The files that keep a later time, because `.pyc` files and the JVM's class archives record it.
+const UNCLAMPED_EXTENSIONS: [&str; 2] = ["jar", "py"];
+/// The latest time that all of the host's file systems can store.
+const STORABLE_SECONDS: u64 = i32::MAX as u64;
+
+/// The limits on all layers of an image together.
+#[derive(Clone, Copy)]
+pub(super) struct Limits {
+    /// The uncompressed size.
+    pub(super) bytes: u64,
+    pub(super) entries: usize,
+}
+
+impl Limits {
+    pub(super) const DEFAULT: Limits = Limits { bytes: 32 << 30, entries: 1_000_000 };
+
+    pub(super) fn check_entries(self, count: usize) -> io::Result<()> {
+        if count <= self.entries {
+            return Ok(());
+        }
+        let message = format!("it has more than {} entries", self.entries);
+        Err(io::Error::new(ErrorKind::QuotaExceeded, message))
+    }
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Kind {
+    Directory,
+    /// A regular file, whose contents are in the file with this number.
+    File(usize),
+    Symlink(PathBuf),
+}
+
+#[derive(Clone)]
+struct Entry {
+    kind: Kind,
+    mode: u32,
+    uid: u32,
+    gid: u32,
+    modified: u64,
+    /// The last layer that has this entry, or an entry below it.
+    layer: usize,
+}
+
+pub(super) struct Tree<'a> {
+    /// The directory for the contents of files.
+    contents: &'a Path,
+    entries: BTreeMap<PathBuf, Entry>,
+    limits: Limits,
+    layer: usize,
+    entry_count: usize,
+    byte_count: u64,
+}
+
+impl Tree<'_> {
+    pub(super) fn new(contents: &Path, limits: Limits) -> Tree<'_> {
+        Tree { contents, entries: BTreeMap::new(), limits, layer: 0, entry_count: 0, byte_count: 0 }
+    }
+
+    /// Applies the layer in the file `name`, whose uncompressed contents must have `hash`.
+    pub(super) fn apply(&mut self, source: &Source, name: &str, hash: &str) -> io::Result<()> {
+        self.layer += 1;
+        let mut file = source.open_file(name)?;
+        let mut stored = Hashing::new(&mut file);
+        let actual = self.read_layer(&mut stored);
+        // A wrong digest explains a failure to decode the layer, so it is reported first.
+        verify_name(name, &stored.finish()?)?;
+        let actual = actual.map_err(about(format_args!("layer {}", self.layer)))?;
+        if actual != hash {
+            let layer = self.layer;
+            return invalid(format!(
+                "layer {layer} has the digest sha256:{actual}, not sha256:{hash}"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Applies a layer, and returns the digest of its uncompressed contents.
+    fn read_layer(&mut self, stored: &mut dyn Read) -> io::Result<String> {
+        let mut stored = BufReader::with_capacity(1 << 16, stored);
+        // The tar crate reads an entry's extended headers into memory, however long they are.
+        let budget = Cell::new(METADATA_MAX);
+        let mut budgeted = Budgeted(decompress(&mut stored)?, &budget);
+        let mut plain = Hashing::new(&mut budgeted);
+        for entry in tar::Archive::new(&mut plain as &mut dyn Read).entries()? {
+            let mut entry = entry?;
+            let headers = METADATA_MAX - budget.get();
+            self.byte_count = self.byte_count.saturating_add(entry.size()).saturating_add(headers);
+            if self.byte_count > self.limits.bytes {
+                return invalid(format!("it expands to more than {} bytes", self.limits.bytes));
+            }
+            budget.set(entry.size());
+            let path = entry.path()?.into_owned();
+            self.add(&path, &mut entry)
+                .map_err(about(path.display().to_string().escape_debug()))?;
+            io::copy(&mut entry, &mut io::sink())?;
+            budget.set(METADATA_MAX);
+        }
+        plain.finish()
+    }
+
+    fn add(&mut self, path: &Path, entry: &mut tar::Entry<'_, &mut dyn Read>) -> io::Result<()> {
+        self.count_entry()?;
+        let Some(path) = self.locate(path)? else { return Ok(()) };
+        let name = path.file_name().unwrap_or_default().as_bytes();
+        if let Some(hidden) = name.strip_prefix(WHITEOUT_PREFIX) {
+            return self.apply_whiteout(path.parent().unwrap_or(&path), hidden);
+        }
+        let target = || entry.link_name()?.ok_or_else(|| io::Error::other("it has no target"));
+        let kind = match entry.header().entry_type() {
+            EntryType::Directory => Kind::Directory,
+            EntryType::Symlink => Kind::Symlink(target()?.into_owned()),
+            EntryType::Link => {
+                let linked = self.locate(&target()?)?.and_then(|it| self.entries.get(&it));
+                return match linked.filter(|linked| linked.kind != Kind::Directory) {
+                    Some(linked) => self.insert(path, linked.clone()),
+                    None => invalid("it is a hard link to a file that the image does not have"),
+                };
+            }
+            EntryType::Regular | EntryType::Continuous | EntryType::GNUSparse => {
+                let mut file = File::create_new(self.contents.join(self.entry_count.to_string()))?;
+                if io::copy(entry, &mut file)? != entry.size() {
+                    return invalid("it is truncated");
+                }
+                Kind::File(self.entry_count)
+            }
+            // Devices and FIFOs are omitted.
+            _ => {
+                self.remove_subtree(&path, usize::MAX);
+                return Ok(());
+            }
+        };
+        let header = entry.header();
+        let id = |id: u64| u32::try_from(id).or_else(|_| invalid("its owner is out of range"));
+        let (mode, uid, gid) = (header.mode()? & 0o7777, id(header.uid()?)?, id(header.gid()?)?);
+        self.insert(path, Entry { kind, mode, uid, gid, modified: header.mtime()?, layer: 0 })
+    }
+
+    fn count_entry(&mut self) -> io::Result<()> {
+        self.entry_count += 1;
+        self.limits.check_entries(self.entry_count)
+    }
+
+    /// Follows the links in the parent of an entry's path. Returns `None` for the root directory.
+    fn locate(&self, path: &Path) -> io::Result<Option<PathBuf>> {
+        if path.components().any(|component| component == Component::ParentDir) {
+            return invalid("a path in a layer must not contain `..`");
+        }
+        let Some((parent, name)) = path.parent().zip(path.file_name()) else { return Ok(None) };
+        let parent = resolve(parent, &|path| match &self.entries.get(path)?.kind {
+            Kind::Symlink(target) => Some(target.clone()),
+            _ => None,
+        })?;
+        if parent.as_os_str().len() + name.len() >= libc::PATH_MAX as usize {
+            return invalid("its path is too long");
+        }
+        Ok(Some(parent.join(name)))
+    }
+
+    fn apply_whiteout(&mut self, directory: &Path, hidden: &[u8]) -> io::Result<()> {
+        if matches!(hidden, b"" | b"." | b"..") {
+            return invalid("it is a whiteout that names no entry");
+        }
+        self.add_directories(directory)?;
+        let top =
+            if hidden == OPAQUE { directory } else { &directory.join(OsStr::from_bytes(hidden)) };
+        self.remove_subtree(top, self.layer);
+        Ok(())
+    }
+
+    /// Removes the entries at and below `top` that come from layers before `layer`.
+    fn remove_subtree(&mut self, top: &Path, layer: usize) {
+        let below = self.entries.range(top.to_owned()..).take_while(|it| it.0.starts_with(top));
+        let removed = below.filter(|(_, entry)| entry.layer < layer).map(|(path, _)| path.clone());
+        for path in removed.collect::<Vec<_>>() {
+            self.entries.remove(&path);
+        }
+    }
+
+    /// Makes a directory and its ancestors part of the current layer, and creates missing ones.
+    fn add_directories(&mut self, directory: &Path) -> io::Result<()> {
+        for path in directory.ancestors().filter(|path| *path != Path::new("")) {
+            match self.entries.get_mut(path) {
+                Some(entry) if entry.kind != Kind::Directory => {
+                    return invalid(format!("/{} is not a directory", path.display()));
+                }
+                Some(entry) if entry.layer == self.layer => break,
+                Some(entry) => entry.layer = self.layer,
+                None => {
+                    self.count_entry()?;
+                    let (kind, layer) = (Kind::Directory, self.layer);
+                    let entry = Entry { kind, mode: 0o755, uid: 0, gid: 0, modified: 0, layer };
+                    self.entries.insert(path.to_owned(), entry);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn insert(&mut self, path: PathBuf, entry: Entry) -> io::Result<()> {
+        self.add_directories(path.parent().unwrap_or(&path))?;
+        if entry.kind != Kind::Directory {
+            self.remove_subtree(&path, usize::MAX);
+        }
+        self.entries.insert(path, Entry { layer: self.layer, ..entry });
+        Ok(())
+    }
+
+    /// Creates the tree's entries in the empty directory `root`. Returns the owners and the modes
+    /// of directories that remain to be applied: first for directories, then for other files.
+    pub(super) fn write(&self, root: &Path) -> io::Result<[Vec<Ownership>; 2]> {
+        let (mut directories, mut files) = (Vec::new(), Vec::new());
+        for (relative, entry) in &self.entries {
+            self.create(&root.join(relative), entry).map_err(about(relative.display()))?;
+            let Entry { mode, uid, gid, .. } = *entry;
+            let is_directory = entry.kind == Kind::Directory;
+            if (uid, gid) != (0, 0) || is_directory && mode != 0o755 {
+                let path = relative.as_os_str().as_bytes().to_vec();
+                let list = if is_directory { &mut directories } else { &mut files };
+                list.push(Ownership { path, mode, uid, gid });
+            }
+        }
+        for (path, entry) in &self.entries {
+            let is_kept =
+                UNCLAMPED_EXTENSIONS.iter().any(|it| path.extension() == Some(it.as_ref()));
+            let latest = if is_kept { STORABLE_SECONDS } else { LATEST_SECONDS };
+            let time = Timespec { tv_sec: entry.modified.min(latest) as i64, tv_nsec: 0 };
+            let times = Timestamps { last_access: time, last_modification: time };
+            rustix::fs::utimensat(CWD, root.join(path), &times, AtFlags::SYMLINK_NOFOLLOW)?;
+        }
+        Ok([directories, files])
+    }
+
+    /// Creates one entry. Each case fails if `path` exists, even under another spelling.
+    fn create(&self, path: &Path, entry: &Entry) -> io::Result<()> {
+        let mode = match &entry.kind {
+            Kind::Symlink(target) => return symlink(target, path),
+            Kind::Directory => fs::create_dir(path).map(|()| 0o755)?,
+            // Without its set-user-ID and set-group-ID bits, a file is harmless on the host.
+            Kind::File(number) => {
+                fs::hard_link(self.contents.join(number.to_string()), path)?;
+                entry.mode & 0o1777
+            }
+        };
+        fs::set_permissions(path, Permissions::from_mode(mode))
+    }
+}

@@ -1,0 +1,160 @@
+//! Container images, which become the root file systems of nodes.
+//!
+//! [`Image::load`] verifies an image and unpacks it into a cache. An image is untrusted input: its
+//! layers are applied to a tree in memory, and only the finished tree is written to the host.
+
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+pub(crate) mod cache;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod export;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod layers;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod manifest;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod source;
+#[cfg(all(test, target_os = "linux", target_arch = "x86_64"))]
+mod tests;
+
+use std::io;
+use std::path::{Component, Path, PathBuf};
+use std::time::Duration;
+
+/// The maximum number of symbolic links in one path (`MAXSYMLINKS`).
+const LINKS_MAX: u32 = 40;
+
+/// Where an image comes from.
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub enum Location<'a> {
+    /// An OCI layout, an OCI archive or an archive from `docker save`.
+    Path {
+        /// The directory or the archive.
+        path: &'a Path,
+        /// The tag that selects one of several images there.
+        tag: Option<&'a str>,
+    },
+    /// A name, which the installed `docker`, `podman` or `skopeo` exports.
+    Name(&'a str),
+}
+
+/// An unpacked image.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct Image {
+    /// The digest of the image's configuration, which covers its layers and is the same in every
+    /// format, as `sha256:HEX`.
+    pub digest: String,
+    /// How the image is meant to be run.
+    pub config: ImageConfig,
+    /// The image's directory in the cache.
+    pub directory: PathBuf,
+}
+
+/// The settings that an image gives its containers.
+#[derive(Clone, Debug, Default)]
+#[non_exhaustive]
+pub struct ImageConfig {
+    /// `ENTRYPOINT`.
+    pub entrypoint: Vec<String>,
+    /// `CMD`.
+    pub command: Vec<String>,
+    /// `ENV`, as names and values.
+    pub environment: Vec<(String, String)>,
+    /// `WORKDIR`.
+    pub working_dir: Option<String>,
+    /// `USER`.
+    pub user: Option<String>,
+    /// `VOLUME`, sorted.
+    pub volumes: Vec<String>,
+    /// `STOPSIGNAL`.
+    pub stop_signal: Option<String>,
+    /// `HEALTHCHECK`.
+    pub health_check: Option<HealthCheck>,
+}
+
+/// The health check of an image.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+pub struct HealthCheck {
+    /// The program and its arguments.
+    pub command: Vec<String>,
+    /// The longest time after which Docker would call a container unhealthy that never passes.
+    pub unhealthy_after: Duration,
+}
+
+impl Image {
+    /// Unpacks an image below the directory `cache`, unless it is there already.
+    ///
+    /// # Errors
+    /// If the image cannot be read, is malformed, exceeds a limit or is for another platform.
+    pub fn load(location: Location<'_>, cache: &Path) -> io::Result<Image> {
+        #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+        return cache::Cache::open(cache, crate::client::id_maps::describe())?.load(location);
+        #[cfg(not(all(target_os = "linux", target_arch = "x86_64")))]
+        Err(io::Error::other(format!(
+            "{location:?} needs Linux on x86-64 to be unpacked into {}",
+            cache.display()
+        )))
+    }
+
+    /// Returns the host's path of a file in the image. Symbolic links are followed within the
+    /// image. The file need not exist.
+    ///
+    /// # Errors
+    /// If the links form a loop.
+    pub fn host_path(&self, path: impl AsRef<Path>) -> io::Result<PathBuf> {
+        let root = root_of(&self.directory);
+        Ok(root.join(resolve_below(&root, path.as_ref())?))
+    }
+}
+
+/// Returns the root file system in an image's cache directory.
+pub(crate) fn root_of(directory: &Path) -> PathBuf {
+    directory.join("root")
+}
+
+/// Resolves `path` as if the directory `root` were `/`. See [`resolve`].
+pub(crate) fn resolve_below(root: &Path, path: &Path) -> io::Result<PathBuf> {
+    resolve(path, &|path| root.join(path).read_link().ok())
+}
+
+/// Returns the relative path without symbolic links and `..` that `path` leads to. Components that
+/// do not exist are kept. `read_link` returns the target of a link, and `None` for other paths.
+fn resolve(path: &Path, read_link: &dyn Fn(&Path) -> Option<PathBuf>) -> io::Result<PathBuf> {
+    let (mut resolved, mut remaining, mut links) = (PathBuf::new(), path.to_owned(), 0);
+    'path: loop {
+        let mut components = remaining.components();
+        while let Some(component) = components.next() {
+            match component {
+                Component::RootDir | Component::Prefix(_) => resolved.clear(),
+                Component::CurDir => {}
+                Component::ParentDir => _ = resolved.pop(),
+                Component::Normal(name) => {
+                    resolved.push(name);
+                    let Some(target) = read_link(&resolved) else { continue };
+                    links += 1;
+                    if links > LINKS_MAX {
+                        let path = path.display();
+                        return Err(io::Error::other(format!(
+                            "{path} has too many symbolic links"
+                        )));
+                    }
+                    resolved.pop();
+                    remaining = target.join(components.as_path());
+                    continue 'path;
+                }
+            }
+        }
+        return Ok(resolved);
+    }
+}
+
+fn invalid<T>(message: impl Into<String>) -> io::Result<T> {
+    Err(io::Error::other(message.into()))
+}
+
+/// Returns a function that prefixes an error with its subject.
+fn about(subject: impl std::fmt::Display) -> impl Fn(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("{subject}: {error}"))
+}

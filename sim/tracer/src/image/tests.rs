@@ -1,0 +1,341 @@
+//! Unpacks images that the tests write, including hostile ones whose entries point at a directory
+//! beside the cache.
+
+use super::cache::{Cache, read_directories};
+use super::layers::Limits;
+use super::source::hash;
+use super::{Image, Location};
+use serde_json::{Value, json};
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use tar::EntryType::{self, Char, Directory, Link, Regular, Symlink};
+
+/// An entry's type and path, and its contents or its target.
+type Entry<'a> = (EntryType, &'a str, &'a str);
+
+/// Returns a tar archive. The paths are not checked, unlike with the methods of `tar::Builder`.
+fn layer(entries: &[Entry<'_>]) -> Vec<u8> {
+    let mut builder = tar::Builder::new(Vec::new());
+    for &(kind, path, text) in entries {
+        let is_link = matches!(kind, Link | Symlink);
+        let (target, data) = if is_link { (text, "") } else { ("", text) };
+        let names = [("path", path.as_bytes()), ("linkpath", target.as_bytes())];
+        builder.append_pax_extensions(names.into_iter().filter(|it| !it.1.is_empty())).unwrap();
+        builder.append(&header(kind, data.len() as u64), data.as_bytes()).unwrap();
+    }
+    builder.into_inner().unwrap()
+}
+
+fn header(kind: EntryType, size: u64) -> tar::Header {
+    let mut header = tar::Header::new_ustar();
+    header.set_path("name").unwrap();
+    header.set_entry_type(kind);
+    header.set_size(size);
+    header.set_mode(if kind == Directory { 0o700 } else { 0o4755 });
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_mtime(2_000_000_000);
+    header.set_cksum();
+    header
+}
+
+fn gzip(bytes: &[u8]) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(bytes).unwrap();
+    encoder.finish().unwrap()
+}
+
+/// Returns two zstd frames with a skippable frame between them.
+fn zstd(bytes: &[u8]) -> Vec<u8> {
+    use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+    let (first, second) = bytes.split_at(bytes.len() / 2);
+    let [first, second] = [first, second].map(|it| compress_to_vec(it, CompressionLevel::Fastest));
+    [first, vec![0x50, 0x2a, 0x4d, 0x18, 2, 0, 0, 0, 7, 7], second].concat()
+}
+
+fn config(layers: &[Vec<u8>]) -> Value {
+    let ids: Vec<String> = layers.iter().map(|it| format!("sha256:{}", hash(it))).collect();
+    json!({"os": "linux", "architecture": "amd64", "rootfs": {"diff_ids": ids}})
+}
+
+/// A directory with a cache, an OCI layout, and the file `outside/file` that must not change.
+struct Fixture(PathBuf);
+
+impl Fixture {
+    fn new(name: &str) -> Fixture {
+        let top = std::env::temp_dir().join(format!("squall-image-{name}-{}", std::process::id()));
+        fs::create_dir_all(top.join("layout/blobs/sha256")).unwrap();
+        fs::create_dir(top.join("outside")).unwrap();
+        fs::write(top.join("outside/file"), "intact").unwrap();
+        Fixture(top)
+    }
+
+    fn blob_path(&self, bytes: &[u8]) -> PathBuf {
+        self.0.join("layout/blobs/sha256").join(hash(bytes))
+    }
+
+    fn blob(&self, bytes: &[u8]) -> Value {
+        fs::write(self.blob_path(bytes), bytes).unwrap();
+        json!({"digest": format!("sha256:{}", hash(bytes))})
+    }
+
+    fn manifest(&self, config: &Value, stored: &[Vec<u8>]) -> Value {
+        let layers: Vec<Value> = stored.iter().map(|layer| self.blob(layer)).collect();
+        let manifest =
+            json!({"config": self.blob(config.to_string().as_bytes()), "layers": layers});
+        self.blob(manifest.to_string().as_bytes())
+    }
+
+    fn write_index(&self, manifests: &[Value]) {
+        let index = json!({"manifests": manifests}).to_string();
+        fs::write(self.0.join("layout/index.json"), index).unwrap();
+    }
+
+    fn load_from(&self, name: &str, tag: Option<&str>, limits: Limits) -> Result<Image, String> {
+        let mut cache = Cache::open(&self.0.join("cache"), "ids".into()).unwrap();
+        cache.limits = limits;
+        let path = &self.0.join(name);
+        cache.load(Location::Path { path, tag }).map_err(|error| error.to_string())
+    }
+
+    fn load(&self) -> Result<Image, String> {
+        self.load_from("layout", None, Limits::DEFAULT)
+    }
+
+    fn unpack(&self, layers: &[&[Entry<'_>]]) -> Result<Image, String> {
+        let layers: Vec<_> = layers.iter().map(|entries| layer(entries)).collect();
+        self.write_index(&[self.manifest(&config(&layers), &layers)]);
+        self.load()
+    }
+
+    fn cached_directories(&self) -> usize {
+        let entries = fs::read_dir(self.0.join("cache")).unwrap().map(|it| it.unwrap().path());
+        entries.filter(|path| path.is_dir() && !path.ends_with("sources")).count()
+    }
+}
+
+impl Drop for Fixture {
+    fn drop(&mut self) {
+        let _ = fs::remove_dir_all(&self.0);
+    }
+}
+
+/// Lists a tree as `directory/`, `file=contents` and `link>target`.
+fn list(top: &Path) -> String {
+    let mut paths: Vec<_> = fs::read_dir(top).unwrap().map(|it| it.unwrap().path()).collect();
+    paths.sort();
+    let describe = |path: &PathBuf| {
+        let name = path.file_name().unwrap().display();
+        match path.read_link() {
+            Ok(target) => format!("{name}>{}", target.display()),
+            Err(_) if path.is_dir() => format!("{name}/({})", list(path)),
+            Err(_) => format!("{name}={}", fs::read_to_string(path).unwrap()),
+        }
+    };
+    paths.iter().map(describe).collect::<Vec<_>>().join(" ")
+}
+
+fn list_image(image: &Image) -> String {
+    list(&image.host_path("/").unwrap())
+}
+
+#[test]
+fn layers_replace_and_hide_only_earlier_entries() {
+    let fixture = Fixture::new("layers");
+    let first = [
+        (Regular, "./a/old", "1"),
+        (Regular, "a/b/old", "1"),
+        (Regular, "gone/file", "1"),
+        (Regular, "kept", "1"),
+        (Link, "hard", "kept"),
+        (Regular, "swapped/file", "1"),
+        (Directory, "usr/lib", ""),
+        (Symlink, "lib", "/usr/lib"),
+    ];
+    let second = [
+        (Regular, "a/b/new", "2"),
+        (Regular, "a/.wh..wh..opq", ""),
+        (Regular, ".wh.gone", ""),
+        (Regular, "kept", "2"),
+        (Regular, ".wh.kept", ""),
+        (Regular, "swapped", "2"),
+        (Regular, "lib/file", "2"),
+        (Char, "device", ""),
+    ];
+    let image = fixture.unpack(&[&first, &second]).unwrap();
+    let expected = "a/(b/(new=2)) hard=1 kept=2 lib>/usr/lib swapped=2 usr/(lib/(file=2))";
+    assert_eq!(list_image(&image), expected);
+    let file = image.host_path("/lib/../lib/file").unwrap().metadata().unwrap();
+    assert_eq!((file.mode() & 0o7777, file.mtime()), (0o755, 1_735_603_200));
+    let directories = read_directories(&image.directory).unwrap();
+    let modes: Vec<_> = directories.iter().map(|it| (it.path(), it.mode)).collect();
+    assert_eq!(modes, [(Path::new("usr/lib"), 0o700)]);
+}
+
+#[test]
+fn no_entry_reaches_outside_the_image() {
+    let fixture = Fixture::new("hostile");
+    let outside = fixture.0.join("outside");
+    let (absolute, before) = (outside.to_str().unwrap(), outside.join("file").metadata().unwrap());
+    // This leads from the root of a partly unpacked image to `outside`.
+    let relative = "../../../../outside";
+    for target in [absolute, relative] {
+        let (link, file) = ((Symlink, "link", target), &format!("{target}/file"));
+        let is_plain = target == absolute;
+        let cases: [(&[Entry<'_>], bool); 9] = [
+            (&[(Regular, file, "hostile")], is_plain),
+            (&[(Regular, &format!("{target}/.wh.file"), "")], is_plain),
+            (&[link, (Regular, "link/file", "hostile"), (Directory, "link/new", "")], true),
+            (&[link, (Regular, "link/.wh.file", ""), (Regular, "link/.wh..wh..opq", "")], true),
+            (&[link, (Directory, "link", ""), (Regular, "link/file", "hostile")], true),
+            (&[(Regular, "link/file", "hostile"), link], true),
+            (&[(Symlink, "link", file), (Regular, "link", "hostile")], true),
+            (&[(Link, "hard", file)], false),
+            (&[link, (Link, "hard", "link/file")], false),
+        ];
+        for (entries, is_accepted) in cases {
+            let layers: Vec<&[Entry<'_>]> = entries.chunks(1).collect();
+            for layers in [&[entries][..], &layers] {
+                assert_eq!(fixture.unpack(layers).is_ok(), is_accepted, "{layers:?}");
+                let after = outside.join("file").metadata().unwrap();
+                assert_eq!(list(&outside), "file=intact", "{layers:?}");
+                let changed = |file: &fs::Metadata| (file.ctime(), file.ctime_nsec(), file.nlink());
+                assert_eq!(changed(&after), changed(&before), "{layers:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn malformed_entries_are_refused_and_leave_nothing() {
+    let fixture = Fixture::new("malformed");
+    let cases: [(&[Entry<'_>], &str); 4] = [
+        (&[(Regular, "a/../b", "")], "layer 1: a/../b: a path in a layer must not contain `..`"),
+        (&[(Regular, "a/.wh...", "")], "a whiteout that names no entry"),
+        (&[(Regular, "a", ""), (Regular, "a/b", "")], "/a is not a directory"),
+        (&[(Symlink, "a", "a"), (Regular, "a/b", "")], "too many symbolic links"),
+    ];
+    for (entries, message) in cases {
+        let error = fixture.unpack(&[entries]).unwrap_err();
+        assert!(error.contains(message), "{error}");
+        assert_eq!(fixture.cached_directories(), 0);
+    }
+}
+
+#[test]
+fn every_digest_is_verified() {
+    let fixture = Fixture::new("digests");
+    let (good, bad) = ([layer(&[(Regular, "a", "1")])], [layer(&[(Regular, "a", "2")])]);
+    let config = config(&good);
+    fixture.write_index(&[fixture.manifest(&config, &bad)]);
+    assert!(fixture.load().unwrap_err().starts_with("layer 1 has the digest"));
+    let manifest = fixture.manifest(&config, &good);
+    let name = format!("layout/blobs/sha256/{}", &manifest["digest"].as_str().unwrap()[7..]);
+    fixture.write_index(&[manifest]);
+    let config_path = fixture.blob_path(config.to_string().as_bytes());
+    for path in [fixture.0.join(name), config_path, fixture.blob_path(&good[0])] {
+        let original = fs::read(&path).unwrap();
+        fs::write(&path, [&original[..], b" "].concat()).unwrap();
+        assert!(fixture.load().unwrap_err().contains("is damaged"), "{path:?}");
+        fs::write(&path, original).unwrap();
+    }
+    assert_eq!(fixture.cached_directories(), 0);
+    assert_eq!(list_image(&fixture.load().unwrap()), "a=1");
+    fixture.write_index(&[json!({"digest": "sha256:../../../outside/file"})]);
+    assert!(fixture.load().unwrap_err().starts_with("expected a SHA-256 digest"));
+}
+
+#[test]
+fn size_and_entries_are_limited() {
+    let fixture = Fixture::new("limits");
+    let limits = Limits { bytes: 100_000, entries: 3 };
+    let long_name = [header(EntryType::GNULongName, 1 << 30).as_bytes(), &vec![1; 5 << 20][..]];
+    for (layer, message) in [
+        (layer(&[(Regular, "a", &"0".repeat(100_000))]), "expands to more than 100000 bytes"),
+        (layer(&[(Regular, "a/b/c/d", "")]), "more than 3 entries"),
+        (long_name.concat(), "exceeds the size limit"),
+    ] {
+        fixture.write_index(&[
+            fixture.manifest(&config(std::slice::from_ref(&layer)), &[gzip(&layer)])
+        ]);
+        let error = fixture.load_from("layout", None, limits).unwrap_err();
+        assert!(error.contains(message), "{error}");
+    }
+    fs::write(fixture.0.join("bomb.tgz"), gzip(&vec![0; 100_001])).unwrap();
+    assert_eq!(
+        fixture.load_from("bomb.tgz", None, limits).unwrap_err(),
+        "it exceeds the size limit"
+    );
+}
+
+#[test]
+fn index_selects_by_tag_and_platform() {
+    let fixture = Fixture::new("index");
+    let entry = |architecture: &str, tag: &str| {
+        let layers = [layer(&[(Regular, tag, architecture)])];
+        let mut config = config(&layers);
+        config["architecture"] = architecture.into();
+        let mut entry = fixture.manifest(&config, &layers);
+        entry["annotations"] = json!({"org.opencontainers.image.ref.name": tag});
+        entry
+    };
+    let mut platforms = [entry("arm64", "v2"), entry("amd64", "v2")];
+    platforms[0]["platform"] = json!({"os": "linux", "architecture": "arm64"});
+    platforms[1]["platform"] = json!({"os": "linux", "architecture": "amd64"});
+    let mut nested = fixture.blob(json!({"manifests": platforms}).to_string().as_bytes());
+    nested["annotations"] = platforms[0]["annotations"].clone();
+    fixture.write_index(&[entry("amd64", "v1"), nested, entry("arm64", "v3")]);
+    let load = |tag| {
+        fixture.load_from("layout", tag, Limits::DEFAULT).map_or_else(|it| it, |it| list_image(&it))
+    };
+    assert_eq!([load(Some("v1")), load(Some("v2"))], ["v1=amd64", "v2=amd64"]);
+    assert_eq!(load(Some("v3")), "it is for linux/arm64, and squall runs only linux/amd64");
+    assert_eq!(load(Some("v4")), "it has no image `v4`; its tags are: v1, v2, v3");
+    assert_eq!(load(None), "it has several images; append a colon and one of: v1, v2, v3");
+}
+
+#[test]
+fn all_formats_give_the_same_image() {
+    let fixture = Fixture::new("formats");
+    let layers = [layer(&[(Regular, "a", "1")]), layer(&[(Regular, "b", "2")])];
+    let config = config(&layers);
+    fixture.write_index(&[fixture.manifest(&config, &[gzip(&layers[0]), zstd(&layers[1])])]);
+    let mut oci = tar::Builder::new(Vec::new());
+    oci.append_dir_all(".", fixture.0.join("layout")).unwrap();
+    let oci = oci.into_inner().unwrap();
+    let [first, second] = layers.each_ref().map(|layer| str::from_utf8(layer).unwrap());
+    let manifest = json!([{"Config": "c.json", "Layers": ["1/layer.tar", "2/layer.tar"]}]);
+    let saved = layer(&[
+        (Regular, "1/layer.tar", first),
+        (Symlink, "2/layer.tar", "../second.tar"),
+        (Regular, "second.tar", second),
+        (Regular, "c.json", &config.to_string()),
+        (Regular, "manifest.json", &manifest.to_string()),
+    ]);
+    for archive in [&oci, &zstd(&oci), &saved, &gzip(&saved)] {
+        let _ = fs::remove_dir_all(fixture.0.join("cache"));
+        fs::write(fixture.0.join("archive"), archive).unwrap();
+        let image = fixture.load_from("archive", None, Limits::DEFAULT).unwrap();
+        assert_eq!(image.digest, format!("sha256:{}", hash(config.to_string().as_bytes())));
+        assert_eq!(list_image(&image), "a=1 b=2");
+    }
+}
+
+#[test]
+#[expect(clippy::disallowed_methods, reason = "the threads stand in for concurrent runs")]
+fn concurrent_loads_replace_an_interrupted_one() {
+    let fixture = Fixture::new("concurrent");
+    let directory = fixture.unpack(&[&[(Regular, "a", "1")]]).unwrap().directory;
+    let partial = directory.with_added_extension("partial");
+    fs::create_dir(&partial).unwrap();
+    fs::write(directory.join("root/stale"), "").unwrap();
+    fs::rename(directory, partial.join("image")).unwrap();
+    std::thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| assert_eq!(list_image(&fixture.load().unwrap()), "a=1"));
+        }
+    });
+    assert_eq!(fixture.cached_directories(), 1);
+}
