@@ -251,11 +251,12 @@ fn every_digest_is_verified() {
 fn size_and_entries_are_limited() {
     let fixture = Fixture::new("limits");
     let limits = Limits { bytes: 100_000, entries: 3 };
-    let long_name = [header(EntryType::GNULongName, 1 << 30).as_bytes(), &vec![1; 5 << 20][..]];
+    let long_name =
+        [header(EntryType::GNULongName, 1 << 30).as_bytes(), &vec![1; 5 << 20][..]].concat();
     for (layer, message) in [
         (layer(&[(Regular, "a", &"0".repeat(100_000))]), "expands to more than 100000 bytes"),
         (layer(&[(Regular, "a/b/c/d", "")]), "more than 3 entries"),
-        (long_name.concat(), "exceeds the size limit"),
+        (long_name, "exceeds the size limit"),
     ] {
         fixture.write_index(&[
             fixture.manifest(&config(std::slice::from_ref(&layer)), &[gzip(&layer)])

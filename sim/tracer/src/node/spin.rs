@@ -145,6 +145,6 @@ mod tests {
 
     #[test]
     fn code_that_does_not_repeat_has_no_candidate() {
-        assert_eq!(rank_candidates((0..50).map(|address| [100, address]).collect()), []);
+        assert_eq!(rank_candidates((0..50).map(|address| [100, address]).collect()), [0_u64; 0]);
     }
 }

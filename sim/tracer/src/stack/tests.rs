@@ -38,5 +38,5 @@ fn functions_are_found_by_their_demangled_names() {
     let own = own_stack as *const () as u64;
     assert_eq!(addresses("squall_tracer::stack::tests::own_stack"), [own]);
     assert_eq!(addresses("getppid"), [libc::getppid as *const () as u64]);
-    assert_eq!(addresses("squall_tracer::stack::tests::own"), []);
+    assert_eq!(addresses("squall_tracer::stack::tests::own"), [0_u64; 0]);
 }
