@@ -92,7 +92,7 @@ pub(crate) fn resolve_command(
     Ok(command)
 }
 
-/// Returns true if the executable `word` is on the node's own disk or in its image, not on the host.
+/// Returns true if the executable `word` is on the node's disk or in its image, not on the host.
 pub(crate) fn is_on_node(word: &str, program: &Program) -> bool {
     program.has_image()
         || word.contains('/') && program.provides(word)

@@ -9,7 +9,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const PROGRAMS: &str = "sh cat chown chroot id ls mkdir rm sleep stat sync";
+const PROGRAMS: &str = "sh cat chown chroot id ln ls mkdir rm sleep stat sync";
 const PASSWD: &str = "root:x:0:0::/root:/bin/sh\napp:x:999:999::/home/app:/bin/sh\n";
 
 /// A directory with a cache of its own, the image `image` and the scenario `it.toml`.
@@ -70,7 +70,7 @@ impl Project {
         let _ = fs::remove_dir_all(self.0.join("kept"));
         let squall = self.squall("run it.toml --seed 1 --keep kept", code);
         let log = self.read("kept/printed/n1");
-        let lines = log.lines().filter_map(|line| Some(line.split_once("> ")?.1));
+        let lines = log.lines().filter_map(|line| line.strip_prefix("> "));
         Output { squall, node: lines.collect::<Vec<_>>().join("\n") }
     }
 }
@@ -103,7 +103,8 @@ pub(crate) fn only_volumes_outlast_a_boot_and_meet_disk_faults() {
     let mut layer = script(
         "cd /data; say $(cat seed synced unsynced /own/synced /root-file /etc/edited 2>/dev/null)
         echo synced >synced; echo own >/own/synced; echo root >/root-file; echo new >/etc/edited
-        sync synced /own/synced /root-file; echo unsynced >unsynced",
+        : >/run/state; if ln synced /own/link; then say linked across volumes; fi
+        sync synced /own/synced /root-file /run/state; echo unsynced >unsynced",
     );
     layer.file("var/data/seed", 0o644, "seed\n");
     layer.symlink("data", "/var/data");
@@ -113,7 +114,8 @@ pub(crate) fn only_volumes_outlast_a_boot_and_meet_disk_faults() {
         "image = 'image'\nvolumes = ['/own']
         [[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }
         [[faults]]\nat = '3s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'drop' }
-        [[faults]]\nat = '5s'\nnodes = 'n1'\ndamage = { files = 'se*', action = 'delete', down = '1s' }
+        [[faults]]\nat = '5s'\nnodes = 'n1'
+        damage = { files = 'se*', action = 'delete', down = '1s' }
         [[faults]]\nat = '7s'\nnodes = 'n1'\nwipe = { down = '1s' }",
         0,
     );
@@ -193,7 +195,8 @@ pub(crate) fn entrypoint_drops_privileges_or_gets_advice() {
 
 pub(crate) fn run_is_independent_of_the_cache() {
     let observe = "rm -r /many/1*; echo >>/many/20; mkdir /new; sleep 1; : >/new/file
-        say $(ls -fi /many /); say $(stat -c '%d %i %h %b %a %X %Y %Z' / /bin /many /many/2? /new/*)";
+        say $(ls -fi /many /)
+        say $(stat -c '%d %i %h %b %a %X %Y %Z' / /bin /many /many/2? /new/*)";
     let outputs = [("a", "022"), ("longer-name", "077")].map(|(name, umask)| {
         let project = Project::new(&format!("independent-{name}"));
         let mut layer = script(observe);

@@ -19,7 +19,7 @@ use std::sync::{Mutex, PoisonError};
 #[serde(rename = "Program", expecting = "struct Program")]
 struct ProgramFile {
     /// The program and its arguments; no shell is involved. If this is omitted, the node only runs
-    /// `init`, setup commands, drivers and final checks. With `image`, it replaces the image's `CMD`.
+    /// `init`, setup commands, drivers and final checks. With `image`, it replaces `CMD`.
     command: Vec<String>,
     /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]

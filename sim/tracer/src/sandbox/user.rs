@@ -70,8 +70,8 @@ pub(super) struct User {
 }
 
 impl User {
-    /// Looks up a user name or a numeric uid in the node's `/etc/passwd`. NSS is not used, because a
-    /// node cannot reach the host's name services.
+    /// Looks up a user name or a numeric uid in the node's `/etc/passwd`. NSS is not used, because
+    /// a node cannot reach the host's name services.
     pub(super) fn find(id_mapping: IdMapping, boot: &Boot) -> Result<User, Error> {
         let id_mapping = match id_mapping {
             IdMapping::Subordinate { .. } if boot.container.is_some() => IdMapping::Full,

@@ -17,9 +17,9 @@ pub(super) const SYSCALLS: [(i64, usize); 7] = [
     (libc::SYS_setgroups, 0),
 ];
 
-const ADVICE: &str = "set the program's `user` to the image's service user, or get subordinate ids: \
-                      install newuidmap (on Debian: uidmap) and run `sudo usermod --add-subuids \
-                      100000-165535 --add-subgids 100000-165535 $USER`";
+const ADVICE: &str = "set the program's `user` to the image's service user, or get subordinate \
+                      ids: install newuidmap (on Debian: uidmap) and run `sudo usermod \
+                      --add-subuids 100000-165535 --add-subgids 100000-165535 $USER`";
 
 pub(crate) fn changes_ids(number: i64) -> bool {
     SYSCALLS.iter().any(|(other, _)| *other == number)

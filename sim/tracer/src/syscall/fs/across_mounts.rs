@@ -60,8 +60,11 @@ pub(super) fn link(cx: &Context<'_>, file: &OpenFile, to: &Location) -> Result<(
 }
 
 /// Opens one of the node's directories through the tracer's mount of the disk. Fails with `EXDEV`
-/// if the directory is on another file system.
+/// if the directory is on another file system, as each volume of a container is.
 fn on_disk(cx: &Context<'_>, directory: &OpenFile) -> Result<OpenFile, Failure> {
+    if cx.node.boot.container.is_some() {
+        return fail(Errno::XDEV);
+    }
     let path = directory.path()?;
     let relative = OsStr::from_bytes(path.strip_prefix(b"/").unwrap_or(&path));
     match OpenFile::at(fs::CWD, cx.node.volumes.disk().join(relative)) {

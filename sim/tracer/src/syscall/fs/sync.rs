@@ -87,6 +87,10 @@ pub(super) fn warn_if_in_image(
         return Ok(());
     }
     let path = file.path()?;
+    // Servers also sync lock files and pid files, which need not outlast them.
+    if path.starts_with(b"/run/") || path.ends_with(b".lock") || path.ends_with(b".pid") {
+        return Ok(());
+    }
     let end = path.iter().rposition(|byte| *byte == b'/').unwrap_or(0).max(1);
     cx.node.warn(Warning::SyncOutsideVolume(String::from_utf8_lossy(&path[..end]).into()));
     Ok(())
