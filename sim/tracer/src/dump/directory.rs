@@ -8,7 +8,7 @@ use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The file that identifies a dump, and keeps its secrets out of Git. After this text, it has a
-/// comment for each entry of the dump's top level.
+/// comment for each file and directory of the dump.
 const MARKER: (&str, &str) =
     (".gitignore", "# A dump of squall, which the next one replaces.\n*\n");
 
@@ -106,9 +106,11 @@ impl Directory {
 
     pub(crate) fn publish(self) -> io::Result<()> {
         let mut marker = File::options().append(true).open(self.writer.root.join(MARKER.0))?;
+        let mut entries = String::new();
         for name in list_names(&self.writer.root)? {
-            writeln!(marker, "{}", format_entry(&name))?;
+            entries += &(format_entry(&name) + "\n");
         }
+        marker.write_all(entries.as_bytes())?;
         if self.target.exists() {
             check_replaceable(&self.target)?;
             fs::remove_dir_all(&self.target)?;
@@ -123,7 +125,7 @@ impl Drop for Directory {
     }
 }
 
-/// Returns the sorted names of a directory's entries. A missing directory has none.
+/// Returns the sorted relative paths of everything below a directory. A missing one has none.
 fn list_names(path: &Path) -> io::Result<Vec<String>> {
     let entries = match fs::read_dir(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -131,21 +133,32 @@ fn list_names(path: &Path) -> io::Result<Vec<String>> {
     };
     let mut names = Vec::new();
     for entry in entries {
-        names.push(entry?.file_name().to_string_lossy().into_owned());
+        let entry = entry?;
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if entry.file_type()?.is_dir() {
+            names.extend(list_names(&entry.path())?.iter().map(|child| format!("{name}/{child}")));
+        }
+        names.push(name);
     }
     names.sort_unstable();
     Ok(names)
 }
 
 fn format_entry(name: &str) -> String {
-    format!("# wrote {name}")
+    format!("# wrote {}", name.escape_debug())
 }
 
 /// Returns an error if a directory has an entry that no earlier dump wrote.
 fn check_replaceable(path: &Path) -> io::Result<()> {
     let marker = fs::read_to_string(path.join(MARKER.0)).unwrap_or_default();
+    if marker.is_empty() && fs::read_dir(path).is_ok_and(|mut entries| entries.next().is_some()) {
+        // The directory can be large, such as a home directory, so it is not listed.
+        return Err(io::Error::other("it has files that are not from an earlier dump"));
+    }
     let entries = marker.strip_prefix(MARKER.1).unwrap_or_default();
-    let is_foreign = |name: &String| !entries.lines().any(|line| line == format_entry(name));
+    // Both lists have the same order, so one pass over the marker suffices.
+    let mut entries = entries.lines();
+    let is_foreign = |name: &String| !entries.any(|line| line == format_entry(name));
     let Some(name) = list_names(path)?.into_iter().find(is_foreign) else { return Ok(()) };
     Err(io::Error::other(format!("it has files that are not from an earlier dump, such as {name}")))
 }

@@ -359,15 +359,17 @@ fn dump_has_the_stalls_of_the_original_run() {
 fn dump_refuses_an_earlier_dump_with_added_files() {
     let project = Project::new("added", "serve", "");
     project.dump("--at 150ms --node n1 --out dump");
-    for (added, entry) in [("notes", "notes"), ("n2/mine", "n2"), (".hidden/a", ".hidden")] {
+    for (added, entry) in
+        [("notes", "notes"), ("n2/mine", "n2"), (".hidden/a", ".hidden"), ("n1/mine", "n1/mine")]
+    {
         let path = project.0.path().join("dump").join(added);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(&path, "kept").unwrap();
         let refused = project.squall("inspect", "--at 250ms --out dump", None);
         assert_eq!((refused.code, &*project.read(&format!("dump/{added}"))), (2, "kept"));
         assert_in_order(&refused.err, &[&format!("not from an earlier dump, such as {entry}")]);
-        fs::rename(project.0.path().join("dump").join(entry), project.0.path().join(entry))
-            .unwrap();
+        let elsewhere = project.0.path().join(entry.replace('/', "-"));
+        fs::rename(project.0.path().join("dump").join(entry), elsewhere).unwrap();
     }
     project.dump("--at 250ms --out dump");
 }
