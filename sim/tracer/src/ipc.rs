@@ -527,6 +527,9 @@ pub enum Warning {
     SampledStores,
     /// A program synced a file in this directory of its image, which the next boot resets.
     SyncOutsideVolume(String),
+    /// A loop with a yield point was too long to be searched for spin locks, so its thread may hold
+    /// one whenever it yields.
+    LongLoop,
 }
 
 /// What a node did during a request.

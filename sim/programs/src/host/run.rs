@@ -336,6 +336,10 @@ impl Run {
                     let advice = "which each boot resets; add it to `volumes` if it must last";
                     ("sync-outside-volume", format!("{name} syncs files in {directory}, {advice}"))
                 }
+                Warning::LongLoop => {
+                    let risk = "if the point is inside a spin lock, other threads starve";
+                    ("long-loop", format!("{name} has a yield point in a very long loop; {risk}"))
+                }
                 _ => return None,
             };
             let (reason, event) = (reason.to_string(), EventId::BEGINNING);

@@ -3,28 +3,51 @@
 //! A point can be shared by a loop that waits and by code that computes, as in an interpreter.
 //! Only a pass that repeats the registers of a recent one therefore counts as a poll. Any other
 //! pass counts as work, like a syscall that makes progress.
+//!
+//! If a point lies within a spin lock, other threads would never find that lock free. Some polls
+//! therefore stop a little after the point, and some before an atomic instruction of the loop,
+//! which may be the one that takes the lock.
 
 use super::Node;
 use super::dispatch::Flow;
 use super::process::Tid;
 use super::run::Turn;
-use crate::arch::{Registers, can_have_breakpoint};
-use crate::ptrace::{Address, Failure};
+use crate::arch::{Registers, can_have_breakpoint, is_atomic};
+use crate::ipc::Warning;
+use crate::ptrace::{Address, Failure, Tracee};
 
 /// The number of earlier passes with which a pass is compared.
 const RECENT_PASSES: usize = 4;
-/// One in this many polls stops up to `OVERRUN_MAX` instructions after the point. If the point lies
-/// within a spin lock, other threads would otherwise never find that lock free.
+/// One in this many polls stops up to `OVERRUN_MAX` instructions after the point.
 const OVERRUN_PERIOD: u64 = 8;
 const OVERRUN_MAX: u64 = 256;
 /// The difference between consecutive overruns. It is odd, so that every length occurs.
 const OVERRUN_STRIDE: u64 = 37;
+/// The poll at which one iteration of the loop is single-stepped to find its atomic instructions.
+/// From then on, one in `OVERRUN_PERIOD` polls stops before one of them.
+const SEARCH_POLL: u64 = 60;
+const SEARCH_STEPS: u64 = 50_000;
+/// The number of bytes that `is_atomic` needs.
+const CODE_BYTES: usize = 5;
+
+/// Where a thread that polls lets the other threads run.
+#[derive(Clone, Copy)]
+enum Target {
+    /// After this many instructions.
+    Overrun(u64),
+    /// At the end of this iteration of the loop.
+    Search,
+    /// Before the atomic instruction at this address.
+    Atomic(u64),
+}
 
 /// A thread's passes through yield points since it last blocked.
 #[derive(Debug, Default)]
 pub(super) struct Passes {
     recent: Vec<Registers>,
     polls: u64,
+    /// The addresses of the loop's atomic instructions.
+    atomics: Vec<u64>,
 }
 
 impl Passes {
@@ -32,17 +55,52 @@ impl Passes {
         self.recent.is_empty()
     }
 
-    /// Records a pass. If it is a poll, returns the number of instructions to run past the point.
-    fn record(&mut self, registers: &Registers) -> Option<u64> {
+    /// Records a pass. Returns `None` unless it is a poll.
+    fn record(&mut self, registers: &Registers) -> Option<Target> {
         if !self.recent.iter().any(|earlier| earlier.0 == registers.0) {
             self.recent.truncate(RECENT_PASSES - 1);
             self.recent.insert(0, *registers);
             return None;
         }
         self.polls += 1;
-        let overruns = self.polls.is_multiple_of(OVERRUN_PERIOD);
-        Some(if overruns { self.polls / OVERRUN_PERIOD * OVERRUN_STRIDE % OVERRUN_MAX } else { 0 })
+        let (round, phase) = (self.polls / OVERRUN_PERIOD, self.polls % OVERRUN_PERIOD);
+        Some(if phase == 0 {
+            Target::Overrun(round * OVERRUN_STRIDE % OVERRUN_MAX)
+        } else if self.polls == SEARCH_POLL {
+            Target::Search
+        } else if phase == SEARCH_POLL % OVERRUN_PERIOD && !self.atomics.is_empty() {
+            Target::Atomic(self.atomics[round as usize % self.atomics.len()])
+        } else {
+            Target::Overrun(0)
+        })
     }
+}
+
+fn read_code(tracee: &Tracee, address: u64) -> Vec<u8> {
+    tracee.read_array(Address::new(address), CODE_BYTES).unwrap_or_default()
+}
+
+/// Executes up to `limit` instructions, and passes the address and the code of each to `visit`.
+/// Returns false if the thread has come to a breakpoint, a syscall or another stop before.
+fn step_through(
+    tracee: &mut Tracee,
+    limit: u64,
+    turn: &mut Turn,
+    visit: &mut dyn FnMut(u64, &[u8]),
+) -> Result<bool, Failure> {
+    for _ in 0..limit {
+        let address = tracee.registers()?.instruction_pointer();
+        let code = read_code(tracee, address);
+        if code.is_empty() || !can_have_breakpoint(&code) {
+            return Ok(false);
+        }
+        visit(address, &code);
+        turn.unhandled_stop = tracee.step()?;
+        if turn.unhandled_stop.is_some() {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 impl Node {
@@ -54,7 +112,7 @@ impl Node {
         registers: &Registers,
         turn: &mut Turn,
     ) -> Result<Flow, Failure> {
-        let Some(overrun) = self.thread_mut(tid).passes.record(registers) else {
+        let Some(target) = self.thread_mut(tid).passes.record(registers) else {
             self.reset_polling(tid);
             if !self.sleep_if_overworked(tid) {
                 self.poll_kernel();
@@ -62,16 +120,30 @@ impl Node {
             }
             return Ok(Flow::EndTurn);
         };
-        let tracee = &mut self.thread_mut(tid).tracee;
-        for _ in 0..overrun {
-            let next = Address::new(tracee.registers()?.instruction_pointer());
-            if !tracee.read_array(next, 3).is_ok_and(|code| can_have_breakpoint(&code)) {
-                break;
+        let thread = self.thread_mut(tid);
+        let (tracee, atomics) = (&mut thread.tracee, &mut thread.passes.atomics);
+        match target {
+            Target::Overrun(steps) => {
+                step_through(tracee, steps, turn, &mut |_, _| {})?;
             }
-            turn.unhandled_stop = tracee.step()?;
-            if turn.unhandled_stop.is_some() {
-                return Ok(Flow::Continue);
+            Target::Search => {
+                let mut collect = |address, code: &[u8]| {
+                    if is_atomic(code) && !atomics.contains(&address) {
+                        atomics.push(address);
+                    }
+                };
+                if step_through(tracee, SEARCH_STEPS, turn, &mut collect)? {
+                    self.warn(Warning::LongLoop);
+                }
             }
+            // Another thread can have replaced generated code since the search.
+            Target::Atomic(address) if is_atomic(&read_code(tracee, address)) => {
+                turn.unhandled_stop = tracee.run_to(address)?;
+            }
+            Target::Atomic(_) => {}
+        }
+        if turn.unhandled_stop.is_some() {
+            return Ok(Flow::Continue);
         }
         self.count_polls(tid, 1, true, turn)
     }

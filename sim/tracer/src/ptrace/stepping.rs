@@ -1,6 +1,7 @@
 //! Sets breakpoints in a tracee, and executes its instructions one at a time.
 
 use super::{Failure, Position, Stop, Tracee};
+use crate::arch::BREAKPOINT;
 
 impl Tracee {
     /// Overwrites one byte of code, and returns the old one.
@@ -16,6 +17,21 @@ impl Tracee {
     /// Makes the running thread stop, with [`Stop::Trap`] unless another stop comes first.
     pub(super) fn request_stop(&self) -> Result<(), Failure> {
         self.request(libc::PTRACE_INTERRUPT, 0, 0).map(drop)
+    }
+
+    /// Runs the thread until it is about to execute the instruction at `address`. Returns the stop
+    /// that the thread came to instead, if any. The thread stays if the code cannot be changed.
+    pub(crate) fn run_to(&mut self, address: u64) -> Result<Option<Stop>, Failure> {
+        let Ok(original) = self.replace_code_byte(address, BREAKPOINT) else { return Ok(None) };
+        // Every syscall must stop the thread, or the child of a `fork` would keep the breakpoint.
+        self.resume(0, true)?;
+        let stop = self.wait()?;
+        self.replace_code_byte(address, original)?;
+        let registers = self.registers()?.advanced(-1);
+        if stop == Stop::Signal(libc::SIGTRAP) && registers.instruction_pointer() == address {
+            return self.set_registers(&registers).map(|()| None);
+        }
+        Ok(Some(stop))
     }
 
     /// Executes one instruction. Returns the stop that the thread came to instead, if any, such as

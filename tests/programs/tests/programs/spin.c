@@ -57,11 +57,14 @@ static void wait_for_other_thread(const char *mode) {
         usleep(100);
         pthread_spin_lock(&spinlock);
         pthread_spin_unlock(&spinlock);
-    } else if (!strcmp(mode, "in-spinlock")) {
+    } else if (!strncmp(mode, "in-spinlock", 11)) {
+        // The number after the name is the length of the critical section.
+        int length = atoi(mode + 11);
         usleep(1500);
         for (int seen = 0; !seen; pthread_spin_unlock(&spinlock)) {
             pthread_spin_lock(&spinlock);
             seen = read_flag();
+            for (volatile int step = 0; step < length; step++) continue;
         }
     } else if (!strcmp(mode, "counting")) {
         for (long count = 0; !is_set; count++) add(count);

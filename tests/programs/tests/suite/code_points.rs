@@ -10,6 +10,7 @@ use std::sync::LazyLock;
 tests![
     hang_suggests_a_yield_point_that_ends_it,
     yield_point_in_a_critical_section_lets_the_other_thread_lock,
+    loop_that_is_too_long_to_search_gets_a_warning,
     changing_registers_count_as_work,
     breakpoints_survive_fork_and_leave_signals_alone,
     offset_in_another_build_is_an_error,
@@ -77,8 +78,18 @@ fn yield_point_in_a_critical_section_lets_the_other_thread_lock() {
         let limits = format!("limits.yield_at = ['{function}']");
         assert_eq!(run_mode("spin-locked", "mutex", 1, &limits).lines("n1"), ["done"]);
     }
-    let run = run_mode("spin-locked", "in-spinlock", 1, "limits.yield_at = ['read_flag']");
-    assert_eq!(run.lines("n1"), ["done"]);
+    for mode in ["in-spinlock", "in-spinlock500"] {
+        let run = run_mode("spin-locked", mode, 1, "limits.yield_at = ['read_flag']");
+        assert_eq!(run.lines("n1"), ["done"]);
+        assert_eq!(run.outcome["oversights"], Value::Null);
+    }
+}
+
+fn loop_that_is_too_long_to_search_gets_a_warning() {
+    let probe = Probe { program: "limits.yield_at = ['read_flag']", ..PROBE };
+    let arguments = ["run", "--set", "scenario.duration='20ms'", "--handler-timeout", "10m"];
+    let (_, report) = squall("spin-long", probe, "in-spinlock20000", &arguments);
+    assert!(report.contains("n1 has a yield point in a very long loop"), "{report}");
 }
 
 fn changing_registers_count_as_work() {

@@ -23,6 +23,18 @@ pub(crate) fn can_have_breakpoint(code: &[u8]) -> bool {
         && Instruction::decode(code).is_none()
 }
 
+/// Returns true if `code` starts with an atomic read-modify-write: an instruction with the `lock`
+/// prefix, or an `xchg` with memory.
+pub(crate) fn is_atomic(code: &[u8]) -> bool {
+    match code {
+        [0xf0, ..] => true,
+        // The prefixes for operand size, address size, segments and REX.
+        [0x66 | 0x67 | 0x64 | 0x65 | 0x40..=0x4f, rest @ ..] => is_atomic(rest),
+        [0x86 | 0x87, mod_rm, ..] => mod_rm >> 6 != 0b11,
+        _ => false,
+    }
+}
+
 /// Time-stamp counter ticks per nanosecond.
 const TICKS: u64 = 2;
 

@@ -3,7 +3,9 @@
 mod instructions;
 mod vdso;
 
-pub(crate) use instructions::{BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint};
+pub(crate) use instructions::{
+    BREAKPOINT, Instruction, TRAP_CPUID, can_have_breakpoint, is_atomic,
+};
 pub(crate) use vdso::{ClockPage, Vdso};
 
 /// The `syscall` instruction.
