@@ -66,7 +66,7 @@ impl Listeners {
     }
 }
 
-/// Returns the probes for the ports that the scenario names for `node`, or else for all its ports.
+/// Returns the probes for the ports that the scenario names for `node`, and for its other ports.
 fn probes_of(run: &Run, health: &Health, node: NodeId) -> Vec<Probe> {
     let mut probes = Vec::new();
     let Some(ports) = health.listeners.nodes.get(&node) else { return probes };
@@ -76,15 +76,15 @@ fn probes_of(run: &Run, health: &Health, node: NodeId) -> Vec<Probe> {
         return probes;
     }
     let client_port = run.client_port(node);
-    let is_guess = client_port.is_none() && ready_port.is_none();
     let others = ports.listened.iter().copied().filter(|port| {
-        let is_own = is_guess && ports.owners.get(port) == Some(&job);
+        let is_own = ports.owners.get(port) == Some(&job);
         Some(*port) != client_port && (is_own || Some(*port) == ready_port)
     });
     for port in client_port.into_iter().chain(others) {
         if !health.network.is_loopback_only(node, port) {
             let mut probe = Probe::new(node, port, role);
-            (probe.is_for_clients, probe.is_guess) = (Some(port) == client_port, is_guess);
+            probe.is_for_clients = Some(port) == client_port;
+            probe.is_named = probe.is_for_clients || Some(port) == ready_port;
             probes.push(probe);
         }
     }

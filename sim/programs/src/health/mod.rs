@@ -26,6 +26,7 @@ use crate::config::{Config, kind_of};
 use crate::host::Run;
 use crate::log_patterns::{self, ANY_PANIC};
 use crate::process::StdoutUse;
+use repeats::Load;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
@@ -107,6 +108,8 @@ pub(crate) fn update_outcome(
     let (health, roster) = (run.health(), &run.roster);
     outcome.stats.set_client_errors(&health.client_errors);
     let is_unchecked = outcome.ending == Ending::Passed && !has_checks(run, config, outcome);
+    let load =
+        Load { has_clients: plan.cluster.clients > 0, has_drivers: !config.drivers.is_empty() };
     let is_enabled = |rule| !plan.checks.allow.contains(&rule);
     let mut warnings = Vec::new();
     if let Some(problem) = health.network.describe_loopback(roster) {
@@ -118,7 +121,11 @@ pub(crate) fn update_outcome(
         let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
         warnings.push(Moment::START.warning("loopback-only", sentence, 1));
     }
-    if is_enabled(Waiver::NoPackets) && is_unchecked && is_silent(run, config, &health) {
+    if is_enabled(Waiver::NoPackets)
+        && is_unchecked
+        && !load.has_drivers
+        && is_silent(run, config, &health)
+    {
         let sentence = "no node sent a packet, and no client, command or assertion checked them";
         warnings.push(Moment::START.warning(Waiver::NoPackets.name(), sentence.to_string(), 1));
     }
@@ -133,15 +140,15 @@ pub(crate) fn update_outcome(
     }
     if is_enabled(Waiver::IdleNodes) {
         let idle = idle_warnings(run, &health, &timeline, &probed, outcome);
-        let can_be_hidden = idle.is_empty() && is_unchecked;
+        if idle.is_empty() && is_unchecked {
+            warnings.extend(health.traffic.unread_warning(roster, load.has_drivers));
+        }
         warnings.extend(idle);
-        warnings.extend(can_be_hidden.then(|| health.traffic.unread_warning(roster)).flatten());
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
-        let has_load = plan.cluster.clients > 0 || !config.drivers.is_empty();
         let is_restarting = |node| health.exits.count(node) > 1;
-        warnings.extend(health.repeats.warnings(roster, &timeline, has_load, &is_restarting));
+        warnings.extend(health.repeats.warnings(roster, &timeline, load, &is_restarting));
     }
     outcome.oversights.extend(warnings);
 }
@@ -166,14 +173,14 @@ fn idle_warnings(
     roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
 }
 
-/// Returns true if a run has checked more than that no program exits or panics.
+/// Returns true if a run has checked more than that no program exits or panics. A driver does not
+/// count: a load generator succeeds whatever the responses were.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {
         status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
     });
     run.roster.client_count() > 0
-        || !config.drivers.is_empty()
         || !config.final_checks.is_empty()
         || has_assertions
         || patterns.any(|pattern| pattern != ANY_PANIC)

@@ -9,6 +9,7 @@ use crate::client::{BuiltInClient, Outcome};
 use crate::host::{Epilogue, Run};
 use crate::preview;
 use crate::server::Operation;
+use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
 
@@ -40,8 +41,10 @@ pub(super) struct Probe {
     pub(super) role: &'static str,
     /// Whether the port is that of the built-in clients.
     pub(super) is_for_clients: bool,
-    /// Whether the scenario names no port of the node, so that any one of them suffices.
-    pub(super) is_guess: bool,
+    /// Whether the scenario names the port, for its clients or for readiness.
+    pub(super) is_named: bool,
+    /// Whether the program seems to have closed the port on purpose; see [`excuse_closed_ports`].
+    is_excused: bool,
     pub(super) read: Option<(&'static dyn BuiltInClient, Operation)>,
     pub(super) finding: Finding,
     pub(super) was_accepted: bool,
@@ -57,7 +60,8 @@ impl Probe {
             port,
             role,
             is_for_clients: false,
-            is_guess: false,
+            is_named: false,
+            is_excused: false,
             read: None,
             finding: Finding::NotAccepted,
             was_accepted: false,
@@ -72,7 +76,9 @@ impl Probe {
     }
 
     pub(super) fn is_satisfied(&self) -> bool {
-        self.finding == Finding::Healthy || self.is_rejected() && PASSIVE_ROLES.contains(&self.role)
+        self.finding == Finding::Healthy
+            || self.is_excused
+            || self.is_rejected() && PASSIVE_ROLES.contains(&self.role)
     }
 
     /// Describes the finding as a verb phrase.
@@ -140,6 +146,24 @@ pub(super) fn is_unreachable(probes: &[Probe]) -> bool {
     servers.peek().is_some() && servers.all(|probe| !probe.was_accepted)
 }
 
+/// Excuses each closed port that the scenario does not name, if its node has another open port.
+/// Only a leader may need such a port, so it has to be open only if it is on all of several peers.
+fn excuse_closed_ports(probes: &mut [Probe], roster: &Roster) {
+    for index in 0..probes.len() {
+        let Probe { node, port, is_named, ref finding, .. } = probes[index];
+        let open = || probes.iter().filter(|probe| probe.finding != Finding::Refused);
+        let is_peer = |other| other != node && roster.kind_of(other) == roster.kind_of(node);
+        let is_open_on_peers = || {
+            let peers = roster.nodes().filter(|other| is_peer(*other)).count();
+            peers > 1 && open().filter(|it| it.port == port && is_peer(it.node)).count() == peers
+        };
+        probes[index].is_excused = !is_named
+            && *finding == Finding::Refused
+            && open().any(|probe| probe.node == node)
+            && !is_open_on_peers();
+    }
+}
+
 /// Runs the epilogue until the probes are satisfied or have timed out.
 pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
     for probe in &mut *probes {
@@ -154,25 +178,23 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             WARNING_TIMEOUT
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
-        let mut is_decided = false;
         for probe in probes.iter_mut().filter(|probe| probe.node == node) {
             let Some(finding) = probe.observe(&response) else { continue };
             if let Some((id, _)) = probe.connection.take() {
                 epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Reset)]);
             }
             probe.finding = finding;
-            if probe.finding == Finding::Healthy {
-                is_decided |= probe.is_guess;
-            } else {
+            if probe.finding != Finding::Healthy {
                 probe.connect(run, &mut epilogue, RETRY_INTERVAL);
             }
         }
-        if is_decided || !response.exits.is_empty() {
+        if !response.exits.is_empty() {
             // A program that ends may be restarted, so it counts as reachable.
             for probe in probes.iter_mut().filter(|probe| probe.node == node) {
                 (probe.finding, probe.was_accepted) = (Finding::Healthy, true);
                 probe.connection = None;
             }
         }
+        excuse_closed_ports(probes, &run.roster);
     }
 }

@@ -1,8 +1,9 @@
 //! Finds the log lines of a program that is stuck in a loop after the faults have ended.
 //!
 //! Healthy servers also print lines periodically. A repeating line is therefore reported only if it
-//! describes an attempt to recover, or if no node was repeating it before the faults. Any node
-//! counts for that, since a failover moves the leader's lines to another one.
+//! describes an attempt to recover or work that does not advance, or if the faults have changed it:
+//! it has become much more frequent, its numbers have stopped, or no node was repeating it before.
+//! Any node counts for that, since a failover moves the leader's lines to another one.
 
 use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
 use crate::preview;
@@ -21,6 +22,8 @@ const MIN_QUIET: Span = Span::secs(2);
 const LONG_ENOUGH: Span = Span::secs(5);
 /// Routine lines have begun to repeat by this time after the start, even under early faults.
 const WARM_UP: Span = Span::secs(10);
+/// A line is suspect if the faults have made it this many times as frequent.
+const SPEED_UP: u64 = 5;
 /// How many different lines are tracked in a run.
 const MAX_LINES: usize = 8192;
 const MAX_QUOTE_CHARS: usize = 200;
@@ -48,12 +51,35 @@ const TROUBLE_STEMS: &str = "abort again attempt backoff behind blocked broken c
     stale stall still stuck suspect timed timeout truncat trying unavailable unexpected unhealthy \
     unknown vote wait warn";
 const NEGATIONS: [&str; 5] = [" not ", "no leader", "no primary", "no quorum", "no route"];
+/// The words for work that comes to an end, unless a line also has one of `PERIODIC_STEMS`.
+const WORK_WORDS: [&str; 9] = [
+    "copying",
+    "downloading",
+    "loading",
+    "migrating",
+    "sending",
+    "streaming",
+    "syncing",
+    "transferring",
+    "uploading",
+];
+const PERIODIC_STEMS: &str =
+    "alive config gossip health heartbeat keep lease metric ping poll probe report stat tick";
+
+/// The sources of requests, which can cause errors and repeated lines in a healthy server.
+#[derive(Clone, Copy)]
+pub(super) struct Load {
+    pub(super) has_clients: bool,
+    /// Whether drivers ran. Unlike clients, they can finish before the run does.
+    pub(super) has_drivers: bool,
+}
 
 /// How strongly the text of a line suggests a problem.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Tone {
     Neutral,
     Trouble,
+    Work,
     Error,
     Recovery,
 }
@@ -63,6 +89,16 @@ struct Line {
     text: String,
     moment: Moment,
     times: Vec<Time>,
+    /// The times at which the line had other numbers than the time before.
+    changes: Vec<Time>,
+}
+
+/// The occurrences of a line since the last fault.
+struct Repetition {
+    count: usize,
+    period: Span,
+    /// Whether the line's numbers have stayed the same.
+    is_constant: bool,
 }
 
 #[derive(Default)]
@@ -96,29 +132,35 @@ impl Repeats {
             text: String::new(),
             moment,
             times: Vec::new(),
+            changes: Vec::new(),
         });
         if line.times.last().is_none_or(|last| *last + RESOLUTION <= moment.at) {
             line.times.push(moment.at);
+            if line.text != text {
+                line.changes.push(moment.at);
+            }
             (line.text, line.moment) = (text, moment);
         }
     }
 
-    /// Returns a warning for each of the first nodes that are stuck. `has_load` says whether
-    /// clients or drivers ran, whose requests can cause errors in a healthy server.
+    /// Returns a warning for each of the first nodes that are stuck.
     pub(super) fn warnings(
         &self,
         roster: &Roster,
         timeline: &Timeline,
-        has_load: bool,
+        load: Load,
         is_exempt: &dyn Fn(NodeId) -> bool,
     ) -> Vec<ProtocolWarning> {
+        let is_idle = !load.has_clients && !load.has_drivers;
         let describe = |node: NodeId| {
             let own = self.lines.iter().filter(|((_, other), _)| *other == node);
             let suspects = own.filter_map(|((key, _), line)| {
-                let (count, period) = line.repetition(timeline)?;
+                let Repetition { count, period, is_constant } = line.repetition(timeline)?;
                 let tone = tone_of(&line.text);
                 let is_suspect = tone == Tone::Recovery
-                    || tone == Tone::Error && !has_load
+                    || is_idle && (tone == Tone::Error || line.has_sped_up(period, timeline))
+                    || is_constant && (tone == Tone::Work || is_idle && tone == Tone::Trouble)
+                    || is_constant && !load.has_drivers && line.was_counting(timeline)
                     || self.is_new(key, tone, period, timeline);
                 is_suspect.then_some(((tone, count), line))
             });
@@ -153,9 +195,26 @@ impl Repeats {
 }
 
 impl Line {
-    /// If the line was still repeating when the run ended, returns the number of its occurrences
-    /// since the last fault and their mean period.
-    fn repetition(&self, timeline: &Timeline) -> Option<(usize, Span)> {
+    /// Returns the last few occurrences before the first fault, if there were enough.
+    fn before_faults(&self, timeline: &Timeline) -> Option<&[Time; MIN_OCCURRENCES]> {
+        let first_fault = timeline.first_fault()?;
+        self.times[..self.times.partition_point(|at| *at < first_fault)].last_chunk()
+    }
+
+    fn has_sped_up(&self, period: Span, timeline: &Timeline) -> bool {
+        self.before_faults(timeline).is_some_and(|[first, .., last]| {
+            last.since(*first) >= period * SPEED_UP * (MIN_OCCURRENCES as u64 - 1)
+        })
+    }
+
+    /// Returns true if the line had new numbers every time until the faults began.
+    fn was_counting(&self, timeline: &Timeline) -> bool {
+        self.before_faults(timeline)
+            .is_some_and(|times| times.iter().all(|at| self.changes.binary_search(at).is_ok()))
+    }
+
+    /// Returns `None` unless the line was still repeating when the run ended.
+    fn repetition(&self, timeline: &Timeline) -> Option<Repetition> {
         let (start, end) = (timeline.quiet_since(), timeline.end);
         let times = &self.times[..self.times.partition_point(|at| *at <= end)];
         let times = &times[times.partition_point(|at| *at < start)..];
@@ -165,7 +224,9 @@ impl Line {
         let (first, last) = (times[0], times[times.len() - 1]);
         let period = last.since(first) / (times.len() as u64 - 1);
         let is_long = last.since(first) >= LONG_ENOUGH.min(end.since(start) / 2);
-        (is_long && end.since(last) <= period * 3).then_some((times.len(), period))
+        let is_constant = self.changes.last().is_none_or(|at| *at <= first);
+        let repetition = Repetition { count: times.len(), period, is_constant };
+        (is_long && end.since(last) <= period * 3).then_some(repetition)
     }
 }
 
@@ -192,6 +253,10 @@ fn tone_of(line: &str) -> Tone {
         Tone::Recovery
     } else if has_word(&ERROR_WORDS) {
         Tone::Error
+    } else if has_word(&WORK_WORDS)
+        && !PERIODIC_STEMS.split(' ').any(|stem| begins_word(&affirmed, stem))
+    {
+        Tone::Work
     } else if TROUBLE_STEMS.split(' ').any(|stem| begins_word(&affirmed, stem))
         || NEGATIONS.iter().any(|text| line.contains(text))
     {
@@ -214,6 +279,8 @@ mod tests {
             ("ERROR: could not serialize access", Tone::Error),
             ("HINT: The transaction might succeed if retried.", Tone::Trouble),
             ("still waiting for segment 4", Tone::Trouble),
+            ("sending segment 4 to n2", Tone::Work),
+            ("sending heartbeat to n2", Tone::Neutral),
             ("n1: no leader", Tone::Trouble),
             ("NOTICE: heartbeat sent as leader of term 2", Tone::Neutral),
             ("triggering snapshot, applied index 100", Tone::Neutral),

@@ -30,6 +30,16 @@ struct Port {
     is_redis: bool,
     /// Whether a response in a protocol that is not decoded has counted as a success.
     has_unread_response: bool,
+    /// Whether a response has been decoded as gRPC or PostgreSQL.
+    has_decoded_response: bool,
+    /// Whether the port has answered a participant of another kind than its node.
+    has_outside_client: bool,
+}
+
+impl Port {
+    fn is_decoded(&self) -> bool {
+        self.is_http || self.is_redis || self.has_decoded_response
+    }
 }
 
 #[derive(Default)]
@@ -65,13 +75,23 @@ impl Traffic {
     }
 
     /// Returns a warning if a server's responses could have been errors without squall noticing.
-    pub(super) fn unread_warning(&self, roster: &Roster) -> Option<ProtocolWarning> {
-        let is_unread = |port: &Port| port.has_unread_response && !port.is_redis && !port.is_http;
+    /// If drivers get responses that are decoded, those also show how the peers' protocol works.
+    pub(super) fn unread_warning(
+        &self,
+        roster: &Roster,
+        has_drivers: bool,
+    ) -> Option<ProtocolWarning> {
+        let ignores_peers = has_drivers && self.ports.values().any(Port::is_decoded);
+        let is_unread = |port: &Port| {
+            port.has_unread_response
+                && !(port.is_redis || port.is_http)
+                && (port.has_outside_client || !ignores_peers)
+        };
         let ((node, port), _) = self.ports.iter().find(|(_, port)| is_unread(port))?;
         let sentence = format!(
             "{} answers on port {port} under TLS or in a protocol that squall cannot read, so \
-             errors count as service, and no client, command or assertion checks it; add one, \
-             or {}",
+             errors count as service, and no client, final check or assertion checks it; add \
+             one, or {}",
             roster.name(*node),
             allow_hint(Waiver::IdleNodes)
         );
@@ -122,12 +142,12 @@ impl Traffic {
 
     /// Records the packets that a node sends.
     pub(crate) fn record_sent(&mut self, process: &Process, packets: &[Packet], labels: &Labels) {
-        let node = process.id;
+        let (node, roster) = (process.id, &process.run.roster);
         for (index, packet) in packets.iter().enumerate() {
             let (port, to, payload) =
                 (packet.source().port(), packet.destination(), packet.payload());
             if segment_kind(packet) == Some(SegmentKind::Syn)
-                && let Some(peer) = participant_at(*to.ip(), &process.run.roster)
+                && let Some(peer) = participant_at(*to.ip(), roster)
             {
                 self.service.record_callback(Endpoint { node, port: Some(to.port()) }, peer);
             }
@@ -140,6 +160,9 @@ impl Traffic {
             }
             let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
             state.is_http |= status.is_some();
+            state.has_decoded_response |= labels.meaning(index).is_some();
+            state.has_outside_client |= participant_at(*to.ip(), roster)
+                .is_none_or(|client| roster.kind_of(client) != roster.kind_of(node));
             let has_failed = match (labels.meaning(index), status) {
                 (Some(Meaning::Control), _) => {
                     self.service.record_greeting(endpoint);

@@ -71,9 +71,11 @@ impl Evidence {
         Evidence { has_condition: program.ready.is_some(), may_finish, ready_at: None }
     }
 
-    /// `has_port` says whether a port identifies another process as a server.
-    pub(super) fn identify(&self, process: &ProcessExit, has_port: bool, now: Now) -> Identity {
-        let ProcessExit { name, remaining, status, lifetime, .. } = process;
+    /// `is_named` says whether the scenario names the server's port. If it does not, a process that
+    /// still has a port may be only a sidecar, such as an exporter of metrics.
+    pub(super) fn identify(&self, process: &ProcessExit, is_named: bool, now: Now) -> Identity {
+        let ProcessExit { name, remaining, remaining_ports, status, lifetime, .. } = process;
+        let has_port = is_named || !remaining_ports.is_empty();
         if remaining.is_empty() || is_wrapper(name) && !is_shell(name) {
             return Identity::Helper;
         }
@@ -81,7 +83,8 @@ impl Evidence {
         let was_last = !has_port && !is_shell(name) && remaining.iter().all(|it| is_wrapper(it));
         let was_ready = self.has_condition && self.ready_at.is_some_and(|at| started <= at);
         // A command of the script itself, rather than a worker or the launcher of a daemon.
-        let is_command = !has_port
+        let is_command = !is_named
+            && !process.ports.iter().any(|port| remaining_ports.contains(port))
             && !is_shell(name)
             && (process.is_main || process.parent.is_some())
             && process.ancestors.iter().all(|it| is_wrapper(it))
@@ -103,7 +106,7 @@ impl Evidence {
         let has_served = self
             .ready_at
             .is_some_and(|at| at.max(started) + MIN_SERVICE.as_nanos() <= now.monotonic);
-        if *status != ExitStatus::Code(0) || has_port || self.may_finish {
+        if *status != ExitStatus::Code(0) || has_port && !is_command || self.may_finish {
             return Identity::Helper;
         }
         let is_suspect = if is_shell(name) {

@@ -116,8 +116,8 @@ impl Server {
 
     /// Judges the exit of a process by the evidence other than its ports.
     pub(super) fn identify(&self, process: &ProcessExit, now: Now) -> Identity {
-        let has_port = !self.ports.is_empty() || !process.remaining_ports.is_empty();
-        self.evidence.as_ref().map_or(Identity::Helper, |it| it.identify(process, has_port, now))
+        let is_named = !self.ports.is_empty();
+        self.evidence.as_ref().map_or(Identity::Helper, |it| it.identify(process, is_named, now))
     }
 
     /// Returns the monotonic time by which a lost server must be replaced.

@@ -104,6 +104,7 @@ int main(int count, char **steps) {
         if (!strcmp(step, "listen")) listen_on("0.0.0.0", 80);
         else if (!strcmp(step, "loopback")) listen_on("127.0.0.1", 80);
         else if (!strcmp(step, "admin")) listen_on("127.0.0.1", 81);
+        else if (!strcmp(step, "peers")) listen_on("0.0.0.0", 82);
         else if (!strcmp(step, "close")) close(listener), listener = -1;
         else if (!strcmp(step, "defer")) setsockopt(listener, IPPROTO_TCP, TCP_DEFER_ACCEPT, &(int){60}, 4);
         else if (!strcmp(step, "then")) change = *++steps, changes_at = time(NULL) + 4;

@@ -28,6 +28,9 @@ tests![
     line_that_repeats_after_the_faults_is_reported,
     servers_that_stop_accepting_violate_serves,
     one_server_that_stops_accepting_is_named,
+    every_port_of_a_server_is_probed,
+    driver_does_not_vouch_for_unread_responses,
+    line_that_repeated_before_the_faults_can_be_stuck,
     server_that_no_client_asks_is_probed,
     server_that_fails_after_serving_is_named,
     malformed_response_violates_runs_unless_the_client_is_wrong,
@@ -180,6 +183,8 @@ fn server_without_a_port_is_followed() {
         "$S & sleep 0.1; $S exit 0; wait",
         "$S & $S sleep 2 exit 0; wait",
         "$S & sleep 0.1; exec $S exit 0",
+        "$S peers & $S sleep 2 exit 0; wait",
+        "$S peers & $S listen sleep 2 exit 0; wait",
     ] {
         PLAIN.run("portless", script).assert_passes(&["unexpected-exit: n1 may have lost its"]);
         allowed.run("portless", script).assert_passes(&[]);
@@ -439,6 +444,57 @@ fn one_server_that_stops_accepting_is_named() {
         case.run("closed", "exec $S listen defer serve 200").assert_passes(&[]);
         case.run("closed", "exec $S listen close sleep 24 listen").assert_passes(&[]);
     }
+}
+
+fn every_port_of_a_server_is_probed() {
+    for case in [LISTENS, PLAIN] {
+        let run = case.run("ports", "exec $S peers listen serve 200");
+        run.assert_passes(&["idle-nodes: n1 listened on port 82, but accepted no connection"]);
+        case.run("ports", "exec $S peers close listen serve 200").assert_passes(&[]);
+    }
+    let rest = "ready.port = 80\n[checks]\nallow = ['no-packets']";
+    let trio = Case { cluster: "nodes = 3, clients = 0", rest };
+    let run = |condition: &str| {
+        let script = format!("test {condition} && end=close; $S peers $end & exec $S listen");
+        trio.run("ports", &script)
+    };
+    run("{index} = 2").assert_passes(&["idle-nodes: n2 refused new connections on port 82"]);
+    // Only the leader keeps the port.
+    run("{index} != 2").assert_passes(&[]);
+}
+
+fn driver_does_not_vouch_for_unread_responses() {
+    let rest = format!(
+        "[[config.drivers]]\nname = 'load'\non = 'n2'
+        command = ['{}', 'sleep', '1', 'get', '{{ip.n1}}', 'exit', '0']",
+        *SERVER
+    );
+    let case = Case { cluster: "nodes = 2, clients = 0", rest: &rest };
+    let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
+    case.run("driver", "exec $S listen reply anything").assert_passes(&[unread]);
+    case.run("driver", "exec $S listen serve 200").assert_passes(&[]);
+}
+
+fn line_that_repeated_before_the_faults_can_be_stuck() {
+    let rest = "[[faults]]\nat = '6s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let run = |before: &str, after: &str| {
+        let script = format!(
+            "test -e up && while i=$((i+1)); do {after}; done; touch up
+            while i=$((i+1)); do {before}; done"
+        );
+        Case { rest, ..PLAIN }.run("stuck", &script)
+    };
+    let repeated = "repeated-lines: n1 repeated a line until the end";
+    for line in ["copying segment 4", "waiting for n2"] {
+        let step = format!("echo {line}; sleep 1");
+        run(&step, &step).assert_passes(&[repeated]);
+    }
+    for line in ["copying segment $i", "sending heartbeat", "applied $i"] {
+        let step = format!("echo {line}; sleep 1");
+        run(&step, &step).assert_passes(&[]);
+    }
+    run("echo applied $i; sleep 1", "echo applied 6; sleep 1").assert_passes(&[repeated]);
+    run("echo round $i; sleep 1", "echo round $i; sleep 0.1").assert_passes(&[repeated]);
 }
 
 /// The only client stays with one of the two nodes.
