@@ -1,14 +1,16 @@
-//! Tests `squall new --compose`.
+//! Tests `squall new --compose`, and the commands that take a Compose file.
 
+use crate::images::builder::{Layer, write_layout};
+use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 /// A scratch directory with a Compose file.
-struct Project(PathBuf);
+pub(crate) struct Project(pub(crate) PathBuf);
 
 impl Project {
-    fn new(name: &str, compose: impl AsRef<[u8]>) -> Project {
+    pub(crate) fn new(name: &str, compose: impl AsRef<[u8]>) -> Project {
         let project = Project(Path::new(env!("CARGO_TARGET_TMPDIR")).join("compose").join(name));
         let _ = fs::remove_dir_all(&project.0);
         fs::create_dir_all(project.0.join("conf")).expect("cannot create the scratch directory");
@@ -20,12 +22,30 @@ impl Project {
         self
     }
 
+    /// Adds the image `./image`, which has a shell and these scripts.
+    pub(crate) fn with_image(self, settings: &Value, scripts: &[(String, String)]) -> Project {
+        let mut layer = Layer::with_programs("sh cat date rm sleep sync");
+        for (path, script) in scripts {
+            layer.file(path, 0o755, format!("#!/bin/sh\nset -e\n{script}\n"));
+        }
+        write_layout(&self.0.join("image"), settings, vec![layer]);
+        self
+    }
+
+    /// Checks the exit code, and returns all output.
+    #[track_caller]
+    pub(crate) fn expect(&self, code: i32, arguments: &str) -> String {
+        let (actual, output) = self.squall(arguments);
+        assert_eq!(actual, Some(code), "{arguments}: {output}");
+        output
+    }
+
     /// Returns the exit code and all output.
     fn squall(&self, arguments: &str) -> (Option<i32>, String) {
         let mut command = Command::new(env!("CARGO_BIN_EXE_squall"));
         command.args(arguments.split(' ')).current_dir(&self.0);
-        let output =
-            command.env_clear().env("FROM_SHELL", "shell").output().expect("squall starts");
+        command.env_clear().env("FROM_SHELL", "shell").env("XDG_CACHE_HOME", self.0.join("cache"));
+        let output = command.output().expect("squall starts");
         let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
         (output.status.code(), text)
     }
@@ -48,16 +68,17 @@ fn assert_has_lines(text: &str, expected: &str) {
 pub(crate) fn services_are_translated_and_other_keys_are_listed() {
     let project = Project::new("shop", include_str!("compose.yaml"))
         .with(".env", "REPLICAS=2\n")
+        .with("conf/site.conf", "")
         .with("orders.env", "# Settings\nexport A=\"x\\ty $REPLICAS\"\nB='$y'\nOVERRIDDEN=file\n");
     let (output, scenario) = project.translate();
     assert_has_lines(
         &scenario,
-        r#"nodes   = { proxy = 1, orders = 2, shop-cache = 1, migrate = 1 }
+        r#"nodes = { proxy = 1, orders = 2, shop-cache = 1, migrate = 1 }
         start = "ready"
         ready = { port = 80 }
         copy."conf.d" = "conf"
         command = ["./bin/orders", "--config", "/srv/orders/main conf", "--level", "info"]
-        ready = { port = 8080, http = "/health", within = "60s" }
+        ready = { port = 8080, http = "/health", timeout = "5s", within = "60s" }
         after = ["shop-cache", "migrate"]
         restart = "on-failure"
         fail_on = ["{panic}"]
@@ -65,23 +86,23 @@ pub(crate) fn services_are_translated_and_other_keys_are_listed() {
         stop_timeout = "90s"
         environment.A = "x\ty 2"
         environment.B = "$y"
-        environment.CACHE = "redis://shop-cache:6379/0"
+        environment.CACHE = "redis://shop.cache:6379/0"
         environment.OVERRIDDEN = "inline"
         environment.PRICE = "$5"
         command = ["redis-server", "--protected-mode", "no", "--appendonly", "yes"]
-        ready = { command = ["redis-cli", "ping"] }
+        ready = { command = ["redis-cli", "ping"], timeout = "30s", within = "180s" }
+        aliases = ["shop.cache"]
         restart = "always"
-        init = [["python3", "-c", "pass"]]
-        environment.CACHE_HOST = "shop-cache"
-        environment.RETRIES = "010""#,
+        command = ["python3", "-c", "pass"]
+        ready = { completes = true, within = "300s" }
+        environment.CACHE_HOST = "shop.cache"
+        environment.RETRIES = "8""#,
     );
     assert_has_lines(
         &output,
-        "orders      ./bin/orders (build it from ./orders)
+        "orders      ./bin/orders (build it from orders)
         proxy       nginx (on Debian: apt-get install nginx)
-        compose.yaml:5: orders.cap_add
-        compose.yaml:11: proxy.volumes (the option `ro`)
-        compose.yaml:45: debug (its profiles are not in COMPOSE_PROFILES)",
+        compose.yaml:5: orders.cap_add",
     );
     let again = project.squall("new --compose compose.yaml");
     assert_eq!(again, (Some(2), "squall: compose.toml already exists\n".to_string()));
@@ -100,8 +121,8 @@ pub(crate) fn services_are_renamed_only_if_their_names_are_ambiguous() {
     let names = ["db", "db1", "a.b", "a-b", "all", "3scale", "s3", "my_app"];
     let services = names.map(|name| format!("  {name}: {{ image: redis }}\n")).concat();
     let (_, scenario) = Project::new("names", format!("services:\n{services}")).translate();
-    let nodes = "nodes   = { db = 1, db1-service = 1, a-b-service = 1, a-b = 1, all-service = 1, \
-                 service-3scale = 1, s3 = 1, my_app = 1 }";
+    let nodes = "nodes = { db-service = 1, db1 = 1, a-b-service = 1, a-b = 1, all-service = 1, \
+                 service-3scale = 1, s3 = 1, my_app = 1 }\naliases = [\"db\"]";
     assert_has_lines(&scenario, nodes);
 }
 
@@ -127,7 +148,13 @@ pub(crate) fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
         ("depends_on: [b]", "`a` depends on `b`, which is not started"),
         ("env_file: absent.env", "there is no file absent.env"),
         ("environment: A=1", "expected a mapping or a list"),
-        ("extends: b", "`extends` is not supported"),
+        ("extends: b", "compose.yaml has no service `b`"),
+        ("extends: a", "`extends` has a cycle: a in compose.yaml -> a in compose.yaml"),
+        ("extends: { file: b.yaml, service: b }", "there is no file b.yaml"),
+        ("command: [sleep, 010]", "expected a string in quotes"),
+        ("networks: { n: { ipv4_address: 10.1 } }", "expected an IPv4 address"),
+        ("secrets: [key]", "`secrets` defines no `key`"),
+        ("x-squall: 3", "expected a mapping of scenario keys"),
         ("healthcheck: { test: [curl] }", "expected NONE, or CMD"),
         ("ports: [http]", "expected a port"),
         ("restart: sometimes", "expected no, always"),
@@ -160,4 +187,180 @@ services:
     let (code, output) = project.squall("run compose.toml --seeds 4");
     assert_eq!(code, Some(0), "{output}");
     assert!(output.contains(" crashes") && output.contains(" partitions"), "{output}");
+}
+
+/// `.ci/long compose` compares all values of these projects with those of Compose.
+pub(crate) fn files_are_merged_as_compose_merges_them() {
+    let project = Project::new("merge", "");
+    let describe = |name: &str| {
+        let projects = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/programs/long/compose");
+        let link = project.0.join(name);
+        std::os::unix::fs::symlink(Path::new(projects).join(name), link).expect("cannot link it");
+        project.expect(0, &format!("describe {name}/compose.yaml --toml"))
+    };
+    let merged = describe("merged");
+    assert_has_lines(
+        &merged,
+        r#"nodes = { db = 1, api = 1, worker = 1, cache = 1, added = 1 }
+        aliases = ["primary", "writer"]
+        environment.FROM_FILE = "base"
+        environment.OVERRIDDEN = "override"
+        copy."/etc/base" = "team/conf"
+        copy."/etc/base" = "base/conf"
+        entrypoint = ["three"]
+        volumes = ["/var/data"]"#,
+    );
+    assert!(!merged.contains("REMOVED"), "{merged}");
+    assert_has_lines(
+        &describe("included"),
+        r#"command = ["migrate", "parts"]
+        environment.OUTER = "outer"
+        environment.INNER = "db"
+        copy."/run/secrets/schema" = "db/schema.sql""#,
+    );
+    assert_has_lines(
+        &describe("values"),
+        r##"image = "shop_1-built"
+        environment.PROJECT = "shop_1"
+        command = ["echo", "a", "#b", "c"]
+        command = ["a", "b"]"##,
+    );
+}
+
+pub(crate) fn local_scenario_keeps_the_meaning_of_health_checks_and_paths() {
+    let compose = "
+services:
+  lenient: { image: python, healthcheck: { test: 'curl -s localhost', timeout: 1s } }
+  strict: { image: python, healthcheck: { test: 'curl -sf localhost/a', timeout: 20s } }
+  cleared: { image: alpine, entrypoint: [''], command: [sleep, '9'], volumes: ['DIR/conf:/conf'] }
+";
+    let project = Project::new("meaning", "").with("conf/settings", "");
+    let directory = project.0.canonicalize().expect("the directory exists");
+    let project =
+        project.with("compose.yaml", compose.replace("DIR", &directory.to_string_lossy()));
+    assert_has_lines(
+        &project.translate().1,
+        r#"copy.conf = "conf"
+    ready = { command = ["/bin/sh", "-c", "curl -s localhost"], timeout = "1s", within = "93s" }
+        ready = { port = 80, http = "/a", timeout = "20s", within = "150s" }
+        command = ["sleep", "9"]"#,
+    );
+}
+
+pub(crate) fn differences_from_compose_are_warnings() {
+    let compose = "
+services:
+  a: { image: x, volumes: ['data:/data', '/var/run/docker.sock:/s'], labels: [a], privileged: true }
+  b: { image: x, volumes: ['data:/data:ro'], networks: [back], extra_hosts: ['db=192.0.2.1'] }
+volumes: { data: { external: true } }
+";
+    let output = Project::new("warnings", compose).expect(0, "describe compose.yaml --toml");
+    let warnings: Vec<&str> =
+        output.lines().filter_map(|it| it.strip_prefix("warning: compose.yaml:")).collect();
+    let expected = [
+        "3: not simulated: a.networks (all nodes share one network, so it can reach `b`)",
+        "3: not simulated: a.privileged",
+        "3: not simulated: a.volumes (/var/run/docker.sock is outside the project)",
+        "4: not simulated: b.extra_hosts (`db` is not a service)",
+        "5: not simulated: volumes.data.external",
+        "3: nodes cannot share `data`: each node of a, b has its own",
+    ];
+    assert_eq!(warnings, expected);
+}
+
+pub(crate) fn errors_in_scenario_keys_point_to_the_compose_file() {
+    let cases = [
+        ("x-squall:\n  network:\n    latancy: 5ms", "6: unknown key `latancy`"),
+        ("x-squall:\n  faults:\n    - at: 1s\n      nodes: b\n      crash: {}", "7: "),
+        ("    x-squall:\n      ready: { port: high }", "5: "),
+        ("    scale: 2\n    networks: { n: { ipv4_address: 10.9.0.1 } }", "2: a1 and a2 would"),
+        ("    hostname: a b", "2: `a b` is not a valid host name"),
+        ("include: [compose.yaml]", "4: `include` has a cycle: compose.yaml -> compose.yaml"),
+    ];
+    for (lines, message) in cases {
+        let compose = format!("services:\n  a:\n    image: ./image\n{lines}\n");
+        let project = Project::new("keys", compose).with_image(&json!({"Cmd": ["sh"]}), &[]);
+        let output = project.expect(2, "run compose.yaml");
+        assert!(output.contains(&format!("compose.yaml:{message}")), "{output}");
+    }
+}
+
+pub(crate) fn project_runs_its_images_in_the_order_of_its_dependencies() {
+    let compose = r#"
+services:
+  migrate: { image: ./image, command: sh -c 'sleep 40; echo migrated' }
+  seed: { image: ./image, command: sh -c 'sleep 1; echo seeded', healthcheck: { disable: true } }
+  db:
+    image: ./image
+    command: sh -c 'name=db; date +$${name}@%M:%S; sleep 15; echo up >/tmp/up; sleep 9999'
+    depends_on: { migrate: { condition: service_completed_successfully } }
+  eager:
+    image: ./image
+    command: sh -c 'date +eager@%M:%S; cat /conf/settings /run/secrets/key; echo; sleep 9999'
+    healthcheck: { test: sleep 6, timeout: 20s }
+    depends_on: [db]
+    volumes: ['./conf:/conf:ro']
+    secrets: [key]
+  patient:
+    image: ./image
+    command: sh -c 'date +patient@%M:%S; echo up >/tmp/up; sleep 9999'
+    depends_on: { db: { condition: service_healthy } }
+secrets: { key: { environment: FROM_SHELL } }
+x-squall:
+  faults: [{ at: 1s, nodes: [migrate, seed], crash: { down: 1s } }]
+"#;
+    let check = json!({"Healthcheck": {"Test": ["CMD", "cat", "/tmp/up"]}});
+    let project = Project::new("order", compose).with("conf/settings", "mounted\n");
+    let project = project.with_image(&check, &[]);
+    let output = project.expect(0, "run compose.yaml --seed 1 --logs");
+    for text in
+        ["migrated", "seeded", "db@00:40", "eager@00:45", "patient@00:55", "mounted", "shell"]
+    {
+        assert_eq!(output.matches(text).count(), 1, "{text}: {output}");
+    }
+    let failing = "--set config.programs.migrate.command=['sh','-c','false']";
+    let output = project.expect(1, &format!("run compose.yaml --seed 1 {failing}"));
+    assert!(output.contains("migrate1") && output.contains("status 1"), "{output}");
+}
+
+pub(crate) fn exit_of_a_service_after_startup_violates_runs() {
+    let compose = "services: { worker: { image: ./image, command: sleep 12 } }\n\
+                   x-squall: { chaos: {} }";
+    let project = Project::new("exit", compose).with_image(&json!({}), &[]);
+    let output = project.expect(1, "run compose.yaml --seed 1");
+    assert!(output.contains("ended with status 0"), "{output}");
+}
+
+pub(crate) fn services_have_their_aliases_and_addresses() {
+    let compose = "
+x-server: &server { image: alpine, command: /greeter, volumes: ['./greeter:/greeter'] }
+services:
+  one:
+    <<: *server
+    hostname: one.lan
+    networks: { default: { ipv4_address: 172.20.0.5, aliases: [primary] } }
+  two: { <<: *server, networks: { default: { ipv4_address: 10.1.0.9 } } }
+  client:
+    <<: *server
+    links: ['two:linked']
+    extra_hosts: ['extra=172.20.0.5']
+x-squall:
+  faults: [{ at: 1s, nodes: [one, client], address: { down: 1s } }]
+  config:
+    final_checks:
+      - name: ask
+        on: client
+        command:
+          [sh, -ec, 'for h in 172.20.0.5 primary one.lan extra linked; do ./greeter $$h; done']
+";
+    let project = Project::new("names-and-addresses", compose);
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/greeter.c");
+    let built = Command::new("cc").arg(source).arg("-o").arg(project.0.join("greeter")).status();
+    assert!(built.expect("cc starts").success());
+    project.translate();
+    let output = project.expect(0, "run compose.toml --seed 1 --logs");
+    for name in ["172.20.0.5", "primary", "one.lan", "extra"] {
+        assert!(output.contains(&format!("{name} is one.lan, asked by 10.2.0.")), "{output}");
+    }
+    assert!(output.contains("linked is two1, asked by 10.2.0."), "{output}");
 }

@@ -9,6 +9,7 @@ mod keep;
 mod maelstrom;
 mod needs;
 mod scaffold;
+mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
 use std::process::{Command, ExitCode};
@@ -36,12 +37,23 @@ fn main() -> ExitCode {
         compose::files_saved_on_windows_give_the_same_scenario,
         compose::bad_input_is_one_error_with_its_line_and_writes_nothing,
         images::bad_settings_are_one_error_with_their_line,
+        compose::files_are_merged_as_compose_merges_them,
+        compose::local_scenario_keeps_the_meaning_of_health_checks_and_paths,
+        compose::differences_from_compose_are_warnings,
+        compose::errors_in_scenario_keys_point_to_the_compose_file,
         needs::another_version_in_the_cache_is_not_used,
         needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
         needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
     ];
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
+        compose::project_runs_its_images_in_the_order_of_its_dependencies,
+        compose::exit_of_a_service_after_startup_violates_runs,
+        compose::services_have_their_aliases_and_addresses,
+        test_templates::commands_follow_the_rules_of_their_prefixes,
+        test_templates::eventually_kills_drivers_and_finally_waits_for_them,
+        test_templates::failed_command_is_a_violation_and_shrinking_removes_the_others,
+        test_templates::mistakes_in_a_harness_are_reported,
         diagnostics::strace_log_is_written_only_when_requested,
         diagnostics::repro_names_its_commands_and_changed_files,
         health::silent_cluster_is_vacuous,

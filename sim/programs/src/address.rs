@@ -1,7 +1,9 @@
 //! Assigns IP addresses and connection ids. The first node is 10.0.0.1, and the first client is
-//! 10.1.0.1. When the first node gets new addresses, they are 10.2.0.1, 10.3.0.1 and so on.
+//! 10.1.0.1. When the first node gets new addresses, they are 10.2.0.1, 10.3.0.1 and so on. A node
+//! with the key `address` always has that one.
 
-use crate::config::initial_nodes_of;
+use crate::config::{Config, initial_nodes_of, kind_of};
+use crate::validate::{InvalidSetting, invalid};
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 use squall::sorted::VecMap;
@@ -16,15 +18,46 @@ const PROBE_BIT: u64 = 1 << 63;
 /// The source address of HTTP readiness probes. No client has this address.
 pub(crate) const PROBE_ADDRESS: Ipv4Addr = Ipv4Addr::new(10, 1, 255, 254);
 
-/// The addresses of the nodes that have moved, and those that their names have.
+/// The addresses and host names of a run's nodes.
 #[derive(Default)]
 pub(crate) struct Addresses {
+    fixed: VecMap<NodeId, Ipv4Addr>,
+    /// The addresses of the nodes that are fixed or have moved, and those that their names have.
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
+    aliases: Vec<(NodeId, &'static str)>,
     version: u32,
 }
 
 impl Addresses {
+    pub(crate) fn new(config: &Config, roster: &Roster) -> Addresses {
+        let mut addresses = Addresses::default();
+        for (kind, program) in &config.programs {
+            let keys = program.container();
+            for node in initial_nodes_of(kind, roster) {
+                addresses.fixed.extend(keys.address.map(|address| (node, address)));
+                let names = keys.hostname.iter().chain(&keys.aliases);
+                let names = names.filter(|name| *name != kind && **name != roster.name(node));
+                addresses.aliases.extend(names.map(|name| (node, name.as_str())));
+            }
+        }
+        Addresses {
+            current: addresses.fixed.clone(),
+            published: addresses.fixed.clone(),
+            ..addresses
+        }
+    }
+
+    pub(crate) fn fixed(&self) -> Vec<Ipv4Addr> {
+        self.fixed.values().copied().collect()
+    }
+
+    /// Returns the node or client that has or had `address`.
+    pub(crate) fn participant_at(&self, address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
+        let fixed = self.fixed.iter().find(|(_, other)| **other == address);
+        fixed.map(|(node, _)| *node).or_else(|| default_owner(address, roster))
+    }
+
     pub(crate) fn current(&self, id: NodeId) -> Ipv4Addr {
         self.current.get(&id).copied().unwrap_or_else(|| address_of(id))
     }
@@ -38,11 +71,16 @@ impl Addresses {
         self.version
     }
 
-    /// Gives a node its next address. Its name keeps the old one.
+    /// Gives a node its next address, unless its address is fixed. Its name keeps the old one.
     pub(crate) fn renew(&mut self, node: NodeId) {
+        if self.fixed.contains_key(&node) {
+            return;
+        }
         let [first, second, high, low] = self.current(node).octets();
-        let second = if (2..254).contains(&second) { second + 1 } else { 2 };
-        self.current.insert(node, Ipv4Addr::new(first, second, high, low));
+        let later = (second.max(1) + 1..=254).chain(2..=254);
+        let mut candidates = later.map(|second| Ipv4Addr::new(first, second, high, low));
+        let next = candidates.find(|address| self.fixed.values().all(|other| other != address));
+        self.current.extend(next.map(|address| (node, address)));
         self.version += 1;
     }
 
@@ -59,8 +97,8 @@ pub(crate) fn address_of(id: NodeId) -> Ipv4Addr {
     Ipv4Addr::new(10, u8::from(id.is_client()), high, low)
 }
 
-/// Returns the node or client that has or had `address`.
-pub(crate) fn participant_at(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
+/// Returns the node or client to which squall can assign `address`.
+fn default_owner(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
     let [first, second, high, low] = address.octets();
     let index = u32::from(u16::from_be_bytes([high, low])).checked_sub(1)?;
     match (first, second) {
@@ -101,7 +139,43 @@ pub(crate) fn hosts_file(roster: &Roster, addresses: &Addresses) -> String {
             hosts += &format!("{} {kind}\n", addresses.published(id));
         }
     }
+    for (id, name) in &addresses.aliases {
+        hosts += &format!("{} {name}\n", addresses.published(*id));
+    }
     hosts
+}
+
+/// Validates the keys `address`, `hostname` and `aliases`.
+pub(crate) fn validate(config: &Config, roster: &Roster) -> Result<(), InvalidSetting> {
+    let addresses = Addresses::new(config, roster);
+    for (kind, program) in &config.programs {
+        let invalid = |key: &str, message| invalid(&["config", "programs", kind, key], message);
+        let keys = program.container();
+        let hostname = keys.hostname.iter().map(|name| ("hostname", name));
+        for (key, name) in hostname.chain(keys.aliases.iter().map(|name| ("aliases", name))) {
+            let max_length = if key == "hostname" { 64 } else { 253 };
+            let is_valid = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
+            if !(1..=max_length).contains(&name.len()) || !name.chars().all(is_valid) {
+                return invalid(key, format!("`{name}` is not a valid host name"));
+            }
+            let is_other = |id: NodeId| id.is_client() || kind_of(id, roster) != kind;
+            if roster.participants().any(|id| roster.name(id) == *name && is_other(id)) {
+                return invalid(key, format!("`{name}` is already the name of another node"));
+            }
+        }
+        let Some(address) = keys.address else { continue };
+        let is_global = !address.is_loopback() && (1..224).contains(&address.octets()[0]);
+        if !is_global || [PROBE_ADDRESS, Ipv4Addr::new(10, 255, 255, 255)].contains(&address) {
+            return invalid("address", format!("the address {address} is reserved"));
+        }
+        let owners = roster.participants().filter(|id| addresses.current(*id) == address);
+        let owners: Vec<String> = owners.map(|id| roster.name(id)).collect();
+        if owners.len() > 1 {
+            let owners = owners.join(" and ");
+            return invalid("address", format!("{owners} would have the same address, {address}"));
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

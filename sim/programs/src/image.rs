@@ -95,13 +95,14 @@ pub(crate) fn complete(mut program: Program) -> Program {
     program.command.splice(..0, entrypoint.iter().cloned());
     program.user = program.user.or_else(|| image.user.clone());
     if let Some(check) = &image.health_check
-        && program.ready.is_none()
+        && (program.ready.is_none() || container.ready.settles.is_some())
         && container.healthcheck != Some(false)
         && !program.command.is_empty()
     {
         let nanos = u64::try_from(check.unhealthy_after.as_nanos()).unwrap_or(u64::MAX);
         let within =
             NonZeroSpan::new(Span::nanos(nanos).clamp(HEALTH_TIMEOUTS[0], HEALTH_TIMEOUTS[1]));
+        let within = program.ready.as_ref().and_then(|ready| ready.within).or(within);
         let command = Some(check.command.clone());
         program.ready = Some(Ready { command, within, ..Ready::default() });
     }

@@ -29,6 +29,7 @@ mod role_names;
 mod sanitizers;
 mod server;
 mod subject;
+mod test_templates;
 mod transcript;
 mod validate;
 mod validate_commands;

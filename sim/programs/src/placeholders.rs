@@ -5,7 +5,8 @@ use crate::host::Run;
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
 
-/// Replaces the placeholders in `text` by their values on `node`. Other braces are left alone.
+/// Replaces the placeholders in `text` by their values on `node`. `{brace}` is an opening brace,
+/// and other braces are left alone.
 pub(crate) fn expand(text: &str, node: NodeId, run: &Run) -> String {
     let mut parts = text.split('{');
     let mut expanded = parts.next().unwrap_or_default().to_string();
@@ -27,6 +28,7 @@ fn placeholder_value(placeholder: &str, node: NodeId, run: &Run) -> Option<Strin
     let (roster, addresses) = (&run.roster, run.addresses.borrow());
     let same_kind = roster.nodes().filter(|id| roster.kind_of(*id) == roster.kind_of(node));
     Some(match placeholder {
+        "brace" => "{".to_string(),
         "ip" => addresses.current(node).to_string(),
         "name" => roster.name(node),
         "index" => (same_kind.take_while(|id| *id != node).count() + 1).to_string(),

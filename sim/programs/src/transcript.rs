@@ -1,7 +1,8 @@
 //! Writes each node's log, and a transcript of all bytes that it sends, to the `config.keep`
 //! directory.
 
-use crate::address::{connection_owner, is_probe, participant_at};
+use crate::address::{connection_owner, is_probe};
+use crate::host::Run;
 use crate::process::StdoutUse;
 use serde::Serialize;
 use squall::engine::scenario::Roster;
@@ -59,7 +60,8 @@ impl Transcript {
         Ok(Transcript { file, logs, stdout, listening: VecSet::new() })
     }
 
-    pub(crate) fn record(&mut self, node: NodeId, at_ns: u64, sent: &Response, roster: &Roster) {
+    pub(crate) fn record(&mut self, node: NodeId, at_ns: u64, sent: &Response, run: &Run) {
+        let roster = &run.roster;
         self.listening.extend(sent.listening.iter().map(|port| (node, *port)));
         let from = roster.name(node);
         let mut chunks: Vec<Chunk<'_>> = Vec::new();
@@ -76,7 +78,7 @@ impl Transcript {
             }
         }
         for packet in sent.packets.iter().flatten().filter(|it| !it.payload().is_empty()) {
-            add(self.describe_receiver(node, packet, roster), packet.payload());
+            add(self.describe_receiver(node, packet, run), packet.payload());
         }
         for output in &sent.output {
             if self.stdout == StdoutUse::Messages && output.stream == Stream::Stdout {
@@ -94,8 +96,9 @@ impl Transcript {
 
     /// Returns the name of the packet's receiver. For TCP, the name is followed by the connection's
     /// server port.
-    fn describe_receiver(&self, sender: NodeId, packet: &Packet, roster: &Roster) -> String {
-        let name = |address: SocketAddrV4| match participant_at(*address.ip(), roster) {
+    fn describe_receiver(&self, sender: NodeId, packet: &Packet, run: &Run) -> String {
+        let roster = &run.roster;
+        let name = |address: SocketAddrV4| match run.participant_at(*address.ip()) {
             Some(id) => roster.name(id),
             None => address.ip().to_string(),
         };

@@ -42,6 +42,7 @@ pages! {
     "real programs" {
         programs "programs": "every scenario key for real programs"
         images "images": "container images as nodes"
+        compose "compose": "Compose projects and Antithesis test templates"
         servers "servers": "shipped scenarios for real servers, and how the models compare"
         workloads "workloads": "client programs and the operations that they get"
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"

@@ -224,8 +224,10 @@ pub enum Input {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Boot {
-    /// The node's host name.
+    /// The node's name.
     pub name: String,
+    /// The node's host name. Default: its name.
+    pub hostname: Option<String>,
     /// The IPv4 address of the node's `eth0` interface.
     pub address: Ipv4Addr,
     /// The seed for all of the node's random numbers until its next boot.
@@ -277,11 +279,16 @@ pub struct Container {
 }
 
 impl Boot {
+    pub(crate) fn host_name(&self) -> &str {
+        self.hostname.as_deref().unwrap_or(&self.name)
+    }
+
     /// Creates a boot configuration with no files and the default user and limits.
     #[must_use]
     pub fn new(name: String, address: Ipv4Addr, seed: u64) -> Boot {
         Boot {
             name,
+            hostname: None,
             address,
             seed,
             files: Vec::new(),

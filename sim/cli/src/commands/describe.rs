@@ -5,12 +5,12 @@ use crate::catalogue::Catalogue;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
 use crate::ops::inputs::{
-    find_subject, is_file_path, load_documents, parse_catalogue_scenario, suggest_names,
+    LoadedScenario, find_subject, is_file_path, load_scenarios, parse_catalogue_scenario,
+    suggest_names,
 };
 use crate::output::formatting::{format_duration, wrap_words};
 use crate::output::verdict::format_participants;
 use squall_check::{BUILTIN_MODELS, BuiltinModel, Example, Kind};
-use squall_engine::scenario::Document;
 use squall_engine::scenario::protocol_info::{MeasureInfo, PropertyInfo, ProtocolInfo};
 use squall_engine::scenario::schema::{
     FAULTS_EXAMPLE, KeyDoc, TableDoc, common_fault_key_docs, fault_kind_docs, table_docs,
@@ -48,7 +48,7 @@ pub(crate) fn describe(
         "checks" => page.add_checks_topic(),
         "models" => page.add_models_topic(catalogue),
         "format" => table_docs().iter().for_each(|table| page.add_table(table)),
-        _ => page.add_by_name(catalogue, name)?,
+        _ => page.add_by_name(catalogue, name, console)?,
     }
     for line in page.lines {
         console.print_line(&line)?;
@@ -62,11 +62,11 @@ fn print_scenario_toml(
     name: &str,
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
-    let mut documents = load_documents(catalogue, name)?;
+    let mut documents = load_scenarios(catalogue, name, console)?;
     if documents.len() > 1 {
         return Err(CliError::Usage(format!("{name} matches several scenarios; name one")));
     }
-    console.print(documents.remove(0).1.text())?;
+    console.print(documents.remove(0).document.text())?;
     Ok(Exit::Fine)
 }
 
@@ -76,14 +76,21 @@ struct ManualPage {
 }
 
 impl ManualPage {
-    fn add_by_name(&mut self, catalogue: &Catalogue, name: &str) -> Result<(), CliError> {
+    fn add_by_name(
+        &mut self,
+        catalogue: &Catalogue,
+        name: &str,
+        console: &mut Console<'_>,
+    ) -> Result<(), CliError> {
         if let Some(subject) = catalogue.subject(name) {
             self.add_protocol(catalogue, subject);
             return Ok(());
         }
-        let document = match (is_file_path(name), catalogue.scenario_text(name)) {
-            (true, _) => load_documents(catalogue, name)?.remove(0).1,
-            (false, Some((name, text))) => parse_catalogue_scenario(name, text)?,
+        let loaded = match (is_file_path(name), catalogue.scenario_text(name)) {
+            (true, _) => load_scenarios(catalogue, name, console)?.remove(0),
+            (false, Some((name, text))) => {
+                LoadedScenario::new(name, parse_catalogue_scenario(name, text)?)
+            }
             (false, None) => {
                 let has_name = |model: &&BuiltinModel| model.name.eq_ignore_ascii_case(name);
                 let model = BUILTIN_MODELS.iter().find(has_name);
@@ -93,17 +100,18 @@ impl ManualPage {
                 return Ok(());
             }
         };
-        self.add_scenario(catalogue, name, &document)
+        self.add_scenario(catalogue, name, &loaded)
     }
 
     fn add_scenario(
         &mut self,
         catalogue: &Catalogue,
         name: &str,
-        document: &Document,
+        loaded: &LoadedScenario,
     ) -> Result<(), CliError> {
-        let subject = find_subject(catalogue, document)?;
-        let (scenario, _) = subject.typed(document)?;
+        let (document, locate) = (&loaded.document, |error| loaded.locate(error));
+        let subject = find_subject(catalogue, document).map_err(locate)?;
+        let (scenario, _) = subject.typed(document).map_err(locate)?;
         let heading = &scenario.scenario;
         self.add_title(name, &heading.about);
         let info = subject.facts();

@@ -23,8 +23,11 @@ pub(crate) fn run_doctor(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let is_general = args.scenarios.is_empty();
-    let findings =
-        if is_general { protocol_findings(catalogue) } else { scenario_findings(catalogue, args)? };
+    let findings = if is_general {
+        protocol_findings(catalogue)
+    } else {
+        scenario_findings(catalogue, args, console)?
+    };
     let mut exit = Exit::Fine;
     for (name, Finding { what, remedy }) in findings {
         match (remedy, args.script) {
@@ -62,7 +65,9 @@ fn print_absent_software(catalogue: &Catalogue, console: &mut Console<'_>) -> Re
     let mut findings = Vec::new();
     for (name, _) in catalogue.scenarios() {
         // The commands that run a scenario report its errors.
-        let Ok(selected) = select_scenarios(catalogue, &[name.to_string()], &[]) else { continue };
+        let Ok(selected) = select_scenarios(catalogue, &[name.to_string()], &[], console) else {
+            continue;
+        };
         for scenario in selected {
             let subject = scenario.planner.subject();
             if subject.capabilities().external_processes
@@ -101,9 +106,10 @@ fn add_new_findings(findings: &mut Vec<(String, Finding)>, scenario: &str, found
 fn scenario_findings(
     catalogue: &Catalogue,
     args: &DoctorArgs,
+    console: &mut Console<'_>,
 ) -> Result<Vec<(String, Finding)>, CliError> {
     let mut findings: Vec<(String, Finding)> = Vec::new();
-    for scenario in select_scenarios(catalogue, &args.scenarios, &[])? {
+    for scenario in select_scenarios(catalogue, &args.scenarios, &[], console)? {
         let (subject, plan) = (scenario.planner.subject(), scenario.planner.plan(0)?);
         let mut found = subject.needs(&plan);
         if !args.script {

@@ -160,7 +160,7 @@ fn find_unrecorded_target<'a>(
     let SourceArgs { source: name, seed, sets, .. } = &options.source;
     let Some(at) = options.at else { return Ok(None) };
     let (subject, plan) = if !is_stored_run(name) {
-        let (selected, seed) = select_seed(catalogue, &options.source)?;
+        let (selected, seed) = select_seed(catalogue, &options.source, console)?;
         (selected.planner.subject(), selected.planner.plan(seed)?)
     } else if name.ends_with(repro_file::EXTENSION) && seed.is_none() && sets.is_empty() {
         let (subject, repro) = repro_file::read(catalogue, name)?;

@@ -85,7 +85,9 @@ pub(crate) fn replay(
     let runner = replay_runner.as_mut().map(|replay_runner| replay_runner as &mut dyn Runner);
     let source = match runner {
         Some(_) => None,
-        None => rerun_args_for_trace(catalogue, &options.source.source, &recording.header.plan),
+        None => {
+            rerun_args_for_trace(catalogue, &options.source.source, &recording.header.plan, console)
+        }
     };
     let mut session = Session::new(recording, view, runner);
     if let Some(source) = source {
@@ -115,14 +117,20 @@ pub(crate) fn replay(
 /// Returns command-line arguments that rerun the run stored in a trace, or `None` if none are
 /// found. The scenario and seed are not always enough: the run may have been shrunk or recorded
 /// with `--set`.
-fn rerun_args_for_trace(catalogue: &Catalogue, trace: &str, plan: &Plan) -> Option<String> {
+fn rerun_args_for_trace(
+    catalogue: &Catalogue,
+    trace: &str,
+    plan: &Plan,
+    console: &mut Console<'_>,
+) -> Option<String> {
     catalogue.subject(&plan.scenario.protocol)?;
     if let Some((path, _)) = find_sibling_repro(trace, plan) {
         return Some(shell_quote_path(&path));
     }
     let reproduces_plan = |name: &String| {
-        let selected = inputs::select_scenarios(catalogue, std::slice::from_ref(name), &[])
-            .unwrap_or_default();
+        let selected =
+            inputs::select_scenarios(catalogue, std::slice::from_ref(name), &[], console)
+                .unwrap_or_default();
         selected
             .first()
             .is_some_and(|scenario| scenario.planner.plan(plan.seed).as_ref().ok() == Some(plan))

@@ -66,12 +66,13 @@ pub(crate) fn load_failing_run<'a>(
     }
     let Some(seed) = seed else {
         // Report an unknown scenario name before complaining about the missing seed.
-        inputs::load_documents(catalogue, source)?;
+        inputs::load_scenarios(catalogue, source, console)?;
         let message = format!("{source} is a scenario: add --seed N to choose a run");
         return Err(CliError::Usage(message));
     };
     let seed = inputs::parse_seed(seed)?;
-    let selected = inputs::select_scenarios(catalogue, std::slice::from_ref(source), sets)?;
+    let selected =
+        inputs::select_scenarios(catalogue, std::slice::from_ref(source), sets, console)?;
     let [selected] = selected.as_slice() else {
         return Err(CliError::Usage(format!("{source} matches several scenarios; name one")));
     };

@@ -3,12 +3,14 @@
 //! The syntax of an argument determines whether it is a name or a path. Names are looked up only in
 //! the catalogue, and paths only in the file system.
 
+use super::compose::{self, Location, Runtime, is_compose_file};
 use crate::catalogue::Catalogue;
+use crate::host::console::Console;
 use crate::host::exit::CliError;
 use crate::output::formatting::shell_quote_path;
 use glob::{MatchOptions, Pattern};
-use squall_engine::scenario::Document;
 use squall_engine::scenario::error::closest_match;
+use squall_engine::scenario::{Document, ScenarioError};
 use squall_engine::subject::{Planner, Subject};
 use squall_engine::units::Span;
 use squall_explore::seeds;
@@ -41,7 +43,32 @@ pub(crate) fn parse_duration(option: &str, text: &str) -> Result<Duration, CliEr
 /// Returns true if the argument is a file path rather than a catalogue name.
 pub(crate) fn is_file_path(argument: &str) -> bool {
     let ends = [".toml", ".json", ".trace"].iter().any(|end| argument.ends_with(end));
-    ends || ["./", "../", "/"].iter().any(|start| argument.starts_with(start))
+    ends || is_compose_file(argument)
+        || ["./", "../", "/"].iter().any(|start| argument.starts_with(start))
+}
+
+/// A scenario that is parsed, but not yet validated.
+pub(crate) struct LoadedScenario {
+    /// The catalogue name or file path of the scenario.
+    name: String,
+    pub(crate) document: Document,
+    /// For a Compose project, the place in its files of each line of `document`.
+    origins: Vec<Location>,
+}
+
+impl LoadedScenario {
+    pub(crate) fn new(name: &str, document: Document) -> LoadedScenario {
+        LoadedScenario { name: name.to_string(), document, origins: Vec::new() }
+    }
+
+    /// Makes an error in a generated scenario point to the Compose file that caused it.
+    pub(crate) fn locate(&self, error: ScenarioError) -> CliError {
+        let line = error.position.and_then(|position| (position.line as usize).checked_sub(1));
+        match line.and_then(|line| self.origins.get(line)) {
+            Some(at) => ScenarioError { name: at.to_string(), position: None, ..error }.into(),
+            None => error.into(),
+        }
+    }
 }
 
 /// A scenario selected on the command line.
@@ -64,18 +91,20 @@ pub(crate) fn select_scenarios<'a>(
     catalogue: &'a Catalogue,
     arguments: &[String],
     sets: &[String],
+    console: &mut Console<'_>,
 ) -> Result<Vec<SelectedScenario<'a>>, CliError> {
-    let mut found: Vec<(String, Document)> = Vec::new();
+    let mut found: Vec<LoadedScenario> = Vec::new();
     for argument in arguments {
-        for (name, document) in load_documents(catalogue, argument)? {
-            if found.iter().all(|(other, _)| *other != name) {
-                found.push((name, document));
+        for scenario in load_scenarios(catalogue, argument, console)? {
+            if found.iter().all(|other| other.name != scenario.name) {
+                found.push(scenario);
             }
         }
     }
-    let prepare = |(name, document)| {
-        let planner = build_planner(catalogue, document, sets)?;
-        Ok(SelectedScenario { name, planner })
+    let prepare = |scenario: LoadedScenario| {
+        let planner = build_planner(catalogue, scenario.document.clone(), sets);
+        let planner = planner.map_err(|error| scenario.locate(error))?;
+        Ok(SelectedScenario { name: scenario.name, planner })
     };
     found.into_iter().map(prepare).collect()
 }
@@ -84,12 +113,11 @@ fn build_planner<'a>(
     catalogue: &'a Catalogue,
     mut document: Document,
     sets: &[String],
-) -> Result<Planner<'a>, CliError> {
+) -> Result<Planner<'a>, ScenarioError> {
     for assignment in sets {
         document.set(assignment)?;
     }
-    let subject = find_subject(catalogue, &document)?;
-    Ok(Planner::new(subject, document)?)
+    Planner::new(find_subject(catalogue, &document)?, document)
 }
 
 /// The hint shown when a scenario needs a protocol that this binary does not include.
@@ -100,7 +128,7 @@ pub(crate) const UNKNOWN_PROTOCOL_HINT: &str = "in the crate of that protocol, u
 pub(crate) fn find_subject<'a>(
     catalogue: &'a Catalogue,
     document: &Document,
-) -> Result<&'a dyn Subject, CliError> {
+) -> Result<&'a dyn Subject, ScenarioError> {
     let name = document.protocol()?;
     if let Some(subject) = catalogue.subject(name) {
         return Ok(subject);
@@ -110,16 +138,20 @@ pub(crate) fn find_subject<'a>(
     if closest_match(name, known).is_none() {
         error.help = Some(UNKNOWN_PROTOCOL_HINT.to_string());
     }
-    Err(error.into())
+    Err(error)
 }
 
-/// Loads the scenarios that one argument refers to, each with its name or path.
-pub(crate) fn load_documents(
+/// Loads the scenarios that one argument refers to.
+pub(crate) fn load_scenarios(
     catalogue: &Catalogue,
     argument: &str,
-) -> Result<Vec<(String, Document)>, CliError> {
+    console: &mut Console<'_>,
+) -> Result<Vec<LoadedScenario>, CliError> {
+    if is_compose_file(argument) {
+        return Ok(vec![load_compose_project(argument, console)?]);
+    }
     if is_file_path(argument) {
-        return Ok(vec![(argument.to_string(), read_scenario_file(argument)?)]);
+        return Ok(vec![LoadedScenario::new(argument, read_scenario_file(argument)?)]);
     }
     let names = match catalogue.scenario_text(argument) {
         Some((name, _)) => vec![name],
@@ -127,8 +159,21 @@ pub(crate) fn load_documents(
     };
     let found = catalogue.scenarios().filter(|(name, _)| names.contains(name));
     found
-        .map(|(name, text)| Ok((name.to_string(), parse_catalogue_scenario(name, text)?)))
+        .map(|(name, text)| Ok(LoadedScenario::new(name, parse_catalogue_scenario(name, text)?)))
         .collect()
+}
+
+/// Translates a Compose project, and warns about what the scenario does differently.
+fn load_compose_project(path: &str, console: &mut Console<'_>) -> Result<LoadedScenario, CliError> {
+    let project = compose::translate(Path::new(path), Runtime::Images, console.environment)?;
+    for (at, key) in &project.remarks.untranslated {
+        console.eprint_line(&format!("warning: {at}: not simulated: {key}"));
+    }
+    for (at, note) in &project.remarks.notes {
+        console.eprint_line(&format!("warning: {at}: {note}"));
+    }
+    let document = Document::parse(path, &project.text)?;
+    Ok(LoadedScenario { name: path.to_string(), document, origins: project.origins })
 }
 
 pub(crate) fn parse_catalogue_scenario(name: &str, text: &str) -> Result<Document, CliError> {

@@ -68,7 +68,7 @@ pub(crate) fn load_run<'a>(
         let code = Some((subject, repro.repro.origin));
         return Ok(LoadedRun { recording, args, code, is_shrunk });
     }
-    let (selected, seed) = select_seed(catalogue, source)?;
+    let (selected, seed) = select_seed(catalogue, source, console)?;
     let (subject, plan) = (selected.planner.subject(), selected.planner.plan(seed)?);
     let recording = record_with_progress(subject, plan, timeout, console)?;
     let sets: String =
@@ -87,16 +87,18 @@ pub(crate) fn is_stored_run(name: &str) -> bool {
 pub(crate) fn select_seed<'a>(
     catalogue: &'a Catalogue,
     source: &SourceArgs,
+    console: &mut Console<'_>,
 ) -> Result<(SelectedScenario<'a>, u64), CliError> {
     let name = source.source.as_str();
     let Some(seed) = &source.seed else {
         // Report an unknown scenario name before complaining about the missing seed.
-        inputs::load_documents(catalogue, name)?;
+        inputs::load_scenarios(catalogue, name, console)?;
         let message = format!("{name} is a scenario: add --seed N to choose a run");
         return Err(CliError::Usage(message));
     };
     let seed = inputs::parse_seed(seed)?;
-    let mut selected = inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets)?;
+    let mut selected =
+        inputs::select_scenarios(catalogue, &[name.to_string()], &source.sets, console)?;
     match selected.pop() {
         Some(scenario) if selected.is_empty() => Ok((scenario, seed)),
         _ => Err(CliError::Usage(format!("{name} matches several scenarios; name one"))),

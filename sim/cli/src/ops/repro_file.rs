@@ -176,7 +176,8 @@ pub(crate) fn describe_changes(
 
 /// Returns a file stem that identifies a run, such as `raft-partition-42`.
 pub(crate) fn run_file_stem(name: &str, seed: &str) -> String {
-    let stem = name.strip_suffix(".toml").unwrap_or(name);
+    let stem = [".toml", ".yaml", ".yml"].iter().find_map(|end| name.strip_suffix(end));
+    let stem = stem.unwrap_or(name);
     format!("{}-{seed}", stem.trim_start_matches(['.', '/']).replace('/', "-"))
 }
 

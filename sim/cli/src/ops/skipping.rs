@@ -14,7 +14,7 @@ pub(crate) fn select_runnable_scenarios<'a>(
     console: &mut Console<'_>,
 ) -> Result<Vec<SelectedScenario<'a>>, CliError> {
     let mut runnable = Vec::new();
-    for scenario in select_scenarios(catalogue, arguments, sets)? {
+    for scenario in select_scenarios(catalogue, arguments, sets, console)? {
         match reason_to_skip(catalogue, &scenario, arguments)? {
             Some(reason) => console.eprint_line(&format!("skipped {}: {reason}", scenario.name)),
             None => runnable.push(scenario),

@@ -1,6 +1,7 @@
 //! Lists the settings that differ between a shrunk plan and the original plan.
 
 use super::programs::ORIGINAL_DURATION_KEY;
+use super::test_commands::TEST_COMMANDS_KEY;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use squall_engine::plan::Plan;
@@ -47,15 +48,16 @@ pub fn diff_settings(before: &Plan, after: &Plan) -> Vec<SettingChange> {
     changes
 }
 
-/// Returns the plan's settings as JSON, without its seeds, faults, operations and message
-/// overrides. Workload phases and the original duration are also omitted, because they change only
-/// with the run's duration.
+/// Returns the plan's settings as JSON, without its seeds, faults, operations, test commands and
+/// message overrides. Workload phases and the original duration are also omitted, because they
+/// change only with the run's duration.
 fn settings_as_json(plan: &Plan) -> Value {
     let mut workload = plan.workload.clone();
     workload.phases.clear();
     let mut config = plan.config.clone();
     if let Some(table) = config.as_object_mut() {
         table.remove(ORIGINAL_DURATION_KEY);
+        table.remove(TEST_COMMANDS_KEY);
     }
     json!({
         "budget": plan.budget,

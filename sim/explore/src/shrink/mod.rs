@@ -19,6 +19,7 @@ mod pool;
 mod programs;
 mod settings;
 mod subset_search;
+mod test_commands;
 
 #[cfg(test)]
 mod program_tests;

@@ -6,6 +6,7 @@
 use super::duration::{Slack, floor_to_millis, storm_end};
 use super::network::{constant_network, typical_latency};
 use super::operations::{earliest_start, retain_by_position, retain_operations};
+use super::test_commands::TEST_COMMANDS_KEY;
 use super::{PlanList, Shrinker};
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
@@ -23,7 +24,7 @@ const MARGIN: Span = Span::secs(1);
 /// Maximum number of chunks to split the operations into, until the other passes have run.
 const CHUNKS_MAX: usize = 16;
 /// The `[config]` keys of commands that rely on the calm.
-const COMMAND_KEYS: [&str; 2] = ["drivers", "final_checks"];
+const COMMAND_KEYS: [&str; 3] = ["drivers", "final_checks", TEST_COMMANDS_KEY];
 /// The `[config]` key from which real programs derive their deadlines in a shortened run.
 pub(super) const ORIGINAL_DURATION_KEY: &str = "original_duration";
 
@@ -51,6 +52,7 @@ impl Shrinker<'_, '_> {
         self.cut_run(MARGIN);
         self.close_gaps();
         self.remove_operation_chunks();
+        self.minimise_test_commands();
         self.try_constant_network();
         self.close_gaps();
         self.remove_fault_targets();

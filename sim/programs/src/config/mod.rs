@@ -5,11 +5,13 @@ mod code_points;
 mod commands;
 pub(crate) mod environment;
 mod program_file;
+mod ready_file;
 
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
 pub(crate) use program_file::{Container, parse_signal};
+pub(crate) use ready_file::{ReadyFile, ReadyKeys};
 
 use crate::needs::Need;
 use crate::workloads::Workload;
@@ -387,24 +389,7 @@ impl Program {
         if self.limits.max_stall.is_some() && self.limits.stall.is_none() {
             return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
         }
-        let problem = self.ready.as_ref().and_then(Ready::find_problem);
+        let problem = self.ready.as_ref().and_then(|ready| self.find_ready_problem(ready));
         problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
-    }
-}
-
-impl Ready {
-    fn find_problem(&self) -> Option<&'static str> {
-        let is_announced = self.prints.is_some() || self.setup_complete;
-        let is_path = |path: &str| path.starts_with('/') && !path.contains(char::is_whitespace);
-        Some(match (&self.http, &self.command, self.port) {
-            (Some(_), _, None) => "has `http` but no `port`",
-            (Some(path), ..) if !is_path(path) => "needs a path in `http`, such as \"/health\"",
-            (Some(_), None, _) | (None, Some(_), None) if !is_announced => return None,
-            (Some(_), ..) | (_, Some(_), _) => "has another condition beside `http` or `command`",
-            (None, None, None) if !is_announced => {
-                "names none of `port`, `prints`, `command` and `setup_complete`"
-            }
-            (None, None, _) => return None,
-        })
     }
 }

@@ -1,13 +1,14 @@
 //! The file format of a program's settings. It has keys for which the released [`Program`] cannot
 //! gain fields, and which are lowered into a private field of its `limits`.
 
-use super::{Limits, Program, Ready, Restart, Role, environment, is_default};
+use super::{Limits, Program, ReadyFile, ReadyKeys, Restart, Role, environment, is_default};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use squall::prelude::Span;
 use squall_tracer::ipc::signal_name;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
 use std::sync::{Mutex, PoisonError};
 
 /// The program settings for one kind of node. `command`, `environment` and `files` can contain
@@ -49,7 +50,7 @@ struct ProgramFile {
     fail_on: Vec<String>,
     /// The readiness condition. Default: the program is ready as soon as it starts.
     #[serde(skip_serializing_if = "Option::is_none")]
-    ready: Option<Ready>,
+    ready: Option<ReadyFile>,
     /// Roles that are detected in the program's output, so that faults can select nodes by role.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     roles: BTreeMap<String, Role>,
@@ -83,6 +84,23 @@ struct ProgramFile {
     /// The signal with which a `restart` fault stops the program. Default: the image's, or SIGTERM.
     #[serde(skip_serializing_if = "Option::is_none")]
     stop_signal: Option<String>,
+    /// The kinds whose nodes must be ready, or have run for 5s, before the program starts for the
+    /// first time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    after_start: Vec<String>,
+    /// The host name that the program sees, and that resolves to it. Default: the node's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    hostname: Option<String>,
+    /// Other names that resolve to the nodes of this kind.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    aliases: Vec<String>,
+    /// A fixed IPv4 address for the only node of this kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    address: Option<Ipv4Addr>,
+    /// The directory on the node that has Antithesis test templates, or `""` for none. Default:
+    /// `/opt/antithesis/test/v1` with `image`, if that exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    test_templates: Option<String>,
 }
 
 /// The keys of [`ProgramFile`] that [`Program`] lacks.
@@ -94,6 +112,12 @@ pub(crate) struct Container {
     pub(crate) volumes: Vec<String>,
     pub(crate) healthcheck: Option<bool>,
     pub(crate) stop_signal: Option<String>,
+    pub(crate) after_start: Vec<String>,
+    pub(crate) hostname: Option<String>,
+    pub(crate) aliases: Vec<String>,
+    pub(crate) address: Option<Ipv4Addr>,
+    pub(crate) test_templates: Option<String>,
+    pub(crate) ready: ReadyKeys,
 }
 
 impl Container {
@@ -140,44 +164,32 @@ pub(crate) fn parse_signal(text: &str) -> Option<i32> {
 
 impl Serialize for Program {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let Program {
-            command,
-            environment,
-            files,
-            copy,
-            init,
-            after,
-            restart,
-            fail_on,
-            ready,
-            roles,
-            user,
-            stop_timeout,
-            limits,
-        } = self.clone();
-        let Container { image, entrypoint, working_dir, volumes, healthcheck, stop_signal } =
-            self.container().clone();
-        let limits = Limits { container: None, ..limits };
+        let (program, added) = (self.clone(), self.container().clone());
         ProgramFile {
-            command,
-            environment,
-            files,
-            copy,
-            init,
-            after,
-            restart,
-            fail_on,
-            ready,
-            roles,
-            user,
-            stop_timeout,
-            limits,
-            image,
-            entrypoint,
-            working_dir,
-            volumes,
-            healthcheck,
-            stop_signal,
+            command: program.command,
+            environment: program.environment,
+            files: program.files,
+            copy: program.copy,
+            init: program.init,
+            after: program.after,
+            restart: program.restart,
+            fail_on: program.fail_on,
+            ready: program.ready.map(|ready| ReadyFile::join(ready, added.ready)),
+            roles: program.roles,
+            user: program.user,
+            stop_timeout: program.stop_timeout,
+            limits: Limits { container: None, ..program.limits },
+            image: added.image,
+            entrypoint: added.entrypoint,
+            working_dir: added.working_dir,
+            volumes: added.volumes,
+            healthcheck: added.healthcheck,
+            stop_signal: added.stop_signal,
+            after_start: added.after_start,
+            hostname: added.hostname,
+            aliases: added.aliases,
+            address: added.address,
+            test_templates: added.test_templates,
         }
         .serialize(serializer)
     }
@@ -186,11 +198,21 @@ impl Serialize for Program {
 impl<'de> Deserialize<'de> for Program {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Program, D::Error> {
         let file = ProgramFile::deserialize(deserializer)?;
-        let ProgramFile {
-            image, entrypoint, working_dir, volumes, healthcheck, stop_signal, ..
-        } = file;
-        let container =
-            Container { image, entrypoint, working_dir, volumes, healthcheck, stop_signal };
+        let (ready, ready_keys) = file.ready.map(ReadyFile::split).unzip();
+        let container = Container {
+            image: file.image,
+            entrypoint: file.entrypoint,
+            working_dir: file.working_dir,
+            volumes: file.volumes,
+            healthcheck: file.healthcheck,
+            stop_signal: file.stop_signal,
+            after_start: file.after_start,
+            hostname: file.hostname,
+            aliases: file.aliases,
+            address: file.address,
+            test_templates: file.test_templates,
+            ready: ready_keys.unwrap_or_default(),
+        };
         let container = (!is_default(&container)).then(|| container.intern());
         Ok(Program {
             command: file.command,
@@ -201,7 +223,7 @@ impl<'de> Deserialize<'de> for Program {
             after: file.after,
             restart: file.restart,
             fail_on: file.fail_on,
-            ready: file.ready,
+            ready,
             roles: file.roles,
             user: file.user,
             stop_timeout: file.stop_timeout,

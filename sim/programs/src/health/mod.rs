@@ -23,7 +23,7 @@ pub(crate) use panics::Origin;
 pub(crate) use service::{Endpoint, Reply};
 
 use crate::config::{Config, kind_of};
-use crate::host::Run;
+use crate::host::{CommandPurpose, Run};
 use crate::log_patterns::{self, ANY_PANIC};
 use crate::process::StdoutUse;
 use repeats::Load;
@@ -108,8 +108,10 @@ pub(crate) fn update_outcome(
     let (health, roster) = (run.health(), &run.roster);
     outcome.stats.set_client_errors(&health.client_errors);
     let is_unchecked = outcome.ending == Ending::Passed && !has_checks(run, config, outcome);
-    let load =
-        Load { has_clients: plan.cluster.clients > 0, has_drivers: !config.drivers.is_empty() };
+    let load = Load {
+        has_clients: plan.cluster.clients > 0,
+        has_drivers: run.cluster().has_commands(CommandPurpose::Driver),
+    };
     let is_enabled = |rule| !plan.checks.allow.contains(&rule);
     let mut warnings = Vec::new();
     if let Some(problem) = health.network.describe_loopback(roster) {
@@ -181,7 +183,7 @@ fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
         status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
     });
     run.roster.client_count() > 0
-        || !config.final_checks.is_empty()
+        || run.cluster().has_commands(CommandPurpose::FinalCheck)
         || has_assertions
         || patterns.any(|pattern| pattern != ANY_PANIC)
 }

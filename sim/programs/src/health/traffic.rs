@@ -6,7 +6,6 @@
 
 use super::service::{Endpoint, Reply, Service};
 use super::{Moment, allow_hint};
-use crate::address::participant_at;
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;
 use squall::engine::scenario::{Roster, Waiver};
@@ -123,7 +122,7 @@ impl Traffic {
             if self.service.is_serving(endpoint) {
                 continue;
             }
-            let Some(sender) = participant_at(*from.ip(), roster) else { continue };
+            let Some(sender) = process.run.participant_at(*from.ip()) else { continue };
             if !is_open {
                 // Peers also try ports that only a leader opens.
                 let is_peer = roster.kind_of(sender) == roster.kind_of(node);
@@ -147,7 +146,7 @@ impl Traffic {
             let (port, to, payload) =
                 (packet.source().port(), packet.destination(), packet.payload());
             if segment_kind(packet) == Some(SegmentKind::Syn)
-                && let Some(peer) = participant_at(*to.ip(), roster)
+                && let Some(peer) = process.run.participant_at(*to.ip())
             {
                 self.service.record_callback(Endpoint { node, port: Some(to.port()) }, peer);
             }
@@ -161,7 +160,9 @@ impl Traffic {
             let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
             state.is_http |= status.is_some();
             state.has_decoded_response |= labels.meaning(index).is_some();
-            state.has_outside_client |= participant_at(*to.ip(), roster)
+            state.has_outside_client |= process
+                .run
+                .participant_at(*to.ip())
                 .is_none_or(|client| roster.kind_of(client) != roster.kind_of(node));
             let has_failed = match (labels.meaning(index), status) {
                 (Some(Meaning::Control), _) => {

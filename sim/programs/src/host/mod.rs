@@ -19,7 +19,9 @@ mod settings;
 
 pub(crate) use epilogue::Epilogue;
 pub(crate) use machine::Machine;
-pub(crate) use progress::{ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Status};
+pub(crate) use progress::{
+    ClusterProgress, CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Shortcut, Status,
+};
 pub(crate) use protocol::{OperationOf, ProgramProtocol};
 pub(crate) use run::Run;
 pub(crate) use settings::{TracerOptions, can_lose_power};

@@ -3,7 +3,7 @@
 
 use super::machine::KernelActivity;
 use super::{Machine, Run};
-use crate::address::{Addresses, hosts_file, participant_at};
+use crate::address::{Addresses, hosts_file};
 use squall::engine::machine::{FaultNotice, FaultPhase};
 use squall::engine::scenario::fault::{self, Connection, Dns};
 use squall::prelude::*;
@@ -73,7 +73,11 @@ pub(super) fn apply_address(
         let old = addresses.current(node);
         addresses.renew(node);
         let (name, new) = (run.roster.name(node), addresses.current(node));
-        activity.note = Some(format!("{name} moves from {old} to {new}"));
+        activity.note = Some(if old == new {
+            format!("{name} keeps its fixed address {old}")
+        } else {
+            format!("{name} moves from {old} to {new}")
+        });
     } else {
         addresses.publish(node);
     }
@@ -151,6 +155,7 @@ impl NetworkFaults {
                 }
             }
         }
+        rules.fixed_addresses = addresses.fixed();
         rules.hosts = stale.cloned().unwrap_or_else(|| hosts_file(&run.roster, addresses));
         rules
     }
@@ -171,7 +176,7 @@ impl NetworkFaults {
 }
 
 fn describe_event(event: &NetworkEvent, run: &Run) -> Option<String> {
-    let name = |address: Ipv4Addr| match participant_at(address, &run.roster) {
+    let name = |address: Ipv4Addr| match run.participant_at(address) {
         Some(id) => run.roster.name(id),
         None => address.to_string(),
     };

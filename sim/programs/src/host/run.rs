@@ -5,7 +5,7 @@ use super::frames::innermost_function;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, tracer_settings};
 use super::{ClusterProgress, Machine};
-use crate::address::{Addresses, participant_at};
+use crate::address::Addresses;
 use crate::assertions::Assertions;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
@@ -27,6 +27,7 @@ use squall_tracer::ipc::{
 };
 use squall_tracer::{Error, Tracer, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::rc::Rc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -131,7 +132,7 @@ impl Run {
         });
         let last_lines = Mutex::new(vec![String::new(); roster.node_count() as usize]);
         Ok(Run {
-            addresses: RefCell::default(),
+            addresses: RefCell::new(Addresses::new(config, &roster)),
             duration,
             can_fill_disk: settings.disk.can_fill,
             failure_cause: RefCell::default(),
@@ -236,7 +237,7 @@ impl Run {
             self.warnings.borrow_mut().insert((node, warning));
         }
         if let Some(transcript) = &self.transcript {
-            transcript.borrow_mut().record(node, request.run_time, &response, &self.roster);
+            transcript.borrow_mut().record(node, request.run_time, &response, self);
         }
         response
     }
@@ -272,10 +273,15 @@ impl Run {
         (has_written && losses.total > 0).then_some(losses)
     }
 
+    /// Returns the node or client that has or had `address`.
+    pub(crate) fn participant_at(&self, address: Ipv4Addr) -> Option<NodeId> {
+        self.addresses.borrow().participant_at(address, &self.roster)
+    }
+
     /// Returns the node that `packets` are addressed to, or `None` if no node has that address.
     pub(crate) fn destination(&self, packets: &[Packet]) -> Option<NodeId> {
         let address = *packets.first()?.destination().ip();
-        let node = participant_at(address, &self.roster)?;
+        let node = self.participant_at(address)?;
         (!node.is_client() && self.addresses.borrow().current(node) == address).then_some(node)
     }
 
@@ -357,11 +363,11 @@ impl Run {
     }
 
     pub(crate) fn driver_warnings(&self) -> Vec<ProtocolWarning> {
-        let convert = |sentence| {
-            let (reason, event) = ("driver-interrupted".to_string(), EventId::BEGINNING);
+        let convert = |(reason, sentence): (&str, String)| {
+            let (reason, event) = (reason.to_string(), EventId::BEGINNING);
             ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 }
         };
-        self.cluster().describe_interrupted(&self.roster).into_iter().map(convert).collect()
+        self.cluster().warnings(&self.roster).into_iter().map(convert).collect()
     }
 
     /// Stores a node's last log line, which is quoted if the run hangs.

@@ -23,7 +23,7 @@ pub(crate) struct TracerOptions {
 pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> Settings {
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
-    settings.hosts = hosts_file(roster, &Addresses::default());
+    settings.hosts = hosts_file(roster, &Addresses::new(config, roster));
     let mut added_keys = plan.faults.iter().map(Fault::added_keys);
     settings.has_name_faults = added_keys.any(|keys| keys.address.is_some() || keys.dns.is_some());
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);

@@ -5,7 +5,7 @@ use super::job::{Job, OutputLine};
 use super::launch;
 use super::task::Task;
 use crate::address::{PROBE_ADDRESS, probe_id};
-use crate::config::{Program, Ready};
+use crate::config::{Program, Ready, ReadyKeys};
 use crate::host::Run;
 use crate::preview;
 use squall::prelude::{NodeId, Span};
@@ -14,7 +14,7 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
 
 /// The time between the end of a probe and the next one.
 const PROBE_INTERVAL: Span = Span::millis(250);
-const PROBE_TIMEOUT: Span = Span::secs(5);
+const DEFAULT_PROBE_TIMEOUT: Span = Span::secs(5);
 /// The length of `HTTP/1.1 200`.
 const STATUS_END: usize = 12;
 
@@ -37,6 +37,11 @@ pub(super) struct Readiness {
     condition: Ready,
     pub(super) deadline: Deadline,
     probe: Probe,
+    probe_timeout: Span,
+    /// For `ready.settles`, the monotonic time at which the program is ready without a port.
+    settles_at: Option<u64>,
+    /// Whether `settles_at` has passed.
+    pub(super) has_settled: bool,
     /// Why the last probe failed.
     last_failure: Option<String>,
     /// The TCP ports on which the node has begun to listen.
@@ -44,11 +49,26 @@ pub(super) struct Readiness {
 }
 
 impl Readiness {
-    pub(super) fn new(node: NodeId, condition: Ready, now: Now, timeout: Span) -> Readiness {
+    pub(super) fn new(
+        node: NodeId,
+        condition: Ready,
+        keys: ReadyKeys,
+        now: Now,
+        timeout: Span,
+    ) -> Readiness {
         let is_probed = condition.command.is_some();
-        let probe = if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None };
-        let deadline = Deadline::new(now, timeout);
-        Readiness { node, condition, deadline, probe, last_failure: None, ports: VecSet::new() }
+        let settles = keys.settles.filter(|_| !is_probed);
+        Readiness {
+            node,
+            condition,
+            deadline: Deadline::new(now, timeout),
+            probe: if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None },
+            probe_timeout: keys.timeout.map_or(DEFAULT_PROBE_TIMEOUT, Span::from),
+            settles_at: settles.map(|span| now.after(timeout.min(span.into()))),
+            has_settled: false,
+            last_failure: None,
+            ports: VecSet::new(),
+        }
     }
 
     /// Starts a probe if one is due.
@@ -58,7 +78,7 @@ impl Readiness {
         }
         if let Some(words) = &self.condition.command {
             let command = launch::command(words, program, self.node, run);
-            let task = Task::new(run.next_job_id(), now, PROBE_TIMEOUT);
+            let task = Task::new(run.next_job_id(), now, self.probe_timeout);
             out.push(Input::Spawn(task.id(), Box::new(command)));
             self.probe = Probe::Command(Box::new(task));
         } else if let Some((port, path)) = self.condition.port.zip(self.condition.http.as_ref()) {
@@ -67,12 +87,12 @@ impl Readiness {
                 format!("GET {path} HTTP/1.1\r\nHost: {host}:{port}\r\nConnection: close\r\n\r\n");
             out.push(Input::Client(id, ClientAction::Connect { from: PROBE_ADDRESS, port }));
             out.push(Input::Client(id, ClientAction::Send(request.into_bytes())));
-            let deadline = Deadline::new(now, PROBE_TIMEOUT);
+            let deadline = Deadline::new(now, self.probe_timeout);
             self.probe = Probe::Http { id, received: Vec::new(), deadline };
         }
     }
 
-    /// Returns true if the program has met a `port` or `prints` readiness condition. For an `http`
+    /// Returns true if the program has met a `port`, `prints` or `settles` condition. For an `http`
     /// condition, an open port only schedules the first probe.
     pub(super) fn observe_port_and_output(
         &mut self,
@@ -82,6 +102,10 @@ impl Readiness {
         lines: &[OutputLine],
     ) -> bool {
         self.ports.extend(&response.listening);
+        if let Some(at) = self.settles_at {
+            self.has_settled = at <= now.monotonic;
+            return self.has_settled || !response.listening.is_empty();
+        }
         let listens = self.condition.port.is_some_and(|port| response.listening.contains(&port));
         if self.condition.http.is_some() {
             if listens && matches!(self.probe, Probe::None) {
@@ -134,7 +158,7 @@ impl Readiness {
 
     pub(super) fn next_wake(&self) -> u64 {
         self.deadline.at.min(match &self.probe {
-            Probe::None => u64::MAX,
+            Probe::None => self.settles_at.filter(|_| !self.has_settled).unwrap_or(u64::MAX),
             Probe::Due(at) => *at,
             Probe::Http { deadline, .. } => deadline.at,
             Probe::Command(task) => task.deadline.at,

@@ -14,7 +14,7 @@ use super::readiness::Readiness;
 use super::server::{Change, Exit, Server};
 use super::task::{Failure, Task};
 use crate::config::{Program, Restart};
-use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Status};
+use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Shortcut, Status};
 use crate::log_patterns::ANY_PANIC;
 use squall::prelude::*;
 use squall_tracer::ipc::{Input, JobId, ProcessEvent, Response};
@@ -198,6 +198,9 @@ impl Supervisor {
     /// Updates the state of all commands from a tracer response. `lines` are the lines that the
     /// program printed in that response.
     pub(crate) fn observe(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
+        if run.assertions.is_setup_complete(self.node) {
+            run.cluster().record_setup_complete();
+        }
         if !self.is_halting {
             self.observe_init(run, now, seen);
             self.observe_assignments(run, now, seen);
@@ -280,7 +283,7 @@ impl Supervisor {
 
     fn advance_stage(&mut self, run: &Run, now: Now) {
         if matches!(self.stage, Stage::Waiting)
-            && run.cluster().admit_start(self.node, &self.config.after, &run.roster)
+            && run.cluster().admit_start(self.node, &self.config, &run.roster)
         {
             let is_done = self.config.init.is_empty() || run.machine(self.node).is_initialized();
             self.stage = if is_done { Stage::Scheduled(0) } else { Stage::Initializing(0, None) };
@@ -311,8 +314,8 @@ impl Supervisor {
     }
 
     fn start_program(&mut self, run: &Run, now: Now) {
-        let words = self.config.command.clone();
-        if words.is_empty() {
+        let (words, shortcut) = (self.config.command.clone(), run.cluster().shortcut(self.node));
+        if words.is_empty() || shortcut == Some(Shortcut::Completed) {
             self.stage = Stage::Idle;
         } else {
             self.job = Job::new(self.spawn(run, &words, self.has_stdin));
@@ -320,7 +323,7 @@ impl Supervisor {
             let evidence = (!run.allows_exits).then(|| Evidence::new(&self.config));
             self.server = Server::new(self.ports(run), self.recovery_timeout(), evidence);
         }
-        let Some(condition) = self.config.ready.clone() else {
+        let Some(condition) = self.config.ready.clone().filter(|_| shortcut.is_none()) else {
             self.record_up(now);
             return self.set_ready(run, true);
         };
@@ -330,7 +333,9 @@ impl Supervisor {
         let limit = if is_first { run.duration / 4 * 3 } else { DEFAULT_READY_TIMEOUT };
         let timeout = self.ready_within().unwrap_or(DEFAULT_READY_TIMEOUT.min(limit));
         // Keep an existing readiness deadline, so that a crash loop cannot extend it.
-        self.readiness.get_or_insert_with(|| Readiness::new(self.node, condition, now, timeout));
+        let keys = self.config.ready_keys();
+        self.readiness
+            .get_or_insert_with(|| Readiness::new(self.node, condition, keys, now, timeout));
     }
 
     fn record_up(&mut self, now: Now) {
@@ -349,6 +354,12 @@ impl Supervisor {
     }
 
     fn start_assignments(&mut self, run: &Run, now: Now) {
+        for (index, task) in self.tasks.extract_if(.., |it| run.cluster().must_be_killed(it.0)) {
+            self.inputs.push(Input::Terminate(task.id()));
+            let mut cluster = run.cluster();
+            cluster.record_exit(index);
+            self.events.push(Event::Note(format!("kills {}", cluster.assignment(index).title)));
+        }
         while self.is_ready {
             let Some((index, timeout)) = run.cluster().start_next(self.node) else { return };
             let words = run.cluster().assignment(index).words.clone();
@@ -397,6 +408,11 @@ impl Supervisor {
                     let title = format!("{title} ({})", assignment.words[0]);
                     self.abort(run, now, &title, &failure);
                 }
+                Err(failure) if failure.reason == "timeout" && assignment.may_overrun() => {
+                    self.inputs.push(Input::Terminate(task.id()));
+                    self.events.push(Event::Note(format!("kills {title}")));
+                    cluster.record_overrun(index);
+                }
                 Err(failure) => {
                     self.inputs.push(Input::Terminate(task.id()));
                     self.events.push(Event::CommandFailed { purpose, title, failure });
@@ -413,6 +429,9 @@ impl Supervisor {
         let is_met = readiness.observe_port_and_output(now, seen, &self.job, lines)
             | readiness.observe(now, seen, &mut self.inputs);
         if (is_met || is_announced) && is_running {
+            if readiness.has_settled && !self.server.has_bound {
+                run.cluster().set_shortcut(self.node, Shortcut::Settled);
+            }
             self.record_up(now);
             self.set_ready(run, true);
         } else if is_met {
@@ -481,11 +500,17 @@ impl Supervisor {
         let has_port = std::mem::take(&mut self.server).has_bound || self.has_known_port(run);
         let is_job = !has_port && self.is_ready && self.readiness.is_none();
         // A script that exits with 0 may have ignored the failure of its server.
-        let is_finished = self.config.restart == Restart::OnFailure && !exit.is_failure;
+        let has_completed =
+            !exit.is_failure && !self.is_halting && self.may_complete(run, has_port);
+        let is_finished =
+            has_completed || self.config.restart == Restart::OnFailure && !exit.is_failure;
+        if has_completed {
+            run.cluster().set_shortcut(self.node, Shortcut::Completed);
+        }
         if !self.is_halting && !is_finished {
             run.health().suspects.discard(self.job.id);
         }
-        if self.is_halting || self.config.restart == Restart::Never {
+        if self.is_halting || self.config.restart == Restart::Never && !has_completed {
             self.end(run, exit);
         } else if is_finished {
             run.health().suspects.discard_server(self.job.id);
@@ -503,6 +528,14 @@ impl Supervisor {
             self.schedule_restart(now, exit);
             self.set_ready(run, false);
         }
+    }
+
+    /// Returns true if a successful exit meets `ready.completes`. With `ready.settles` too, the
+    /// program may be a server, so only an exit during startup and without a port does.
+    fn may_complete(&self, run: &Run, has_port: bool) -> bool {
+        let keys = self.config.container().ready;
+        let is_starting = !self.is_ready || run.cluster().is_in_prelude();
+        keys.completes && (keys.settles.is_none() || is_starting && !has_port)
     }
 
     fn schedule_restart(&mut self, now: Now, exit: Exit) {

@@ -190,7 +190,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
             ("needs.NAME", config_key_docs::<crate::Need>()),
             ("programs.KIND", config_key_docs::<config::Program>()),
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
-            ("programs.KIND.ready", config_key_docs::<config::Ready>()),
+            ("programs.KIND.ready", config_key_docs::<config::ReadyFile>()),
             ("programs.KIND.roles.ROLE", config_key_docs::<config::Role>()),
             ("setup", config_key_docs::<config::Setup>()),
             ("drivers", config_key_docs::<config::Driver>()),

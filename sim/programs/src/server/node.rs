@@ -5,7 +5,6 @@ use super::connections::Connections;
 use super::line_requests::LineRequests;
 use super::responses::respond;
 use super::{Message, Service, Shared};
-use crate::address::participant_at;
 use crate::client::{self, Outcome};
 use crate::config::{Config, kind_of};
 use crate::host::Run;
@@ -86,7 +85,7 @@ impl Program {
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             } else if let Some(address) = packets.first().map(|it| *it.destination().ip())
-                && let Some(owner) = participant_at(address, &self.process.run.roster)
+                && let Some(owner) = self.process.run.participant_at(address)
             {
                 let name = self.process.run.roster.name(owner);
                 cx.note(format_args!("sends to {address}, which {name} no longer has"));
@@ -148,7 +147,7 @@ impl Program {
         }
         let roster = &self.process.run.roster;
         let groups = counts.into_iter().map(|((address, port), count)| {
-            let peer = participant_at(address, roster);
+            let peer = self.process.run.participant_at(address);
             let name = peer.map_or_else(|| address.to_string(), |id| roster.name(id));
             let count = if count > 1 { format!("{count} ") } else { String::new() };
             match port {

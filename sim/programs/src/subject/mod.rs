@@ -8,9 +8,9 @@ mod unused_properties;
 use crate::config::Config;
 use crate::host::{ProgramHost, ProgramProtocol, Run, dumps, prelude};
 use crate::validate::InvalidSetting;
-use crate::{doctor, health, image, needs, validate_commands};
+use crate::{doctor, health, image, needs, test_templates, validate_commands};
 use checksums::Checksums;
-use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, declared_needs};
+use plan_config::{CHECKSUMS_KEY, NAME_SERVER_KEY, SplitPlan, TEST_COMMANDS_KEY, declared_needs};
 use serde_json::Value;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::inspection::{Inspection, InspectionRequest};
@@ -137,7 +137,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         health::check_remaining_panics(&run);
         let has_patterns = programs.programs.values().any(|program| !program.fail_on.is_empty());
         run.log_patterns.update_outcome(outcome, has_patterns, &run.roster);
-        omit_unused_properties(&plan, &programs, outcome);
+        omit_unused_properties(&run, &plan, &programs, outcome);
         if let Ending::Violated(violation) = &outcome.ending {
             // Programs run in other processes, so any panic here is a bug in squall and must not be
             // reported as a violation.
@@ -187,7 +187,9 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
     }
 
     fn commands(&self, plan: &Plan) -> Vec<ProgramCommand> {
-        let Ok(SplitPlan { plan, checksums, .. }) = SplitPlan::new(plan) else { return Vec::new() };
+        let Ok(SplitPlan { plan, checksums, test_commands, .. }) = SplitPlan::new(plan) else {
+            return Vec::new();
+        };
         let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
         let overridden = restarts.map(|restart| merge_config(&plan.config, &restart.config));
         let mut commands = Vec::new();
@@ -200,6 +202,8 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
                 }
             }
         }
+        let tests = test_commands.into_iter();
+        commands.extend(tests.map(|it| ProgramCommand::new(it.kind, vec![it.path], Vec::new())));
         commands
     }
 
@@ -269,7 +273,7 @@ fn start_run<P: ProgramProtocol>(
     tracker: Option<&dyn HandlerTracker>,
 ) -> Result<StartedRun<P>, PlanError> {
     require_installed(check_needs(plan))?;
-    let SplitPlan { plan, mut tracing, delay_script, .. } = SplitPlan::new(plan)?;
+    let SplitPlan { plan, mut tracing, delay_script, test_commands, .. } = SplitPlan::new(plan)?;
     let config = plan_config::parse::<P>(&plan.config)?;
     let mut programs = image::complete_all(P::programs(&config))?;
     for restart in plan.faults.iter().filter_map(|fault| fault.restart.as_ref()) {
@@ -287,6 +291,8 @@ fn start_run<P: ProgramProtocol>(
     });
     let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT)?);
     run.interleaving().script = delay_script;
+    test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
+    run.cluster().add_test_commands(&test_commands, plan.seed, &run.roster);
     if let Some(tracker) = tracker {
         tracker.set_diagnosis(run.diagnosis());
     }
@@ -393,6 +399,11 @@ fn resolve_host_files<P: ProgramProtocol>(
                 return Err(locate(format!("the image of `{kind}` has no command; {advice}")));
             }
         }
+    }
+    let test_commands = test_templates::discover(scenario, &P::programs(&parse(&configs[0])?))?;
+    if !test_commands.is_empty() {
+        test_templates::protect_testers(scenario, &test_commands);
+        base[TEST_COMMANDS_KEY] = serde_json::json!(test_commands);
     }
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
     if crate::validate::find_name_fault(scenario).is_some() {

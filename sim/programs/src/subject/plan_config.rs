@@ -7,6 +7,7 @@ use crate::copy;
 use crate::executable::{resolve_command, resolve_path};
 use crate::host::{ProgramProtocol, TracerOptions};
 use crate::needs::{self, Needs};
+use crate::test_templates::TestCommand;
 use crate::validate::InvalidSetting;
 use serde::Deserialize;
 use serde_json::Value;
@@ -21,6 +22,8 @@ pub(super) const CHECKSUMS_KEY: &str = "checksums";
 /// Set if the scenario has faults of addresses or names, so that all of its plans resolve names
 /// alike, also when they are pinned or shrunk.
 pub(super) const NAME_SERVER_KEY: &str = "name_server";
+/// The commands of all test templates, which the shrinker edits.
+pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
 const STRACE_KEY: &str = "strace";
 /// The exhaustive search sets this key.
 const CHANGE_STEPS_KEY: &str = "change_steps";
@@ -37,6 +40,7 @@ pub(super) struct SplitPlan {
     pub(super) checksums: Checksums,
     pub(super) tracing: TracerOptions,
     pub(super) delay_script: Option<DelayScript>,
+    pub(super) test_commands: Vec<TestCommand>,
 }
 
 impl SplitPlan {
@@ -50,6 +54,7 @@ impl SplitPlan {
             original_duration: take_key(&mut plan.config, ORIGINAL_DURATION_KEY)?,
         };
         let delay_script = take_key(&mut plan.config, DelayScript::KEY)?;
+        let test_commands = take_key(&mut plan.config, TEST_COMMANDS_KEY)?;
         // Expand `{needs.NAME}` only now. Stored plans keep the placeholders, so that they run
         // wherever the software is installed.
         let needs = declared_needs(&plan.config);
@@ -58,7 +63,7 @@ impl SplitPlan {
         for value in restarts.flat_map(|restart| restart.config.values_mut()) {
             needs::expand(value, &needs);
         }
-        Ok(SplitPlan { plan, checksums, tracing, delay_script })
+        Ok(SplitPlan { plan, checksums, tracing, delay_script, test_commands })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Omits from an outcome the built-in properties that do not apply to its scenario.
 
 use crate::config::Config;
+use crate::host::{CommandPurpose, Run};
 use squall::engine::plan::Plan;
 use squall::engine::run::Outcome;
 use squall::engine::scenario::Roster;
@@ -8,13 +9,18 @@ use squall::engine::sim::Progress;
 
 /// Removes the built-in properties that are irrelevant to the scenario, such as `drivers` if it has
 /// none. A property always stays if it failed, was reached, or is listed in `[checks]`.
-pub(super) fn omit_unused_properties(plan: &Plan, config: &Config, outcome: &mut Outcome) {
+pub(super) fn omit_unused_properties(
+    run: &Run,
+    plan: &Plan,
+    config: &Config,
+    outcome: &mut Outcome,
+) {
     let has_clients = Roster::new(&plan.cluster, &[]).clients().next().is_some();
     let has_roles = config.programs.values().any(|program| !program.roles.is_empty());
     outcome.standings.retain(|status| {
         let applies = match status.name.as_str() {
-            "drivers" => !config.drivers.is_empty(),
-            "final-checks" => !config.final_checks.is_empty(),
+            "drivers" => run.cluster().has_commands(CommandPurpose::Driver),
+            "final-checks" => run.cluster().has_commands(CommandPurpose::FinalCheck),
             "serves" => has_clients,
             "leader-change" => has_roles,
             _ => true,

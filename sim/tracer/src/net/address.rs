@@ -83,7 +83,8 @@ impl Stack {
     /// Returns true if the address belongs to this node or to a simulated client. The sockets of
     /// simulated clients are part of the node's network stack.
     pub(super) fn is_in_stack(&self, address: Ipv4Addr) -> bool {
-        self.is_own(address) || matches!(address.octets(), [10, 1, _, _])
+        self.is_own(address)
+            || matches!(address.octets(), [10, 1, _, _]) && !self.fixed_addresses.contains(&address)
     }
 
     /// Returns the source and destination addresses of a packet that a socket bound to `from` sends
@@ -97,7 +98,8 @@ impl Stack {
             let address = if from.is_unspecified() { Ipv4Addr::LOCALHOST } else { from };
             return Ok((address, address));
         }
-        if !(to.is_loopback() || to.octets()[0] == 10) || is_group_address(to) {
+        let is_routed = to.octets()[0] == 10 || self.fixed_addresses.contains(&to);
+        if !(to.is_loopback() || is_routed) || is_group_address(to) {
             return Err(NetError::NetworkUnreachable);
         }
         if from == IPV6_LOOPBACK || to == IPV6_LOOPBACK {

@@ -60,6 +60,8 @@ pub struct NetworkRules {
     pub dns: Vec<DnsFault>,
     /// The faults that wait for a response to cut.
     pub cuts: Vec<ConnectionFault>,
+    /// The addresses of nodes that need not be in 10.0.0.0/8, nor outside the clients' network.
+    pub fixed_addresses: Vec<Ipv4Addr>,
 }
 
 /// An effect of a network fault.

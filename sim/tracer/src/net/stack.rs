@@ -76,6 +76,8 @@ pub(crate) struct Status {
 #[derive(Debug)]
 pub(crate) struct Stack {
     pub(super) address: Ipv4Addr,
+    /// See [`NetworkRules::fixed_addresses`].
+    pub(super) fixed_addresses: Vec<Ipv4Addr>,
     pub(super) settings: TcpSettings,
     pub(super) random: Random,
     seed: u64,
@@ -114,6 +116,7 @@ impl Stack {
         let mut random = Random::new(seed);
         Stack {
             address,
+            fixed_addresses: Vec::new(),
             // Both settings must be at least 1. A zero timeout would make the timer fire forever,
             // and a zero limit would prevent all sending.
             settings: TcpSettings {
@@ -158,6 +161,7 @@ impl Stack {
     pub(crate) fn set_rules(&mut self, rules: NetworkRules) {
         (self.name_server.hosts, self.name_server.faults) = (rules.hosts, rules.dns);
         self.middlebox.cuts = rules.cuts;
+        self.fixed_addresses = rules.fixed_addresses;
     }
 
     pub(crate) fn take_fault_events(&mut self) -> Vec<NetworkEvent> {

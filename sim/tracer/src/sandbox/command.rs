@@ -99,7 +99,7 @@ impl Launcher<'_> {
         process.args(arguments).stdin(stdin).stdout(stdout).stderr(stderr);
         process.env_clear().envs(ENVIRONMENT).envs(super::SDK_VARIABLES);
         match &self.user.home {
-            Some(home) => process.env("HOME", home).env("HOSTNAME", &self.boot.name),
+            Some(home) => process.env("HOME", home).env("HOSTNAME", self.boot.host_name()),
             None => process.envs(HOST_ENVIRONMENT),
         };
         process.envs(self.user.name.iter().map(|name| ("USER", name))).envs(command.environment);

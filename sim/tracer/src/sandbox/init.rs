@@ -23,12 +23,15 @@ pub(super) fn identity(host: &Host, boot: &Boot) -> Vec<(&'static str, String)> 
     let mut random = Random::new(boot.address.to_bits().into());
     let [a, b, c, d] = boot.address.octets();
     let mut files = vec![
-        ("etc/hostname", boot.name.clone()),
+        ("etc/hostname", boot.host_name().to_string()),
         ("etc/machine-id", format!("{:016x}{:016x}", random.next(), random.next())),
         ("sys/class/net/eth0/address", format!("02:00:{a:02x}:{b:02x}:{c:02x}:{d:02x}")),
     ];
     if host.has_name_faults {
-        files.push(("etc/hosts", format!("127.0.0.1 localhost\n{} {}", boot.address, boot.name)));
+        files.push((
+            "etc/hosts",
+            format!("127.0.0.1 localhost\n{} {}", boot.address, boot.host_name()),
+        ));
     }
     files
 }
@@ -71,7 +74,7 @@ impl Init<'_> {
         }
         process::setsid().during("create a session")?;
         rustix::thread::set_name(c"init").during("name init")?;
-        rustix::system::sethostname(self.boot.name.as_bytes())
+        rustix::system::sethostname(self.boot.host_name().as_bytes())
             .and_then(|()| rustix::system::setdomainname(b"(none)"))
             .during("set the host name")?;
 

@@ -43,7 +43,8 @@ pub(super) fn plant_bugs<'a>(
             format!("there is no scenario {general}")
         } else {
             let sets = [format!("config.{BUG_KEY}={bug}")];
-            let general = select_scenarios(catalogue, &[general], &sets)?.remove(0).into_variant();
+            let general =
+                select_scenarios(catalogue, &[general], &sets, console)?.remove(0).into_variant();
             bugs.push(PlantedBug { name, general, disabled });
             continue;
         };

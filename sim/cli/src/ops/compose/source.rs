@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 /// A line of an input file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Location {
+pub(crate) struct Location {
     file: Rc<str>,
     /// From 1.
     pub(super) line: usize,
@@ -23,7 +23,7 @@ impl Location {
         Location { file: Rc::clone(&self.file), line }
     }
 
-    pub(super) fn error(&self, message: impl fmt::Display) -> CliError {
+    pub(crate) fn error(&self, message: impl fmt::Display) -> CliError {
         CliError::Usage(format!("{self}: {message}"))
     }
 }
@@ -36,11 +36,13 @@ impl fmt::Display for Location {
 
 /// The differences between the Compose file and the scenario.
 #[derive(Debug, Default)]
-pub(super) struct Remarks {
+pub(crate) struct Remarks {
     /// Keys that have no effect on the scenario.
-    pub(super) untranslated: Vec<(Location, String)>,
+    pub(crate) untranslated: Vec<(Location, String)>,
     /// Translations that the user should check.
-    pub(super) notes: Vec<(Location, String)>,
+    pub(crate) notes: Vec<(Location, String)>,
+    /// The variables whose values come from the shell.
+    pub(crate) shell_variables: Vec<(Location, String)>,
 }
 
 impl Remarks {
@@ -54,7 +56,7 @@ impl Remarks {
 
     /// Sorts by line and removes repetitions.
     pub(super) fn sort(&mut self) {
-        for list in [&mut self.untranslated, &mut self.notes] {
+        for list in [&mut self.untranslated, &mut self.notes, &mut self.shell_variables] {
             list.sort();
             list.dedup();
         }

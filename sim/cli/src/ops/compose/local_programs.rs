@@ -128,12 +128,13 @@ impl Image {
 }
 
 fn is_mounted(path: &str, mounts: &[Mount]) -> bool {
-    mounts.iter().any(|mount| mount.source.is_some() && mount.strip_target(path).is_some())
+    mounts.iter().any(|mount| mount.host_path().is_some() && mount.strip_target(path).is_some())
 }
 
 /// Returns a shell pattern for each mount of files with this extension in `dir`.
 fn patterns_in(dir: &str, extension: &str, mounts: &[Mount]) -> Vec<String> {
-    let mut copied: Vec<&Mount> = mounts.iter().filter(|mount| mount.source.is_some()).collect();
+    let mut copied: Vec<&Mount> =
+        mounts.iter().filter(|mount| mount.host_path().is_some()).collect();
     copied.sort_by_key(|mount| &mount.target);
     let pattern = |mount: &Mount| match mount.target.strip_prefix(dir)? {
         "" => Some(format!("{}/*{extension}", mount.node_path())),

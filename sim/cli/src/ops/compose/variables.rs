@@ -4,7 +4,7 @@ use super::source::{Location, Remarks, read_text};
 use super::yaml::{Node, Value};
 use crate::host::exit::CliError;
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The limit on defaults within defaults.
 const MAX_NESTING: usize = 32;
@@ -17,24 +17,31 @@ pub(super) struct Variables<'a> {
 }
 
 impl<'a> Variables<'a> {
-    /// Loads the `.env` file of the project directory, if there is one.
-    pub(super) fn load(
-        dir: &Path,
-        shell: &'a dyn Fn(&str) -> Option<String>,
+    pub(super) fn new(shell: &'a dyn Fn(&str) -> Option<String>) -> Variables<'a> {
+        Variables { shell, from_files: BTreeMap::new() }
+    }
+
+    /// Adds the variables of `.env` files, except those that are already set.
+    pub(super) fn add_defaults(
+        &mut self,
+        files: &[PathBuf],
         remarks: &mut Remarks,
-    ) -> Result<Variables<'a>, CliError> {
-        let mut variables = Variables { shell, from_files: BTreeMap::new() };
-        let path = dir.join(".env");
-        if path.is_file() {
-            variables.from_files = variables.read_env_file(&path, remarks)?;
+    ) -> Result<(), CliError> {
+        let existing = self.from_files.clone();
+        for file in files {
+            self.from_files.extend(self.read_env_file(file, remarks)?);
+            self.from_files.extend(existing.clone());
         }
-        Ok(variables)
+        Ok(())
+    }
+
+    pub(super) fn set(&mut self, name: &str, value: &str) {
+        self.from_files.insert(name.to_string(), value.to_string());
     }
 
     pub(super) fn get(&self, name: &str, at: &Location, remarks: &mut Remarks) -> Option<String> {
         let Some(value) = (self.shell)(name) else { return self.from_files.get(name).cloned() };
-        remarks
-            .note(at, format!("`{name}` is from your shell; the scenario may contain its value"));
+        remarks.shell_variables.push((at.clone(), name.to_string()));
         Some(value)
     }
 
@@ -45,7 +52,7 @@ impl<'a> Variables<'a> {
         remarks: &mut Remarks,
     ) -> Result<(), CliError> {
         match &mut node.value {
-            Value::Null => Ok(()),
+            Value::Null | Value::Literal(_) => Ok(()),
             Value::Text(text) => self.interpolate(text, &node.at, remarks).map(|new| *text = new),
             Value::List(items) => {
                 items.iter_mut().try_for_each(|item| self.interpolate_tree(item, remarks))

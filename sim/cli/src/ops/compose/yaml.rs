@@ -1,5 +1,6 @@
 //! Parses YAML into a tree with line numbers, resolving aliases and merge keys.
 
+use super::scalars;
 use super::source::{Location, Remarks};
 use crate::host::exit::CliError;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
@@ -14,23 +15,77 @@ const MAX_VALUES: usize = 200_000;
 pub(super) struct Node {
     pub(super) at: Location,
     pub(super) value: Value,
+    /// Whether the value is tagged `!override` or `!reset`, so that it is not merged with others.
+    pub(super) replaces: bool,
 }
 
-/// Scalars stay text, because Compose gives them their type after interpolation.
 #[derive(Clone, Debug)]
 pub(super) enum Value {
     Null,
     Text(String),
+    /// A number or a boolean, as its canonical text.
+    Literal(String),
     List(Vec<Node>),
     Map(Vec<(String, Node)>),
 }
 
 impl Node {
+    pub(super) fn new(at: &Location, value: Value) -> Node {
+        Node { at: at.clone(), value, replaces: false }
+    }
+
+    /// Returns another value at the same location.
+    pub(super) fn with(&self, value: Value) -> Node {
+        Node::new(&self.at, value)
+    }
+
+    pub(super) fn with_text(&self, text: &str) -> Node {
+        self.with(Value::Text(text.to_string()))
+    }
+
+    /// Returns a mapping whose only entry is this value.
+    pub(super) fn under(self, key: &str) -> Node {
+        Node::new(&self.at.clone(), Value::Map(vec![(key.to_string(), self)]))
+    }
+
+    /// Returns the entries of a mapping. Other values have none.
+    pub(super) fn entries(&self) -> &[(String, Node)] {
+        if let Value::Map(entries) = &self.value { entries } else { &[] }
+    }
+
+    pub(super) fn entries_mut(&mut self) -> &mut [(String, Node)] {
+        if let Value::Map(entries) = &mut self.value { entries } else { &mut [] }
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Node> {
+        self.entries().iter().find(|(name, _)| name == key).map(|(_, node)| node)
+    }
+
+    pub(super) fn get_mut(&mut self, key: &str) -> Option<&mut Node> {
+        self.entries_mut().iter_mut().find(|(name, _)| name == key).map(|(_, node)| node)
+    }
+
+    /// Adds or replaces an entry of a mapping.
+    pub(super) fn set(&mut self, key: &str, node: Node) {
+        if let Some(old) = self.get_mut(key) {
+            *old = node;
+        } else if let Value::Map(entries) = &mut self.value {
+            entries.push((key.to_string(), node));
+        }
+    }
+
+    /// Removes an entry of a mapping. One without a value counts as absent.
+    pub(super) fn remove(&mut self, key: &str) -> Option<Node> {
+        if let Value::Map(entries) = &mut self.value { take_entry(entries, key) } else { None }
+    }
+
     /// Returns the error for a value of the wrong type.
     pub(super) fn expected(&self, what: &str) -> CliError {
         let found = match &self.value {
             Value::Null => "nothing".to_string(),
-            Value::Text(text) => format!("`{}`", text.lines().next().unwrap_or_default()),
+            Value::Text(text) | Value::Literal(text) => {
+                format!("`{}`", text.lines().next().unwrap_or_default())
+            }
             Value::List(_) => "a list".to_string(),
             Value::Map(_) => "a mapping".to_string(),
         };
@@ -39,7 +94,7 @@ impl Node {
 
     pub(super) fn text(&self) -> Result<&str, CliError> {
         match &self.value {
-            Value::Text(text) => Ok(text),
+            Value::Text(text) | Value::Literal(text) => Ok(text),
             _ => Err(self.expected("a string")),
         }
     }
@@ -76,13 +131,24 @@ impl Node {
         Ok(Fields { path: path.to_string(), entries })
     }
 
+    /// Moves this value and all values in it to `at`.
+    pub(super) fn relocate(&mut self, at: &Location) {
+        self.at = at.clone();
+        self.entries_mut().iter_mut().for_each(|(_, node)| node.relocate(at));
+    }
+
     fn size(&self) -> usize {
         1 + match &self.value {
-            Value::Null | Value::Text(_) => 0,
+            Value::Null | Value::Text(_) | Value::Literal(_) => 0,
             Value::List(items) => items.iter().map(Node::size).sum(),
             Value::Map(entries) => entries.iter().map(|(_, node)| node.size()).sum(),
         }
     }
+}
+
+fn take_entry(entries: &mut Vec<(String, Node)>, key: &str) -> Option<Node> {
+    let index = entries.iter().position(|(name, _)| name == key)?;
+    Some(entries.remove(index).1).filter(|node| !matches!(node.value, Value::Null))
 }
 
 /// The entries of a mapping that have not been translated yet.
@@ -95,8 +161,7 @@ pub(super) struct Fields {
 impl Fields {
     /// Removes a key. One without a value counts as absent.
     pub(super) fn take(&mut self, key: &str) -> Option<Node> {
-        let index = self.entries.iter().position(|(name, _)| name == key)?;
-        Some(self.entries.remove(index).1).filter(|node| !matches!(node.value, Value::Null))
+        take_entry(&mut self.entries, key)
     }
 
     /// Removes a key whose value is a list.
@@ -113,6 +178,17 @@ impl Fields {
         }
     }
 
+    /// Removes a key whose value is a string. An empty one counts as absent.
+    pub(super) fn take_text(&mut self, key: &str) -> Result<Option<String>, CliError> {
+        let Some(node) = self.take(key) else { return Ok(None) };
+        Ok(Some(node.text()?.to_string()).filter(|text| !text.is_empty()))
+    }
+
+    /// Removes keys that do not affect what a running program experiences.
+    pub(super) fn discard(&mut self, keys: &[&str]) {
+        self.entries.retain(|(key, _)| !keys.contains(&key.as_str()));
+    }
+
     pub(super) fn path_of(&self, key: &str) -> String {
         if self.path.is_empty() { key.to_string() } else { format!("{}.{key}", self.path) }
     }
@@ -125,8 +201,8 @@ impl Fields {
     }
 }
 
-/// Parses a file with one document.
-pub(super) fn parse(text: &str, start: &Location) -> Result<Node, CliError> {
+/// Returns the documents of a file that are not empty.
+pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError> {
     let has_false_space = |line: &str| {
         let is_comment = line.trim_start().starts_with('#');
         let after_key = line.split_once(':').map_or("", |(_, rest)| rest);
@@ -138,18 +214,14 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Node, CliError> {
     }
     let parser = Parser::new_from_str(text);
     let mut builder = Builder { parser, start, anchors: BTreeMap::new(), values: 0 };
-    let mut root = Node { at: start.clone(), value: Value::Null };
+    let mut documents = Vec::new();
     loop {
         match builder.next_event()? {
-            (Event::StreamEnd, _) => return Ok(root),
+            (Event::StreamEnd, _) => return Ok(documents),
             (Event::StreamStart | Event::DocumentStart(_) | Event::DocumentEnd, _) => {}
-            (event, at) => match (&root.value, builder.build(event, at, 0)?) {
-                (_, Node { value: Value::Null, .. }) => {}
-                (Value::Null, document) => root = document,
-                (_, second) => {
-                    let fix = "merge them with `docker compose config`";
-                    return Err(second.at.error(format!("a second YAML document; {fix}")));
-                }
+            (event, at) => match builder.build(event, at, 0)? {
+                Node { value: Value::Null, .. } => {}
+                document => documents.push(document),
             },
         }
     }
@@ -182,19 +254,24 @@ impl<'a> Builder<'a> {
         let (value, anchor, tag) = match event {
             Event::Alias(anchor) => return self.expand_alias(anchor, at),
             Event::Scalar(text, style, anchor, tag) => {
-                let is_null = matches!(&*text, "" | "~" | "null" | "Null" | "NULL");
-                if is_null && style == ScalarStyle::Plain && tag.is_none() {
-                    (Value::Null, anchor, tag)
+                let is_string = tag.as_ref().is_some_and(|tag| tag.suffix == "str");
+                let value = if style != ScalarStyle::Plain || is_string {
+                    Value::Text(text.into_owned())
+                } else if matches!(&*text, "" | "~" | "null" | "Null" | "NULL") {
+                    Value::Null
                 } else {
-                    (Value::Text(text.into_owned()), anchor, tag)
-                }
+                    scalars::resolve(&text).map_or_else(|| Value::Text(text.into()), Value::Literal)
+                };
+                (value, anchor, tag)
             }
             Event::SequenceStart(anchor, tag) => (self.build_list(depth + 1)?, anchor, tag),
             Event::MappingStart(anchor, tag) => (self.build_map(depth + 1)?, anchor, tag),
             _ => return Err(at.error("invalid YAML: expected a value")),
         };
-        let is_reset = tag.is_some_and(|tag| tag.suffix == "reset");
-        let node = Node { at, value: if is_reset { Value::Null } else { value } };
+        let node = match tag.as_ref().map(|tag| tag.suffix.as_str()) {
+            Some("reset") => Node { at, value: Value::Null, replaces: true },
+            suffix => Node { at, value, replaces: suffix == Some("override") },
+        };
         // The parser numbers anchors from 1.
         if anchor > 0 {
             self.anchors.insert(anchor, node.clone());
@@ -208,7 +285,7 @@ impl<'a> Builder<'a> {
         if self.values > MAX_VALUES {
             return Err(at.error(format!("aliases expand to more than {MAX_VALUES} values")));
         }
-        Ok(Node { at, value: node.value.clone() })
+        Ok(Node { at, ..node.clone() })
     }
 
     fn build_list(&mut self, depth: usize) -> Result<Value, CliError> {
@@ -229,8 +306,8 @@ impl<'a> Builder<'a> {
                 (event, at) => self.build(event, at, depth)?,
             };
             let (event, at) = self.next_event()?;
-            let value = self.build(event, at, depth)?.value;
-            let (name, node) = (key.text()?.to_string(), Node { at: key.at, value });
+            let value = self.build(event, at, depth)?;
+            let (name, node) = (key.text()?.to_string(), Node { at: key.at, ..value });
             if name == "<<" {
                 match node.value {
                     Value::List(maps) => merged.extend(maps),

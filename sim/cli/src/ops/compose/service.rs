@@ -1,22 +1,19 @@
-//! Reads one service of a Compose file, in the short and the long syntax of each key.
+//! Reads one service of a project's tree.
 
 use super::health::{self, HealthCheck};
+use super::loader::Project;
+use super::network::{self, Network, Target};
 use super::source::{Location, Remarks};
-use super::variables::Variables;
 use super::volumes::{self, Mount};
+use super::words;
 use super::yaml::{Fields, Node, Value};
 use crate::host::exit::CliError;
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
-/// What is needed to read a service.
-pub(super) struct Project<'a> {
-    /// The directory of the Compose file.
-    pub(super) dir: &'a Path,
-    pub(super) variables: Variables<'a>,
-    pub(super) remarks: Remarks,
-}
+/// Keys that concern only Docker's management of a container.
+const MANAGEMENT_KEYS: [&str; 6] =
+    ["annotations", "attach", "develop", "labels", "logging", "pull_policy"];
 
 /// The keys of a service that squall can translate.
 #[derive(Debug)]
@@ -27,20 +24,22 @@ pub(super) struct Service {
     /// The build context, if the image is built from source.
     pub(super) build: Option<String>,
     pub(super) entrypoint: Option<Vec<String>>,
-    pub(super) command: Vec<String>,
+    pub(super) command: Option<Vec<String>>,
     pub(super) working_dir: Option<(Location, String)>,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) mounts: Vec<Mount>,
     /// TCP ports inside the container.
     pub(super) ports: Vec<u16>,
-    pub(super) health: Option<HealthCheck>,
+    pub(super) health: HealthCheck,
     pub(super) dependencies: Vec<Dependency>,
-    /// Other host names of the service.
-    pub(super) aliases: Vec<String>,
+    pub(super) network: Network,
     pub(super) replicas: u32,
     pub(super) restart: Option<&'static str>,
     pub(super) user: Option<String>,
+    pub(super) stop_signal: Option<String>,
     pub(super) stop_timeout: Option<Duration>,
+    /// The keys of the service's `x-squall`.
+    pub(super) overrides: Option<Node>,
 }
 
 /// An entry of `depends_on`.
@@ -49,70 +48,74 @@ pub(super) struct Dependency {
     pub(super) name: String,
     pub(super) at: Location,
     pub(super) is_required: bool,
-    /// The condition is `service_completed_successfully`.
-    pub(super) must_complete: bool,
+    pub(super) condition: Condition,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Condition {
+    Started,
+    Healthy,
+    Completed,
 }
 
 /// Reads a service. Returns `None` if Compose would not start it.
 pub(super) fn read(
     name: &str,
     node: Node,
+    root: &Node,
     project: &mut Project<'_>,
 ) -> Result<Option<Service>, CliError> {
     let at = node.at.clone();
     let mut fields = node.into_fields(name)?;
     let mut deploy = fields.take_fields("deploy")?;
     let replicas = read_replicas(&mut fields, &mut deploy)?;
-    if replicas == 0 {
-        project.remarks.skip(&at, format!("{name} (it has no replicas)"));
-        return Ok(None);
-    }
-    if !is_in_active_profile(&mut fields, &at, project)? {
-        project.remarks.skip(&at, format!("{name} (its profiles are not in COMPOSE_PROFILES)"));
+    if replicas == 0 || !is_in_active_profile(&mut fields, &at, project)? {
         return Ok(None);
     }
     let environment = read_environment(&mut fields, project)?;
+    let mounts = volumes::read(&mut fields, root, project)?;
     let remarks = &mut project.remarks;
+    let network = network::read(&mut fields, remarks)?;
+    let working_dir = fields.take("working_dir").filter(|it| it.text().ok() != Some(""));
+    let stop_timeout = fields.take("stop_grace_period");
     let service = Service {
         name: name.to_string(),
-        image: take_text(&mut fields, "image")?.map(|(_, image)| image),
-        build: read_build(&mut fields, remarks)?,
-        entrypoint: fields.take("entrypoint").map(read_words).transpose()?,
-        command: fields.take("command").map(read_words).transpose()?.unwrap_or_default(),
-        working_dir: take_text(&mut fields, "working_dir")?,
+        image: fields.take_text("image")?,
+        build: read_build_context(&mut fields)?,
+        entrypoint: read_entrypoint(&mut fields, remarks)?,
+        command: fields.take("command").map(|node| words::read(node, remarks)).transpose()?,
+        working_dir: match working_dir {
+            Some(node) => Some((node.at.clone(), node.text()?.to_string())),
+            None => None,
+        },
         environment,
-        mounts: volumes::read(&mut fields, project.dir, remarks)?,
+        mounts,
         ports: read_ports(&mut fields)?,
         health: health::read(fields.take_fields("healthcheck")?, remarks)?,
-        dependencies: read_dependencies(&mut fields, remarks)?,
-        aliases: read_aliases(&mut fields, remarks)?,
+        dependencies: read_dependencies(&mut fields, &network, remarks)?,
+        network,
         replicas,
         restart: read_restart(&mut fields, &mut deploy, remarks)?,
-        user: read_user(&mut fields, remarks)?,
-        stop_timeout: fields
-            .take("stop_grace_period")
-            .as_ref()
-            .map(health::duration)
-            .transpose()?,
+        user: fields.take_text("user")?,
+        stop_signal: fields.take_text("stop_signal")?,
+        stop_timeout: stop_timeout.as_ref().map(health::duration).transpose()?,
+        overrides: fields.take("x-squall"),
         at,
     };
-    if let Some(extends) = fields.take("extends") {
-        let fix = "resolve it with `docker compose config`, and translate the output";
-        return Err(extends.at.error(format!("`extends` is not supported; {fix}")));
-    }
     if service.image.is_none() && service.build.is_none() {
         return Err(service.at.error(format!("`{name}` has neither `image` nor `build`")));
     }
+    // Every node has an init process, and runs on this platform.
+    fields.entries.retain(|(key, node)| {
+        !matches!(
+            (key.as_str(), node.text()),
+            ("init", Ok("true")) | ("platform", Ok("linux/amd64"))
+        )
+    });
+    fields.discard(&MANAGEMENT_KEYS);
     deploy.finish(remarks);
     fields.finish(remarks);
     Ok(Some(service))
-}
-
-/// Removes a key whose value is a string. An empty one counts as absent.
-fn take_text(fields: &mut Fields, key: &str) -> Result<Option<(Location, String)>, CliError> {
-    let Some(node) = fields.take(key) else { return Ok(None) };
-    let text = node.text()?.to_string();
-    Ok((!text.is_empty()).then_some((node.at, text)))
 }
 
 fn read_replicas(fields: &mut Fields, deploy: &mut Fields) -> Result<u32, CliError> {
@@ -141,23 +144,21 @@ fn is_in_active_profile(
     Ok(profiles.is_empty())
 }
 
-fn read_build(fields: &mut Fields, remarks: &mut Remarks) -> Result<Option<String>, CliError> {
+/// The other keys of `build` only decide what is in the image.
+fn read_build_context(fields: &mut Fields) -> Result<Option<String>, CliError> {
     let Some(node) = fields.take("build") else { return Ok(None) };
-    if let Value::Text(context) = node.value {
-        return Ok(Some(context));
-    }
-    let mut build = node.into_fields(&fields.path_of("build"))?;
-    let context = take_text(&mut build, "context")?;
-    build.finish(remarks);
-    Ok(Some(context.map_or_else(|| ".".to_string(), |(_, context)| context)))
+    let context = node.into_fields(&fields.path_of("build"))?.take_text("context")?;
+    Ok(Some(context.unwrap_or_else(|| ".".to_string())))
 }
 
-/// Reads a command. Compose splits a string into words, but does not run a shell.
-fn read_words(node: Node) -> Result<Vec<String>, CliError> {
-    if let Value::Text(text) = &node.value {
-        return shlex::split(text).ok_or_else(|| node.at.error("the command has an open quote"));
-    }
-    node.into_list()?.iter().map(|word| word.text().map(str::to_string)).collect()
+fn read_entrypoint(
+    fields: &mut Fields,
+    remarks: &mut Remarks,
+) -> Result<Option<Vec<String>>, CliError> {
+    let Some(node) = fields.take("entrypoint") else { return Ok(None) };
+    let words = words::read(node, remarks)?;
+    // Docker takes one empty word as a request to clear the image's entrypoint.
+    Ok(Some(if words == [""] { Vec::new() } else { words }))
 }
 
 fn read_environment(
@@ -165,31 +166,20 @@ fn read_environment(
     project: &mut Project<'_>,
 ) -> Result<BTreeMap<String, String>, CliError> {
     let mut environment = BTreeMap::new();
-    for mut file in fields.take_list("env_file")? {
-        let mut is_required = true;
-        if let Value::Map(_) = file.value {
-            let at = file.at.clone();
-            let mut long = file.into_fields(&fields.path_of("env_file"))?;
-            file = long.take("path").ok_or_else(|| at.error("`env_file` has no `path`"))?;
-            is_required = long.take("required").map_or(Ok(true), |node| node.boolean())?;
-            long.finish(&mut project.remarks);
-        }
-        let path = project.dir.join(file.text()?);
+    for file in fields.take_list("env_file")? {
+        let at = file.at.clone();
+        let mut long = file.into_fields(&fields.path_of("env_file"))?;
+        let path = long.take_text("path")?.ok_or_else(|| at.error("`env_file` has no `path`"))?;
+        let is_required = long.take("required").map_or(Ok(true), |node| node.boolean())?;
+        long.finish(&mut project.remarks);
+        let path = project.dir.join(path);
         if path.is_file() {
             environment.extend(project.variables.read_env_file(&path, &mut project.remarks)?);
         } else if is_required {
-            return Err(file.at.error(format!("there is no file {}", path.display())));
+            return Err(at.error(format!("there is no file {}", path.display())));
         }
     }
-    let entries = match fields.take("environment") {
-        None => Vec::new(),
-        Some(Node { value: Value::Map(entries), .. }) => entries,
-        Some(Node { value: Value::List(items), .. }) => {
-            items.iter().map(split_assignment).collect::<Result<_, _>>()?
-        }
-        Some(other) => return Err(other.expected("a mapping or a list of `NAME=value`")),
-    };
-    for (name, node) in entries {
+    for (name, node) in fields.take_fields("environment")?.entries {
         let value = match node.value {
             Value::Null => project.variables.get(&name, &node.at, &mut project.remarks),
             _ => Some(node.text()?.to_string()),
@@ -205,18 +195,6 @@ fn read_environment(
     Ok(environment)
 }
 
-fn split_assignment(item: &Node) -> Result<(String, Node), CliError> {
-    let text = item.text().map_err(|_| item.expected("`NAME=value`"))?;
-    let (name, value) = match text.split_once('=') {
-        Some((name, value)) => (name, Value::Text(value.to_string())),
-        None => (text, Value::Null),
-    };
-    if name.is_empty() {
-        return Err(item.expected("`NAME=value`"));
-    }
-    Ok((name.to_string(), Node { at: item.at.clone(), value }))
-}
-
 fn read_ports(fields: &mut Fields) -> Result<Vec<u16>, CliError> {
     let mut ports = Vec::new();
     for mut node in [fields.take_list("ports")?, fields.take_list("expose")?].concat() {
@@ -224,7 +202,7 @@ fn read_ports(fields: &mut Fields) -> Result<Vec<u16>, CliError> {
         if let Value::Map(_) = node.value {
             let at = node.at.clone();
             let mut long = node.into_fields("ports")?;
-            protocol = take_text(&mut long, "protocol")?.map(|(_, protocol)| protocol);
+            protocol = long.take_text("protocol")?;
             node = long.take("target").ok_or_else(|| at.error("the port has no `target`"))?;
         }
         let text = node.text()?;
@@ -239,58 +217,41 @@ fn read_ports(fields: &mut Fields) -> Result<Vec<u16>, CliError> {
     Ok(ports)
 }
 
-/// Reads a list of names, or a mapping from names to options.
-fn take_named(fields: &mut Fields, key: &str) -> Result<Vec<(String, Node)>, CliError> {
-    match fields.take(key) {
-        None => Ok(Vec::new()),
-        Some(Node { value: Value::Map(entries), .. }) => Ok(entries),
-        Some(list) => {
-            let entry = |item: Node| Ok((item.text()?.into(), Node { value: Value::Null, ..item }));
-            list.into_list()?.into_iter().map(entry).collect()
-        }
-    }
-}
-
+/// Reads `depends_on`, and adds the services that `links` names.
 fn read_dependencies(
     fields: &mut Fields,
+    network: &Network,
     remarks: &mut Remarks,
 ) -> Result<Vec<Dependency>, CliError> {
     const CONDITIONS: &str = "service_started, service_healthy or service_completed_successfully";
-    let mut dependencies = Vec::new();
-    for (name, node) in take_named(fields, "depends_on")? {
+    let mut dependencies = Vec::<Dependency>::new();
+    for (name, node) in fields.take_fields("depends_on")?.entries {
         let at = node.at.clone();
         let mut options = node.into_fields(&fields.path_of(&format!("depends_on.{name}")))?;
-        let must_complete = match options.take("condition") {
-            None => false,
+        let condition = match options.take("condition") {
+            None => Condition::Started,
             Some(node) => match node.text()? {
-                "service_started" | "service_healthy" => false,
-                "service_completed_successfully" => true,
+                "service_started" => Condition::Started,
+                "service_healthy" => Condition::Healthy,
+                "service_completed_successfully" => Condition::Completed,
                 _ => return Err(node.expected(CONDITIONS)),
             },
         };
         let is_required = options.take("required").map_or(Ok(true), |node| node.boolean())?;
+        // `restart` applies only when a command of Compose restarts the dependency.
+        options.discard(&["restart"]);
         options.finish(remarks);
-        dependencies.push(Dependency { name, at, is_required, must_complete });
+        dependencies.push(Dependency { name, at, is_required, condition });
+    }
+    for link in &network.links {
+        if let Target::Service(name) = &link.target
+            && dependencies.iter().all(|other| other.name != *name)
+        {
+            let (name, at, condition) = (name.clone(), link.at.clone(), Condition::Started);
+            dependencies.push(Dependency { name, at, is_required: true, condition });
+        }
     }
     Ok(dependencies)
-}
-
-fn read_aliases(fields: &mut Fields, remarks: &mut Remarks) -> Result<Vec<String>, CliError> {
-    let mut aliases = Vec::new();
-    for key in ["hostname", "container_name"] {
-        if let Some((at, alias)) = take_text(fields, key)? {
-            remarks.skip(&at, fields.path_of(key));
-            aliases.push(alias);
-        }
-    }
-    for (network, node) in take_named(fields, "networks")? {
-        let path = fields.path_of(&format!("networks.{network}"));
-        remarks.skip(&node.at, format!("{path} (all nodes share one network)"));
-        for alias in node.into_fields(&path)?.take_list("aliases")? {
-            aliases.push(alias.text()?.to_string());
-        }
-    }
-    Ok(aliases)
 }
 
 fn read_restart(
@@ -314,13 +275,4 @@ fn read_restart(
         }
         _ => Err(node.expected("no, always, on-failure or unless-stopped")),
     }
-}
-
-fn read_user(fields: &mut Fields, remarks: &mut Remarks) -> Result<Option<String>, CliError> {
-    let Some((at, text)) = take_text(fields, "user")? else { return Ok(None) };
-    let (user, group) = text.split_once(':').unwrap_or((&text, ""));
-    if !group.is_empty() {
-        remarks.skip(&at, format!("{} (the group)", fields.path_of("user")));
-    }
-    Ok((!user.is_empty()).then(|| user.to_string()))
 }

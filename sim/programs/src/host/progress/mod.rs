@@ -1,15 +1,22 @@
 //! Tracks which nodes are ready, and which setup commands, drivers and final checks have run. This
 //! state survives node reboots, and decides which command each node starts next.
 
-use crate::config::{Config, Driver, FinalCheck, Setup, initial_nodes_of, kind_of, select_nodes};
+mod test_commands;
+
+use crate::config::{
+    Config, Driver, FinalCheck, Program, Setup, initial_nodes_of, kind_of, select_nodes,
+};
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
+use test_commands::{Slot, Template};
 
 /// The timeout of a command that does not set `within`.
 pub(crate) const DEFAULT_COMMAND_TIMEOUT: Span = Span::secs(60);
 /// After the faults have ended, a node that stays down for this long is assumed not to return.
 const PERMANENTLY_DOWN_AFTER: Span = Span::secs(2);
+/// How long a program waits for a kind in its `after_start` that has started but is not ready.
+const HEAD_START: Span = Span::secs(5);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
@@ -24,11 +31,24 @@ struct NodeProgress {
     status: Status,
     since: Span,
     has_been_ready: bool,
-    has_started: bool,
+    /// When the node was first allowed to start its program.
+    started_at: Option<Span>,
     has_ready_condition: bool,
+    /// The way in which the program has become ready, if later starts need not repeat it.
+    shortcut: Option<Shortcut>,
 }
 
+/// Why a program is ready at once when its node boots again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Shortcut {
+    /// The program has met `ready.completes`, and does not start again.
+    Completed,
+    /// The program has met `ready.settles` without opening a port.
+    Settled,
+}
+
+/// The variants are in the order of their phases.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd)]
 pub(crate) enum CommandPurpose {
     Setup,
     Driver,
@@ -57,6 +77,8 @@ pub(crate) struct AssignedCommand {
     has_started: bool,
     /// When the command last exited, not counting kills by a fault.
     exited_at: Option<Span>,
+    /// Present if the command belongs to a test template.
+    slot: Option<Slot>,
 }
 
 impl AssignedCommand {
@@ -78,6 +100,7 @@ impl AssignedCommand {
             is_running: false,
             has_started: false,
             exited_at: None,
+            slot: None,
         }
     }
 }
@@ -94,6 +117,7 @@ pub(crate) struct ClusterProgress {
     members: Vec<NodeProgress>,
     /// The setup commands, the drivers and the final checks, in this order.
     assignments: Vec<AssignedCommand>,
+    template: Template,
     is_set_up: bool,
     last_progress: Span,
     /// How long the cluster may go without progress before it counts as stalled. This exceeds every
@@ -111,7 +135,8 @@ impl ClusterProgress {
                 .programs
                 .get(kind_of(node, roster))
                 .is_some_and(|program| program.ready.is_some()),
-            has_started: false,
+            started_at: None,
+            shortcut: None,
         };
         let limits = config.programs.values().filter_map(|it| it.ready.as_ref()?.within);
         let longest_start = limits.map(Span::from).max().unwrap_or(Span::ZERO);
@@ -122,6 +147,7 @@ impl ClusterProgress {
             storm: plan.scenario.duration.saturating_sub(plan.scenario.calm),
             members: roster.nodes().map(member).collect(),
             assignments: assign_commands(config, roster),
+            template: Template::default(),
             is_set_up: false,
             last_progress: Span::ZERO,
             stall_timeout: longest_start + DEFAULT_COMMAND_TIMEOUT + PERMANENTLY_DOWN_AFTER,
@@ -166,6 +192,7 @@ impl ClusterProgress {
     /// Records that all processes of a node have been killed.
     pub(super) fn record_crash(&mut self, node: NodeId) {
         self.sync_time_with_engine();
+        self.interrupt_test_drivers(node);
         let own = self.assignments.iter_mut().filter(|it| it.node == node);
         own.for_each(|assignment| assignment.is_running = false);
         if matches!(self.members[node.index()].status, Status::Starting | Status::Ready) {
@@ -173,14 +200,38 @@ impl ClusterProgress {
         }
     }
 
-    /// Returns true if `node` may start its program. The first start waits until the nodes of each
-    /// kind in `after` are ready. Restarts do not wait.
-    pub(crate) fn admit_start(&mut self, node: NodeId, after: &[String], roster: &Roster) -> bool {
-        let mut dependencies = after.iter().flat_map(|kind| initial_nodes_of(kind, roster));
-        let is_admitted = self.members[node.index()].has_started
-            || dependencies.all(|other| self.is_ready_or_absent(&self.members[other.index()]));
-        self.members[node.index()].has_started = is_admitted;
+    /// Returns true if `node` may start its program. The first start waits for the nodes of each
+    /// kind in `after` and `after_start`. Restarts do not wait.
+    pub(crate) fn admit_start(&mut self, node: NodeId, program: &Program, roster: &Roster) -> bool {
+        let members = |kind: &String| {
+            initial_nodes_of(kind, roster)
+                .map(|other| &self.members[other.index()])
+                .collect::<Vec<_>>()
+        };
+        let has_head_start = |other: &NodeProgress| {
+            other.started_at.is_some_and(|at| at + HEAD_START <= self.now)
+                || self.is_ready_or_absent(other)
+        };
+        let is_admitted = self.members[node.index()].started_at.is_some()
+            || program.after.iter().flat_map(members).all(|other| self.is_ready_or_absent(other))
+                && program.container().after_start.iter().flat_map(members).all(has_head_start);
+        if is_admitted {
+            self.members[node.index()].started_at.get_or_insert(self.now);
+        }
         is_admitted
+    }
+
+    pub(crate) fn shortcut(&self, node: NodeId) -> Option<Shortcut> {
+        self.members[node.index()].shortcut
+    }
+
+    pub(crate) fn set_shortcut(&mut self, node: NodeId, shortcut: Shortcut) {
+        self.members[node.index()].shortcut = Some(shortcut);
+    }
+
+    /// Returns true if a node has a command with this purpose that is not skipped.
+    pub(crate) fn has_commands(&self, purpose: CommandPurpose) -> bool {
+        self.assignments.iter().any(|it| it.purpose == purpose && !self.is_skipped(it))
     }
 
     pub(crate) fn record_progress(&mut self) {
@@ -218,27 +269,32 @@ impl ClusterProgress {
         let mut own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
         own.any(|assignment| match assignment.purpose {
             CommandPurpose::Setup => assignment.exited_at.is_none(),
+            CommandPurpose::Driver if assignment.slot.is_some() => self.is_wanted(assignment),
             CommandPurpose::Driver => !assignment.has_started,
-            CommandPurpose::FinalCheck => assignment.exited_at.is_none() && self.is_calm(),
+            CommandPurpose::FinalCheck => !self.has_finished(assignment) && self.is_calm(),
         })
     }
 
     /// Returns the time until the next moment at which `node` may have a command to start. That is
-    /// the next repetition of a driver, or the end of the faults.
+    /// the next repetition of a driver, the next round of test commands, or the end of the faults.
     pub(crate) fn time_until_next_command(&self, node: NodeId) -> Option<Span> {
         let calm = self.origin? + self.storm;
         let own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
         let times = own.map(|it| it.exited_at.zip(it.every).map_or(calm, |(at, every)| at + every));
+        let has_tests = self.assignments.iter().any(|it| it.node == node && it.slot.is_some());
+        let times = times.chain(self.next_round().filter(|_| has_tests));
         times.filter(|time| *time > self.now).min().map(|time| time.saturating_sub(self.now))
     }
 
     /// Marks the next command that is due on `node` as running. Returns its index and its timeout.
     pub(crate) fn start_next(&mut self, node: NodeId) -> Option<(usize, Span)> {
         self.update_is_set_up();
+        self.plan_round(node);
         let index = (0..self.assignments.len())
             .find(|index| self.assignments[*index].node == node && self.is_due(*index))?;
         let remaining =
             self.origin.map_or(Span::ZERO, |it| (it + self.duration).saturating_sub(self.now));
+        self.record_test_start(index);
         let assignment = &mut self.assignments[index];
         (assignment.is_running, assignment.has_started) = (true, true);
         let slack =
@@ -266,8 +322,9 @@ impl ClusterProgress {
     /// command cannot pass.
     pub(crate) fn describe_unfinished(&self, roster: &Roster) -> Option<String> {
         let is_missing = |it: &&AssignedCommand| match it.purpose {
+            CommandPurpose::Driver if it.slot.is_some() => it.is_running || self.lacks_load(),
             CommandPurpose::Driver => it.is_running || !self.has_started_anywhere(it),
-            CommandPurpose::Setup | CommandPurpose::FinalCheck => it.exited_at.is_none(),
+            CommandPurpose::Setup | CommandPurpose::FinalCheck => !self.has_finished(it),
         };
         let missing = self.assignments.iter().find(is_missing)?;
         let verb = if missing.has_started { "did not finish" } else { "never ran" };
@@ -283,16 +340,25 @@ impl ClusterProgress {
             Status::Starting => Some(format!("; {} is not ready", roster.name(node))),
             Status::Absent | Status::Ready => None,
         };
-        roster.nodes().zip(&self.members).filter_map(describe).collect()
+        let mut text: String = roster.nodes().zip(&self.members).filter_map(describe).collect();
+        if self.template.awaits_setup {
+            text += "; no program has reported `setup_complete`, for which test templates wait";
+        }
+        text
     }
 
-    /// Returns a warning for each driver that never finished on its node because of a fault.
-    pub(crate) fn describe_interrupted(&self, roster: &Roster) -> Vec<String> {
-        let describe = |it: &AssignedCommand| {
-            format!("a fault kept {} from finishing on {}", it.title, roster.name(it.node))
-        };
-        let drivers = self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Driver);
-        drivers.filter(|it| it.exited_at.is_none()).map(describe).collect()
+    /// Returns the reason code and the sentence of each warning, such as that a driver never
+    /// finished on its node because of a fault.
+    pub(crate) fn warnings(&self, roster: &Roster) -> Vec<(&'static str, String)> {
+        let mut warnings = self.test_warnings();
+        for it in self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Driver) {
+            if it.exited_at.is_none() && it.slot.is_none() {
+                let node = roster.name(it.node);
+                let sentence = format!("a fault kept {} from finishing on {node}", it.title);
+                warnings.push(("driver-interrupted", sentence));
+            }
+        }
+        warnings
     }
 
     fn has_started_anywhere(&self, driver: &AssignedCommand) -> bool {
@@ -319,12 +385,16 @@ impl ClusterProgress {
         let mut setup = self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Setup);
         self.is_set_up = self.is_set_up
             || setup.all(|it| it.exited_at.is_some())
+                && !self.template.awaits_setup
                 && self.members.iter().all(|it| it.has_been_ready || self.is_ready_or_absent(it));
     }
 
     fn has_finished(&self, assignment: &AssignedCommand) -> bool {
         if assignment.purpose != CommandPurpose::Driver {
-            return assignment.exited_at.is_some();
+            return assignment.exited_at.is_some() || self.is_skipped(assignment);
+        }
+        if assignment.slot.is_some() {
+            return !assignment.is_running && self.is_calm();
         }
         let member = &self.members[assignment.node.index()];
         let is_over = assignment.has_started && (assignment.every.is_none() || self.is_calm());
@@ -341,12 +411,17 @@ impl ClusterProgress {
                 && self.members.iter().all(|member| self.is_ready_or_absent(member))
         };
         match assignment.purpose {
-            CommandPurpose::Setup => is_next(),
+            CommandPurpose::Setup => {
+                is_next() && !(assignment.slot.is_some() && self.template.awaits_setup)
+            }
+            CommandPurpose::Driver if assignment.slot.is_some() => self.is_test_due(assignment),
             CommandPurpose::Driver => {
                 let next = assignment.exited_at.zip(assignment.every).map(|(at, every)| at + every);
                 self.is_set_up && !self.is_in_prelude() && next.is_none_or(|at| at <= self.now)
             }
-            CommandPurpose::FinalCheck => self.is_calm() && is_next(),
+            CommandPurpose::FinalCheck => {
+                self.is_calm() && is_next() && self.has_had_load(assignment)
+            }
         }
     }
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 /// Docker's default for `interval` and `timeout`.
 const DEFAULT_PERIOD: Duration = Duration::from_secs(30);
 const DEFAULT_RETRIES: u32 = 3;
+const SHELL: &str = "/bin/sh";
 /// Options of curl and wget that change neither the request nor what counts as success.
 const NEUTRAL_OPTIONS: &str = "--fail --silent --show-error --quiet --spider --no-verbose -nv \
                                --tries=1 -O- -qO- -o -O - /dev/null >/dev/null > 2>&1";
@@ -20,66 +21,79 @@ pub(super) enum Probe {
     Command(Vec<String>),
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct HealthCheck {
-    pub(super) probe: Probe,
-    /// When Docker would declare the container unhealthy, if the file sets any timing.
+    /// The command, unless the service leaves that to its image.
+    pub(super) test: Option<Vec<String>>,
+    pub(super) is_disabled: bool,
+    /// How long one probe may take.
+    pub(super) timeout: Option<Duration>,
+    /// When Docker would declare the container unhealthy.
     pub(super) within: Option<Duration>,
 }
 
-/// Reads `healthcheck`. Returns `None` if it is absent or disabled, or has no test of its own.
-pub(super) fn read(
-    mut fields: Fields,
-    remarks: &mut Remarks,
-) -> Result<Option<HealthCheck>, CliError> {
-    if fields.take("disable").map_or(Ok(false), |node| node.boolean())? {
-        return Ok(None);
+pub(super) fn read(mut fields: Fields, remarks: &mut Remarks) -> Result<HealthCheck, CliError> {
+    if fields.entries.is_empty() {
+        return Ok(HealthCheck::default());
     }
-    let Some(test) = fields.take("test") else {
-        fields.finish(remarks);
-        return Ok(None);
+    let test = fields.take("test").as_ref().map(read_test).transpose()?;
+    let is_disabled = fields.take("disable").map_or(Ok(false), |node| node.boolean())?;
+    if is_disabled || test.as_ref().is_some_and(Vec::is_empty) {
+        return Ok(HealthCheck { is_disabled: true, ..HealthCheck::default() });
+    }
+    // Docker takes zero as a request for the default.
+    let retries = fields.take("retries").map(|node| node.count()).transpose()?;
+    let retries = retries.filter(|count| *count > 0).unwrap_or(DEFAULT_RETRIES);
+    let mut time = |key: &str, default| -> Result<Duration, CliError> {
+        let time = fields.take(key).as_ref().map(duration).transpose()?;
+        Ok(time.filter(|time| *time >= Duration::from_millis(1)).unwrap_or(default))
     };
-    let Some(probe) = read_probe(test)? else { return Ok(None) };
-    let count = fields.entries.len();
-    let retries = fields.take("retries").map_or(Ok(DEFAULT_RETRIES), |node| node.count())?;
-    let mut time = |key: &str, default| fields.take(key).map_or(Ok(default), |it| duration(&it));
-    let attempt =
-        time("interval", DEFAULT_PERIOD)?.saturating_add(time("timeout", DEFAULT_PERIOD)?);
+    let timeout = time("timeout", DEFAULT_PERIOD)?;
+    let attempt = time("interval", DEFAULT_PERIOD)?.saturating_add(timeout);
     let limit =
         time("start_period", Duration::ZERO)?.saturating_add(attempt.saturating_mul(retries));
-    // A program that is late violates `runs`, so the limit is never below squall's default.
-    let within = (fields.entries.len() < count && limit > DEFAULT_PERIOD).then_some(limit);
+    // squall probes more often than any `start_interval`.
+    fields.discard(&["start_interval"]);
     fields.finish(remarks);
-    Ok(Some(HealthCheck { probe, within }))
+    // A program that is late violates `runs`, so the limit is never below squall's default.
+    let within = (limit > DEFAULT_PERIOD).then_some(limit);
+    Ok(HealthCheck { test, is_disabled: false, timeout: Some(timeout), within })
 }
 
-fn read_probe(test: Node) -> Result<Option<Probe>, CliError> {
+/// Returns the command of `test`, which is empty for `NONE`.
+fn read_test(test: &Node) -> Result<Vec<String>, CliError> {
     let script = match &test.value {
         Value::Text(script) => script.clone(),
         Value::List(items) => {
             match items.iter().map(Node::text).collect::<Result<Vec<_>, _>>()?.as_slice() {
-                ["NONE", ..] => return Ok(None),
+                ["NONE", ..] => return Ok(Vec::new()),
                 ["CMD-SHELL", words @ ..] if !words.is_empty() => words.join(" "),
                 ["CMD", words @ ..] if !words.is_empty() => {
-                    let words: Vec<String> = words.iter().map(ToString::to_string).collect();
-                    return Ok(Some(as_http_probe(&words).unwrap_or(Probe::Command(words))));
+                    return Ok(words.iter().map(ToString::to_string).collect());
                 }
                 _ => return Err(test.at.error("expected NONE, or CMD or CMD-SHELL and a command")),
             }
         }
         _ => return Err(test.expected("a command")),
     };
-    let request = script.trim().trim_end_matches("|| exit 1");
-    if !request.contains(['$', '`', ';', '|'])
-        && let Some(probe) = shlex::split(request).and_then(|words| as_http_probe(&words))
-    {
-        return Ok(Some(probe));
+    Ok(vec![SHELL.to_string(), "-c".to_string(), script])
+}
+
+/// Returns the script of a command that only runs a shell.
+pub(super) fn script_of(words: &[String]) -> Option<&str> {
+    match words {
+        [shell, option, script] if shell == SHELL && option == "-c" => Some(script),
+        _ => None,
     }
-    Ok(Some(Probe::Command(vec!["sh".to_string(), "-c".to_string(), script])))
 }
 
 /// Recognizes a plain GET from the container itself, so that it needs neither curl nor wget.
-fn as_http_probe(words: &[String]) -> Option<Probe> {
+pub(super) fn as_http_probe(words: &[String]) -> Option<Probe> {
+    if let Some(script) = script_of(words) {
+        let request = script.trim().trim_end_matches("|| exit 1");
+        let is_simple = !request.contains(['$', '`', ';', '|']);
+        return as_http_probe(&shlex::split(request).filter(|_| is_simple)?);
+    }
     let (program, arguments) = words.split_first()?;
     let is_neutral = |word: &str| {
         let flags = word.strip_prefix('-');
@@ -87,8 +101,12 @@ fn as_http_probe(words: &[String]) -> Option<Probe> {
             || flags.is_some_and(|flags| flags.chars().all(|flag| "fsSq".contains(flag)))
     };
     let others: Vec<&String> = arguments.iter().filter(|word| !is_neutral(word)).collect();
-    let (Some("curl" | "wget"), [url]) = (program.rsplit('/').next(), others.as_slice()) else {
-        return None;
+    let is_fail_option = |word: &String| word == "--fail" || word.contains('f') && is_neutral(word);
+    let url = match (program.rsplit('/').next(), others.as_slice()) {
+        // Without `--fail`, curl succeeds for any status.
+        (Some("curl"), [url]) if arguments.iter().any(is_fail_option) => url,
+        (Some("wget"), [url]) => url,
+        _ => return None,
     };
     let url = url.strip_prefix("http://").unwrap_or(url);
     let (authority, path) = url.split_once('/').unwrap_or((url, ""));

@@ -1,0 +1,178 @@
+//! Merges the definitions from override files, `include` and `extends`.
+//!
+//! Keys that have a short and a long syntax are first converted to the long one, and their paths
+//! are made relative to the project directory.
+
+use super::volumes;
+use super::yaml::{Node, Value};
+use crate::host::exit::CliError;
+use std::path::{Component, Path, PathBuf};
+
+/// Converts the paths of one file into paths that are relative to the project directory.
+#[derive(Clone, Copy)]
+pub(super) struct PathBase<'a> {
+    /// The project directory, as an absolute path.
+    pub(super) project: &'a Path,
+    /// The directory to which the file's paths refer, relative to the project directory.
+    pub(super) dir: &'a Path,
+}
+
+impl PathBase<'_> {
+    /// An absolute path outside the project stays absolute.
+    pub(super) fn resolve(self, path: &str) -> String {
+        if path.starts_with('~') || path.contains("://") || volumes::has_drive_letter(path) {
+            return path.to_string();
+        }
+        let path = clean(&self.dir.join(path.replace('\\', "/")));
+        let path = path.strip_prefix(self.project).unwrap_or(&path).to_string_lossy();
+        if path.is_empty() { ".".to_string() } else { path.into_owned() }
+    }
+
+    /// Resolves the path under `key` of a mapping, if it has one.
+    pub(super) fn resolve_key(self, node: &mut Node, key: &str) {
+        if let Some(Node { value: Value::Text(path), .. }) = node.get_mut(key) {
+            *path = self.resolve(path);
+        }
+    }
+}
+
+/// Removes `.` and `..` from a path, without following symbolic links.
+pub(super) fn clean(path: &Path) -> PathBuf {
+    let mut cleaned = PathBuf::new();
+    for component in path.components().filter(|it| *it != Component::CurDir) {
+        if component == Component::ParentDir && cleaned.file_name().is_some() {
+            cleaned.pop();
+        } else {
+            cleaned.push(component);
+        }
+    }
+    cleaned
+}
+
+/// Converts the keys of a service to their long syntax.
+pub(super) fn normalize_service(service: &mut Node, base: PathBase<'_>) -> Result<(), CliError> {
+    for (key, node) in service.entries_mut() {
+        if matches!(node.value, Value::Null) {
+            continue;
+        }
+        match key.as_str() {
+            "environment" => normalize_environment(node)?,
+            "depends_on" => {
+                names_to_map(node, |it| it.with_text("service_started").under("condition"))?;
+            }
+            "networks" => names_to_map(node, |it| it.with(Value::Null))?,
+            "build" => {
+                expand_text(node, "context");
+                base.resolve_key(node, "context");
+            }
+            "env_file" => {
+                for file in items_of(node)? {
+                    expand_text(file, "path");
+                    base.resolve_key(file, "path");
+                }
+            }
+            "volumes" => {
+                items_of(node)?.iter_mut().try_for_each(|it| volumes::normalize(it, base))?;
+            }
+            "configs" | "secrets" => {
+                items_of(node)?.iter_mut().for_each(|it| expand_text(it, "source"));
+            }
+            "tmpfs" => drop(items_of(node)?),
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Replaces a string by a mapping that has it under `key`.
+pub(super) fn expand_text(node: &mut Node, key: &str) {
+    if let Value::Text(text) = &node.value {
+        node.value = node.with_text(text).under(key).value;
+    }
+}
+
+fn items_of(node: &mut Node) -> Result<&mut [Node], CliError> {
+    node.value = Value::List(node.with(node.value.clone()).into_list()?);
+    Ok(if let Value::List(items) = &mut node.value { items } else { &mut [] })
+}
+
+fn names_to_map(node: &mut Node, options: fn(&Node) -> Node) -> Result<(), CliError> {
+    if !matches!(node.value, Value::Map(_)) {
+        let mut map = node.with(Value::Map(Vec::new()));
+        for item in items_of(node)? {
+            map.set(item.text()?, options(item));
+        }
+        node.value = map.value;
+    }
+    Ok(())
+}
+
+fn normalize_environment(node: &mut Node) -> Result<(), CliError> {
+    let items = match &node.value {
+        Value::Map(_) => return Ok(()),
+        Value::List(items) => items,
+        _ => return Err(node.expected("a mapping or a list of `NAME=value`")),
+    };
+    let mut map = node.with(Value::Map(Vec::new()));
+    for item in items {
+        match item.text().map(|text| (text, text.split_once('='))) {
+            Ok(("", _) | (_, Some(("", _)))) | Err(_) => return Err(item.expected("`NAME=value`")),
+            Ok((_, Some((name, value)))) => map.set(name, item.with_text(value)),
+            Ok((name, None)) => map.set(name, item.with(Value::Null)),
+        }
+    }
+    node.value = map.value;
+    Ok(())
+}
+
+/// Merges `other` into `base`. `key` is the key under which both are.
+pub(super) fn merge(base: &mut Node, other: Node, key: &str) {
+    if other.replaces {
+        *base = other;
+        return;
+    }
+    match (&mut base.value, other.value) {
+        (_, Value::Null) => {}
+        (Value::Map(_), Value::Map(entries)) => {
+            for (name, node) in entries {
+                match base.get_mut(&name) {
+                    Some(old) if key != "environment" => merge(old, node, &name),
+                    _ => base.set(&name, node),
+                }
+            }
+        }
+        (Value::List(items), Value::List(others))
+            if !["command", "entrypoint", "test"].contains(&key) =>
+        {
+            for item in others {
+                let identity = identify(&item, key);
+                match items
+                    .iter()
+                    .position(|it| identity.is_some() && identify(it, key) == identity)
+                {
+                    Some(index) => items[index] = item,
+                    None => items.push(item),
+                }
+            }
+        }
+        (_, value) => *base = Node { at: other.at, value, replaces: false },
+    }
+}
+
+/// Returns the text that an item of the list under `key` shares with the item that it overrides.
+fn identify<'n>(item: &'n Node, key: &str) -> Option<&'n str> {
+    let node = match key {
+        "volumes" | "configs" | "secrets" => item.get("target").or(item.get("source"))?,
+        _ => item,
+    };
+    node.text().ok()
+}
+
+/// Removes the keys that are tagged `!reset`, and all tags.
+pub(super) fn apply_resets(node: &mut Node) {
+    node.replaces = false;
+    if let Value::Map(entries) = &mut node.value {
+        entries.retain(|(_, it)| !(it.replaces && matches!(it.value, Value::Null)));
+        entries.iter_mut().for_each(|(_, it)| apply_resets(it));
+    }
+}

@@ -1,0 +1,233 @@
+//! Translates a Compose project into a scenario.
+//!
+//! `loader` merges the project's files into one tree, and `service` reads the services from it.
+//! `kind` turns each into a program's table, and `render` formats the scenario as TOML.
+
+mod health;
+mod kind;
+mod loader;
+mod local;
+mod local_programs;
+mod merge;
+mod names;
+mod network;
+mod render;
+mod scalars;
+mod service;
+mod source;
+mod variables;
+mod volumes;
+mod words;
+mod yaml;
+
+pub(crate) use render::comment;
+pub(crate) use source::{Location, Remarks};
+
+use crate::host::exit::CliError;
+use health::Probe;
+use loader::Project;
+use names::Names;
+use service::{Condition, Service};
+use std::collections::BTreeSet;
+use std::path::Path;
+use yaml::{Node, Value};
+
+const DEFAULTS: &str = include_str!("../../../template/compose.yaml.txt");
+/// The comments of generated scenarios, each with the key that it explains.
+const COMMENTS: [(&str, &str); 4] = [
+    ("config.start", "Time 0 and the faults wait until every program is ready."),
+    ("chaos.address", "A container that is recreated can get a new address."),
+    ("chaos.dns", "With `fail`, a program that needs a name to start also needs `restart`."),
+    ("checks.sometimes", "Some run must reach each of these milestones."),
+];
+
+/// What the nodes of a translated project run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Runtime {
+    Images,
+    LocalPrograms,
+}
+
+#[derive(Debug)]
+pub(crate) struct Translation {
+    /// The scenario, as TOML. Its paths are relative to the Compose file.
+    pub(crate) text: String,
+    /// The place in a Compose file of each line of `text`.
+    pub(crate) origins: Vec<Location>,
+    pub(crate) kinds: Vec<Kind>,
+    pub(crate) remarks: Remarks,
+}
+
+/// A summary of a translated service.
+#[derive(Debug)]
+pub(crate) struct Kind {
+    pub(crate) name: String,
+    pub(crate) nodes: u32,
+    /// Whether the service is built from source, and so is probably the one under test.
+    pub(crate) is_built: bool,
+    /// The port that shows that the program is ready.
+    pub(crate) port: Option<u16>,
+    /// The local program, and where to get it.
+    pub(crate) needs: Option<String>,
+}
+
+pub(crate) fn is_compose_file(path: &str) -> bool {
+    path.ends_with(".yaml") || path.ends_with(".yml")
+}
+
+pub(crate) fn translate(
+    file: &Path,
+    runtime: Runtime,
+    shell: &dyn Fn(&str) -> Option<String>,
+) -> Result<Translation, CliError> {
+    let (mut project, mut root) = loader::load(file, shell)?;
+    let overrides = root.remove("x-squall");
+    let mut services = read_services(root, &mut project)?;
+    let remarks = &mut project.remarks;
+    resolve_dependencies(&mut services, remarks)?;
+    network::connect(&mut services, remarks);
+    volumes::report_shared(&services, remarks);
+    let names = Names::assign(&services);
+    let mut scenario = default_scenario(file, &services, overrides.as_ref())?;
+    let mut comments = Vec::from(COMMENTS.map(|(key, text)| (key.to_string(), text.to_string())));
+    let mut kinds = Vec::new();
+    for index in 0..services.len() {
+        let mut dependencies = services.iter().flat_map(|service| &service.dependencies);
+        let is_job = dependencies
+            .any(|it| it.name == services[index].name && it.condition == Condition::Completed);
+        let service = &mut services[index];
+        let launch = match runtime {
+            Runtime::Images => kind::launch_image(service, &project.name, remarks),
+            Runtime::LocalPrograms => local::launch(service, remarks),
+        };
+        let name = names.kind_of(&service.name).to_string();
+        let mut table = kind::to_table(service, &launch, is_job, &names);
+        if let Some(overrides) = service.overrides.take() {
+            apply_overrides(&mut table, overrides)?;
+        }
+        let count = table.with(Value::Literal(service.replicas.to_string()));
+        overlay(&mut scenario, count.under(&name).under("nodes").under("cluster"));
+        overlay(&mut scenario, table.under(&name).under("programs").under("config"));
+        let key = format!("config.programs.{name}");
+        comments.extend(launch.needs.as_ref().map(|needs| (key, format!("Needs {needs}."))));
+        let port = match launch.probe {
+            Some(Probe::Port(port) | Probe::Http { port, .. }) => Some(port),
+            _ => None,
+        };
+        let (nodes, is_built) = (service.replicas, service.build.is_some());
+        kinds.push(Kind { name, nodes, is_built, port, needs: launch.needs });
+    }
+    if let Some(overrides) = overrides {
+        apply_overrides(&mut scenario, overrides)?;
+    }
+    let render::Toml { text, origins } = render::render(&scenario, &comments);
+    project.remarks.sort();
+    Ok(Translation { text, origins, kinds, remarks: project.remarks })
+}
+
+/// Returns the scenario without programs. It has the default faults unless `x-squall` has others.
+fn default_scenario(
+    file: &Path,
+    services: &[Service],
+    overrides: Option<&Node>,
+) -> Result<Node, CliError> {
+    let start = Location::start_of(file);
+    let mut parts = yaml::parse(DEFAULTS, &start)?;
+    if overrides.is_some_and(|it| it.get("chaos").or(it.get("faults")).is_some()) {
+        parts.truncate(1);
+    } else if matches!(services, [Service { replicas: 1, .. }]) {
+        parts.truncate(2);
+    }
+    let mut scenario = Node::new(&start, Value::Map(Vec::new()));
+    parts.into_iter().for_each(|part| overlay(&mut scenario, part));
+    scenario.relocate(&start);
+    let name = file.file_name().unwrap_or_default().to_string_lossy();
+    let about = scenario.with_text(&format!("the services of {name} recover from faults"));
+    overlay(&mut scenario, about.under("about").under("scenario"));
+    Ok(scenario)
+}
+
+fn apply_overrides(base: &mut Node, section: Node) -> Result<(), CliError> {
+    if !matches!(section.value, Value::Map(_)) {
+        return Err(section.expected("a mapping of scenario keys for `x-squall`"));
+    }
+    overlay(base, section);
+    Ok(())
+}
+
+/// Merges mappings key by key. Any other value replaces the old one, and so does `ready`, whose
+/// conditions exclude each other.
+fn overlay(base: &mut Node, other: Node) {
+    let Value::Map(entries) = other.value else { return };
+    for (key, node) in entries {
+        match (base.get_mut(&key), &node.value) {
+            (Some(old @ Node { value: Value::Map(_), .. }), Value::Map(_)) if key != "ready" => {
+                overlay(old, node);
+            }
+            _ => base.set(&key, node),
+        }
+    }
+}
+
+/// Returns the services that Compose would start, of which there is at least one.
+fn read_services(mut root: Node, project: &mut Project<'_>) -> Result<Vec<Service>, CliError> {
+    let node = root.remove("services").ok_or_else(|| root.at.error("there are no `services`"))?;
+    let (at, mut services) = (node.at.clone(), Vec::new());
+    for (name, node) in node.into_fields("services")?.entries {
+        services.extend(service::read(&name, node, &root, project)?);
+    }
+    if services.is_empty() {
+        return Err(at.error("no service would start; check `profiles` and `replicas`"));
+    }
+    let mut fields = root.into_fields("")?;
+    for key in ["volumes", "networks"] {
+        for (name, node) in fields.take_fields(key)?.entries {
+            let mut options = node.into_fields(&format!("{key}.{name}"))?;
+            options.discard(&["name", "labels", "driver", "ipam", "internal", "attachable"]);
+            options.finish(&mut project.remarks);
+        }
+    }
+    fields.discard(&["version", "name", "configs", "secrets"]);
+    fields.finish(&mut project.remarks);
+    Ok(services)
+}
+
+/// Drops optional dependencies on absent services, and rejects other such ones and cycles.
+fn resolve_dependencies(services: &mut [Service], remarks: &mut Remarks) -> Result<(), CliError> {
+    let names: BTreeSet<String> = services.iter().map(|service| service.name.clone()).collect();
+    for Service { name, dependencies, .. } in services.iter_mut() {
+        for absent in dependencies.extract_if(.., |it| !names.contains(&it.name)) {
+            let problem = format!("`{name}` depends on `{}`, which is not started", absent.name);
+            if absent.is_required {
+                let names = Vec::from_iter(names.iter().map(String::as_str)).join(", ");
+                return Err(absent.at.error(format!("{problem}; the services are {names}")));
+            }
+            remarks.note(&absent.at, problem);
+        }
+    }
+    let mut checked = BTreeSet::new();
+    services.iter().try_for_each(|it| reject_cycles(it, services, &mut Vec::new(), &mut checked))
+}
+
+/// Searches depth-first from `service`, which the services in `path` wait for.
+fn reject_cycles<'s>(
+    service: &'s Service,
+    services: &'s [Service],
+    path: &mut Vec<&'s str>,
+    checked: &mut BTreeSet<&'s str>,
+) -> Result<(), CliError> {
+    if !checked.insert(&service.name) {
+        return Ok(());
+    }
+    path.push(&service.name);
+    for dependency in &service.dependencies {
+        if let Some(first) = path.iter().position(|name| *name == dependency.name) {
+            let cycle = format!("{} -> {}", path[first..].join(" -> "), dependency.name);
+            return Err(dependency.at.error(format!("`depends_on` has a cycle: {cycle}")));
+        }
+        let next = services.iter().find(|other| other.name == dependency.name);
+        reject_cycles(next.expect("dependencies are resolved"), services, path, checked)?;
+    }
+    path.pop();
+    Ok(())
+}

@@ -1,0 +1,240 @@
+//! Reads the volumes, bind mounts, configs and secrets of services.
+
+use super::loader::Project;
+use super::merge::PathBase;
+use super::service::Service;
+use super::source::{Location, Remarks};
+use super::yaml::{Fields, Node, Value};
+use crate::host::exit::CliError;
+
+/// A file or directory that is mounted into the container.
+#[derive(Debug)]
+pub(super) struct Mount {
+    pub(super) at: Location,
+    pub(super) source: Source,
+    /// The path in the container.
+    pub(super) target: String,
+    /// Whether this is a directory whose changes outlive the container.
+    pub(super) is_persistent: bool,
+    is_read_only: bool,
+    /// The name in the directory of a node that runs a local program.
+    pub(super) name: String,
+}
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Source {
+    /// A file or directory, relative to the project directory.
+    Host(String),
+    /// A directory that starts empty, with its name if it has one.
+    Volume(Option<String>),
+    /// The contents of a config or a secret.
+    Text(String),
+    Memory,
+}
+
+impl Mount {
+    fn new(at: Location, source: Source, target: &str) -> Mount {
+        let (target, name) = (target.trim_end_matches('/').to_string(), String::new());
+        Mount { at, source, target, is_persistent: false, is_read_only: true, name }
+    }
+
+    pub(super) fn host_path(&self) -> Option<&str> {
+        if let Source::Host(path) = &self.source { Some(path) } else { None }
+    }
+
+    pub(super) fn node_path(&self) -> String {
+        format!("/srv/{}", self.name)
+    }
+
+    /// If `text` starts with the target or a path below it, returns what follows the target.
+    pub(super) fn strip_target<'t>(&self, text: &'t str) -> Option<&'t str> {
+        text.strip_prefix(&self.target).filter(|rest| !rest.starts_with(is_name_char))
+    }
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_alphanumeric() || "._-".contains(c)
+}
+
+pub(super) fn has_drive_letter(text: &str) -> bool {
+    matches!(text.as_bytes(), [letter, b':', b'\\', ..] if letter.is_ascii_alphabetic())
+}
+
+fn is_absolute(source: &str) -> bool {
+    source.starts_with(['/', '~']) || has_drive_letter(source)
+}
+
+/// Converts an entry of `volumes` to the long syntax, and resolves the source of a bind mount.
+pub(super) fn normalize(node: &mut Node, base: PathBase<'_>) -> Result<(), CliError> {
+    if let Value::Text(text) = &node.value {
+        let start = if has_drive_letter(text) { 2 } else { 0 };
+        let colon = text[start..].find(':').map(|colon| start + colon);
+        let (source, rest) = colon.map_or(("", &**text), |at| (&text[..at], &text[at + 1..]));
+        let (target, options) = rest.split_once(':').unwrap_or((rest, ""));
+        let is_bind = source.starts_with('.') || is_absolute(source);
+        let mut long = node.with_text(if is_bind { "bind" } else { "volume" }).under("type");
+        long.set("source", node.with_text(source));
+        long.set("target", node.with_text(target));
+        for option in options.split(',') {
+            match option {
+                "ro" => long.set("read_only", node.with_text("true")),
+                "nocopy" => long.set("volume", node.with_text("true").under(option)),
+                _ => {}
+            }
+        }
+        node.value = long.value;
+    }
+    if node.get("type").map(Node::text).transpose()? == Some("bind") {
+        base.resolve_key(node, "source");
+    }
+    Ok(())
+}
+
+/// Reads the mounts of a service. The result has the longest targets first, since those hide the
+/// others. `root` has the definitions of configs and secrets.
+pub(super) fn read(
+    fields: &mut Fields,
+    root: &Node,
+    project: &mut Project<'_>,
+) -> Result<Vec<Mount>, CliError> {
+    let mut found = Vec::new();
+    for node in fields.take_list("volumes")? {
+        found.push(read_volume(node, &fields.path_of("volumes"), project)?);
+    }
+    for node in fields.take_list("tmpfs")? {
+        let target = node.text()?.split(':').next().unwrap_or_default();
+        found.push(Mount::new(node.at.clone(), Source::Memory, target));
+    }
+    for key in ["configs", "secrets"] {
+        for node in fields.take_list(key)? {
+            found.push(read_config(node, key, root, project)?);
+        }
+    }
+    let mut mounts = Vec::<Mount>::new();
+    for mut mount in found {
+        if !mount.target.starts_with('/') {
+            return Err(mount.at.error("the target of a volume must be an absolute path below /"));
+        }
+        if let Some(outside) = mount.host_path().filter(|path| is_absolute(path)) {
+            let key = fields.path_of("volumes");
+            project.remarks.skip(&mount.at, format!("{key} ({outside} is outside the project)"));
+            continue;
+        }
+        let mut name = mount.target.rsplit('/').next().unwrap_or_default().to_string();
+        while name.trim_matches('.').is_empty() || mounts.iter().any(|other| other.name == name) {
+            name.insert(0, '_');
+        }
+        mount.name = name;
+        let position = mounts.partition_point(|other| other.target.len() >= mount.target.len());
+        mounts.insert(position, mount);
+    }
+    Ok(mounts)
+}
+
+fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Mount, CliError> {
+    let (at, remarks) = (node.at.clone(), &mut project.remarks);
+    let mut long = node.into_fields(path)?;
+    let missing = |key: &str| at.error(format!("the volume has no `{key}`"));
+    let kind = long.take_text("type")?.ok_or_else(|| missing("type"))?;
+    let target = long.take_text("target")?.ok_or_else(|| missing("target"))?;
+    let is_read_only = long.take("read_only").map_or(Ok(false), |node| node.boolean())?;
+    let is_empty_directory = |path: &str| {
+        project.dir.join(path).read_dir().is_ok_and(|mut entries| entries.next().is_none())
+    };
+    let source = match (kind.as_str(), long.take_text("source")?) {
+        ("bind", None) => return Err(missing("source")),
+        ("bind", Some(path)) if is_empty_directory(&path) => Source::Volume(Some(path)),
+        ("bind", Some(path)) if is_absolute(&path) || project.dir.join(&path).exists() => {
+            Source::Host(path)
+        }
+        ("bind", Some(path)) => {
+            remarks.note(&at, format!("{path} does not exist, so {target} starts empty"));
+            Source::Volume(Some(path))
+        }
+        ("volume", name) => Source::Volume(name),
+        ("tmpfs", _) => Source::Memory,
+        _ => {
+            remarks.skip(&at, format!("{path} (the type `{kind}`)"));
+            Source::Memory
+        }
+    };
+    long.discard(&["bind", "consistency"]);
+    long.take_fields("volume")?.finish(remarks);
+    long.finish(remarks);
+    let is_persistent = match &source {
+        Source::Host(path) => !is_read_only && project.dir.join(path).is_dir(),
+        Source::Volume(_) => true,
+        Source::Text(_) | Source::Memory => false,
+    };
+    Ok(Mount { is_persistent, is_read_only, ..Mount::new(at, source, &target) })
+}
+
+/// Reads an entry of `configs` or `secrets`, which `key` names.
+fn read_config(
+    node: Node,
+    key: &str,
+    root: &Node,
+    project: &mut Project<'_>,
+) -> Result<Mount, CliError> {
+    let at = node.at.clone();
+    let mut long = node.into_fields(key)?;
+    let name = long.take_text("source")?.ok_or_else(|| at.error("the entry has no `source`"))?;
+    let mut target = long.take_text("target")?.unwrap_or_else(|| name.clone());
+    if !target.starts_with('/') {
+        target.insert_str(0, if key == "secrets" { "/run/secrets/" } else { "/" });
+    }
+    long.finish(&mut project.remarks);
+    let definition = root.get(key).and_then(|section| section.get(&name));
+    let definition = definition.ok_or_else(|| at.error(format!("`{key}` defines no `{name}`")))?;
+    let source = if let Some(file) = definition.get("file") {
+        Source::Host(file.text()?.to_string())
+    } else if let Some(content) = definition.get("content") {
+        Source::Text(content.text()?.to_string())
+    } else if let Some(node) = definition.get("environment") {
+        let variable = node.text()?;
+        let value = project.variables.get(variable, &node.at, &mut project.remarks);
+        Source::Text(value.ok_or_else(|| node.at.error(format!("`{variable}` is not set")))?)
+    } else {
+        return Err(definition
+            .at
+            .error(format!("`{name}` needs `file`, `content` or `environment`")));
+    };
+    Ok(Mount::new(at, source, &target))
+}
+
+/// Reports each directory that one node can change and another has mounted too.
+pub(super) fn report_shared(services: &[Service], remarks: &mut Remarks) {
+    let mounts = || services.iter().flat_map(|it| it.mounts.iter().map(move |mount| (it, mount)));
+    let mut reported = Vec::new();
+    for (_, mount) in mounts().filter(|(_, it)| it.is_persistent && !it.is_read_only) {
+        let (Source::Host(name) | Source::Volume(Some(name))) = &mount.source else { continue };
+        let uses_volume = |it: &&Service| it.mounts.iter().any(|it| it.source == mount.source);
+        let users: Vec<&Service> = services.iter().filter(uses_volume).collect();
+        if (users.len() > 1 || users[0].replicas > 1) && !reported.contains(&name) {
+            reported.push(name);
+            let users = Vec::from_iter(users.iter().map(|it| it.name.as_str())).join(", ");
+            let note = format!("nodes cannot share `{name}`: each node of {users} has its own");
+            remarks.note(&mount.at, note);
+        }
+    }
+}
+
+/// Replaces the container's paths in `text` by those on the node.
+pub(super) fn rewrite_paths(text: &str, mounts: &[Mount]) -> String {
+    let (mut result, mut rest) = (String::new(), text);
+    while let Some(next) = rest.chars().next() {
+        // In `http://app/data`, neither `/app` nor `/data` is a file.
+        let before = &text[..text.len() - rest.len()];
+        let starts_path =
+            before.ends_with("://") || !before.ends_with(|c| is_name_char(c) || c == '/');
+        let found = mounts.iter().find_map(|mount| Some((mount, mount.strip_target(rest)?)));
+        if starts_path && let Some((mount, after)) = found {
+            result += &mount.node_path();
+            rest = after;
+        } else {
+            result.push(next);
+            rest = &rest[next.len_utf8()..];
+        }
+    }
+    result
+}

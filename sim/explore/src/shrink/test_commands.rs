@@ -1,0 +1,72 @@
+//! Removes the commands of test templates, and narrows the periods in which the others may start.
+
+use super::Shrinker;
+use super::duration::{floor_to_millis, storm_end};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use squall_engine::plan::Plan;
+use squall_engine::units::SpanRange;
+
+/// The `[config]` key under which a plan of real programs lists the commands.
+pub(super) const TEST_COMMANDS_KEY: &str = "test_commands";
+/// The key of a command's period. A command without it never starts under faults.
+const PERIOD_KEY: &str = "starts";
+/// How often the search halves its interval for each end of a period.
+const BISECTION_STEPS: usize = 4;
+
+/// Returns the index and the period of each command that may start during the storm.
+fn periods(plan: &Plan) -> Vec<(usize, SpanRange)> {
+    let commands = plan.config[TEST_COMMANDS_KEY].as_array().into_iter().flatten().enumerate();
+    let period = |(index, command): (usize, &Value)| {
+        Some((index, SpanRange::deserialize(&command[PERIOD_KEY]).ok()?))
+    };
+    commands.filter_map(period).collect()
+}
+
+impl Shrinker<'_, '_> {
+    pub(super) fn minimise_test_commands(&mut self) {
+        self.current_pass = "test commands";
+        let all = periods(&self.best);
+        if all.len() > 1 {
+            self.remove_test_commands_by_halves(&all);
+        }
+        for (index, SpanRange { low, high }) in periods(&self.best) {
+            let mut period = SpanRange { low, high: high.min(storm_end(&self.best)).max(low) };
+            for is_start in [true, false] {
+                period = self.bisect_period(index, period, is_start);
+            }
+        }
+    }
+
+    fn remove_test_commands_by_halves(&mut self, commands: &[(usize, SpanRange)]) {
+        let (first, second) = commands.split_at(commands.len() / 2);
+        for half in [first, second] {
+            let mut candidate = self.best.clone();
+            for (index, _) in half {
+                candidate.config[TEST_COMMANDS_KEY][*index][PERIOD_KEY] = Value::Null;
+            }
+            if !self.try_without_reseeding(candidate) && half.len() > 1 {
+                self.remove_test_commands_by_halves(half);
+            }
+        }
+    }
+
+    /// Moves the start or the end of a command's period towards the other.
+    fn bisect_period(&mut self, index: usize, mut period: SpanRange, is_start: bool) -> SpanRange {
+        let mut limit = if is_start { period.high } else { period.low };
+        for _ in 0..BISECTION_STEPS {
+            let mut narrower = period;
+            let end = if is_start { &mut narrower.low } else { &mut narrower.high };
+            let middle = floor_to_millis((*end + limit) / 2).clamp(period.low, period.high);
+            *end = middle;
+            let mut candidate = self.best.clone();
+            candidate.config[TEST_COMMANDS_KEY][index][PERIOD_KEY] = json!(narrower);
+            if self.try_without_reseeding(candidate) {
+                period = narrower;
+            } else {
+                limit = middle;
+            }
+        }
+        period
+    }
+}

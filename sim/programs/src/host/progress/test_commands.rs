@@ -1,0 +1,293 @@
+//! Selects and schedules the commands of one Antithesis test template.
+//!
+//! The storm is divided into rounds. Whether a command starts in a round depends only on the seed,
+//! the command and the round, so removing one command leaves the decisions for the others alone.
+
+use super::{AssignedCommand, ClusterProgress, CommandPurpose, Status};
+use crate::config::initial_nodes_of;
+use crate::test_templates::{Role, TestCommand};
+use squall::engine::scenario::Roster;
+use squall::engine::stream::StreamKind;
+use squall::engine::units::SpanRange;
+use squall::prelude::*;
+
+const ROUND_LENGTHS: [Span; 3] = [Span::millis(500), Span::secs(1), Span::secs(2)];
+/// How many copies of a parallel driver may run at once on a node.
+const COPY_COUNTS: [u32; 3] = [1, 2, 4];
+/// One in this many rounds belongs to a serial driver, if there are parallel ones too.
+const SERIAL_ROUND_ODDS: u64 = 4;
+/// One in this many drivers is left out of a run.
+const OMISSION_ODDS: u64 = 4;
+/// The timeout of the commands that run without faults.
+const TIMEOUT: Span = Span::secs(600);
+
+/// The state of one copy of a test command on one node.
+pub(super) struct Slot {
+    role: Role,
+    copy: u32,
+    starts: Option<SpanRange>,
+    /// The last round for which `is_wanted` has been decided.
+    round: Option<u64>,
+    /// Whether the command starts as soon as the running ones allow it.
+    is_wanted: bool,
+}
+
+/// The decisions and events that concern all test commands of a run.
+#[derive(Default)]
+pub(super) struct Template {
+    seed: u64,
+    round_length: Span,
+    /// Whether the commands wait for a program to report `setup_complete`.
+    pub(super) awaits_setup: bool,
+    /// Whether the run prefers an `eventually_` command, and so kills the drivers at the calm.
+    kills_drivers: bool,
+    /// Why a driver did not complete, which rules out a `finally_` command.
+    interruption: Option<String>,
+    /// Pairs of a reason code and a sentence.
+    warnings: Vec<(&'static str, String)>,
+}
+
+fn choose<T: Copy>(random: &mut Stream, items: &[T]) -> Option<T> {
+    (!items.is_empty()).then(|| items[random.below(items.len() as u64) as usize])
+}
+
+/// Returns the commands that a run uses, in the order of their phases. A `finally_` command may be
+/// followed by an `eventually_` command, which replaces it if a driver does not complete.
+fn select<'c>(all: &'c [TestCommand], random: &mut Stream) -> Vec<&'c TestCommand> {
+    let mut templates = Vec::new();
+    for command in all.iter().filter(|command| command.role().is_some()) {
+        if !templates.contains(&command.template()) {
+            templates.push(command.template());
+        }
+    }
+    let template = choose(random, &templates);
+    let with = |roles: &[Role]| -> Vec<&TestCommand> {
+        let own = all.iter().filter(|command| Some(command.template()) == template);
+        own.filter(|command| command.role().is_some_and(|role| roles.contains(&role))).collect()
+    };
+    let mut selected = Vec::from_iter(choose(random, &with(&[Role::First])));
+    let main = choose(random, &with(&[Role::Parallel, Role::Serial, Role::Singleton]));
+    selected.extend(main);
+    if let Some(main) = main.filter(|main| main.role() != Some(Role::Singleton)) {
+        for other in with(&[Role::Parallel, Role::Serial]) {
+            if !std::ptr::eq(other, main) && random.below(OMISSION_ODDS) > 0 {
+                selected.push(other);
+            }
+        }
+    }
+    selected.extend(with(&[Role::Anytime]));
+    let last = choose(random, &with(&[Role::Eventually, Role::Finally]));
+    selected.extend(last);
+    if last.is_some_and(|last| last.role() == Some(Role::Finally)) {
+        selected.extend(choose(random, &with(&[Role::Eventually])));
+    }
+    selected
+}
+
+impl AssignedCommand {
+    fn role(&self) -> Option<Role> {
+        self.slot.as_ref().map(|slot| slot.role)
+    }
+
+    fn is_test_driver(&self) -> bool {
+        self.role().is_some_and(Role::is_driver)
+    }
+
+    /// Returns true if the command is stopped with a warning when it exceeds its timeout, because
+    /// Antithesis does not limit how long it runs.
+    pub(crate) fn may_overrun(&self) -> bool {
+        self.role().is_some_and(Role::runs_under_faults)
+    }
+}
+
+impl ClusterProgress {
+    /// Assigns the commands of the template that `seed` selects. They follow the scenario's own
+    /// commands of the same phase.
+    pub(crate) fn add_test_commands(&mut self, all: &[TestCommand], seed: u64, roster: &Roster) {
+        for command in all.iter().filter(|command| command.role().is_none()) {
+            let (kind, path) = (&command.kind, &command.path);
+            let sentence = format!("{path} of {kind} never runs, because its prefix is unknown");
+            self.template.warnings.push(("unknown-test-command", sentence));
+        }
+        let mut random = Stream::named(seed, StreamKind::Node, "test templates");
+        self.template.seed = seed;
+        self.template.round_length = choose(&mut random, &ROUND_LENGTHS).unwrap_or_default();
+        let copy_count = choose(&mut random, &COPY_COUNTS).unwrap_or_default();
+        let selected = select(all, &mut random);
+        let has = |role| selected.iter().any(|command| command.role() == Some(role));
+        self.template.awaits_setup = !selected.is_empty();
+        self.template.kills_drivers = has(Role::Eventually) && !has(Role::Finally);
+        for command in selected {
+            let Some(role) = command.role() else { continue };
+            let (purpose, node_count, copies) = match role {
+                Role::First => (CommandPurpose::Setup, 1, 1),
+                Role::Parallel => (CommandPurpose::Driver, usize::MAX, copy_count),
+                Role::Serial | Role::Anytime => (CommandPurpose::Driver, usize::MAX, 1),
+                Role::Singleton => (CommandPurpose::Driver, 1, 1),
+                Role::Eventually | Role::Finally => (CommandPurpose::FinalCheck, 1, 1),
+            };
+            let (name, words) = (command.file_name(), std::slice::from_ref(&command.path));
+            let title = format!("the test command `{}/{name}`", command.template());
+            for node in initial_nodes_of(&command.kind, roster).take(node_count) {
+                for copy in 0..copies {
+                    let mut new = AssignedCommand::new(purpose, name, title.clone(), node, words);
+                    let starts = command.starts;
+                    new.slot = Some(Slot { role, copy, starts, round: None, is_wanted: false });
+                    new.within = (purpose != CommandPurpose::Driver).then_some(TIMEOUT);
+                    let index = self.assignments.partition_point(|it| it.purpose <= purpose);
+                    self.assignments.insert(index, new);
+                }
+            }
+        }
+    }
+
+    pub(crate) fn record_setup_complete(&mut self) {
+        if std::mem::take(&mut self.template.awaits_setup) {
+            self.record_progress();
+            self.update_is_set_up();
+        }
+    }
+
+    /// Returns the number and the start of the current round, or `None` outside the storm.
+    fn round(&self) -> Option<(u64, Span)> {
+        let elapsed = self.now.saturating_sub(self.origin.filter(|_| !self.is_calm())?);
+        let length = self.template.round_length.as_nanos();
+        let number = elapsed.as_nanos().checked_div(length)?;
+        Some((number, Span::nanos(number * length)))
+    }
+
+    /// Returns when the next round begins, or the calm if that is earlier.
+    pub(super) fn next_round(&self) -> Option<Span> {
+        Some(self.origin? + self.storm.min(self.round()?.1 + self.template.round_length))
+    }
+
+    fn draw(&self, name: &str, round: u64, bound: u64) -> u64 {
+        let name = format!("test round {round} {name}");
+        Stream::named(self.template.seed, StreamKind::Node, &name).below(bound)
+    }
+
+    /// Returns the index of the serial driver to which a round belongs, if any.
+    fn serial_owner(&self, round: u64) -> Option<usize> {
+        let indices = |role| {
+            (0..self.assignments.len()).filter(move |it| self.assignments[*it].role() == Some(role))
+        };
+        let count = indices(Role::Serial).count() as u64;
+        let odds = if indices(Role::Parallel).next().is_some() { SERIAL_ROUND_ODDS } else { 1 };
+        indices(Role::Serial).nth(self.draw("serial", round, (count * odds).max(1)) as usize)
+    }
+
+    /// Decides, once in each round, which test commands are to start on `node`.
+    pub(super) fn plan_round(&mut self, node: NodeId) {
+        let Some((round, start)) = self.round() else { return };
+        for index in 0..self.assignments.len() {
+            let command = &self.assignments[index];
+            let Some(slot) = &command.slot else { continue };
+            if command.node != node || slot.round == Some(round) {
+                continue;
+            }
+            // Every selected command runs at least once, unless shrinking has delayed it.
+            let is_owed =
+                !command.has_started && slot.starts.is_some_and(|it| it.low == Span::ZERO);
+            let name = format!("{} {} {}", command.title, node.index(), slot.copy);
+            let is_drawn = is_owed || self.draw(&name, round, 2) == 0;
+            let is_chosen = match slot.role {
+                Role::Parallel => is_drawn && self.serial_owner(round).is_none(),
+                Role::Serial => self.serial_owner(round) == Some(index) && !command.is_running,
+                Role::Singleton => !command.has_started,
+                _ => is_drawn,
+            };
+            let is_allowed = slot.starts.is_some_and(|it| (it.low..=it.high).contains(&start));
+            let is_wanted = is_chosen && is_allowed || slot.role == Role::Serial && slot.is_wanted;
+            if let Some(slot) = &mut self.assignments[index].slot {
+                (slot.round, slot.is_wanted) = (Some(round), is_wanted);
+            }
+        }
+    }
+
+    /// Returns true if a driver or an anytime command waits to start.
+    pub(super) fn is_wanted(&self, command: &AssignedCommand) -> bool {
+        command.slot.as_ref().is_some_and(|slot| slot.is_wanted)
+            && self.members[command.node.index()].status == Status::Ready
+            && !self.is_calm()
+    }
+
+    /// Returns true if a driver or an anytime command may start now.
+    pub(super) fn is_test_due(&self, command: &AssignedCommand) -> bool {
+        let excludes = |other: &AssignedCommand| match (command.role(), other.role()) {
+            (Some(Role::Parallel), Some(Role::Serial)) => other.is_running || self.is_wanted(other),
+            (Some(Role::Serial), _) => other.is_test_driver() && other.is_running,
+            _ => false,
+        };
+        self.is_wanted(command) && !self.assignments.iter().any(excludes)
+    }
+
+    pub(super) fn record_test_start(&mut self, index: usize) {
+        if let Some(slot) = &mut self.assignments[index].slot {
+            slot.is_wanted = false;
+        }
+    }
+
+    /// Returns true if a final command does not run, because the other one does or because a driver
+    /// has not completed.
+    pub(super) fn is_skipped(&self, command: &AssignedCommand) -> bool {
+        let is_interrupted = self.template.interruption.is_some();
+        match command.role() {
+            Some(Role::Finally) => is_interrupted,
+            Some(Role::Eventually) => !self.template.kills_drivers && !is_interrupted,
+            _ => false,
+        }
+    }
+
+    /// Returns false if the command must wait for a driver that has never started.
+    pub(super) fn has_had_load(&self, command: &AssignedCommand) -> bool {
+        command.slot.is_none() || !self.lacks_load()
+    }
+
+    /// Returns true if no driver of the template has started, or no anytime command of a template
+    /// without drivers.
+    pub(super) fn lacks_load(&self) -> bool {
+        let has_drivers = self.assignments.iter().any(AssignedCommand::is_test_driver);
+        let is_load = |it: &&AssignedCommand| {
+            if has_drivers { it.is_test_driver() } else { it.role() == Some(Role::Anytime) }
+        };
+        !self.assignments.iter().filter(is_load).any(|command| command.has_started)
+    }
+
+    /// Returns true if a running command must be killed, because an `eventually_` command is next.
+    pub(crate) fn must_be_killed(&self, index: usize) -> bool {
+        self.template.kills_drivers && self.is_calm() && self.assignments[index].is_test_driver()
+    }
+
+    /// Records that a fault has killed the test drivers that are running on `node`.
+    pub(super) fn interrupt_test_drivers(&mut self, node: NodeId) {
+        let mut running = self.assignments.iter().filter(|it| it.node == node && it.is_running);
+        if let Some(driver) = running.find(|command| command.is_test_driver()) {
+            self.template.interruption.get_or_insert(format!("a fault killed {}", driver.title));
+        }
+    }
+
+    /// Records that a command for which [`AssignedCommand::may_overrun`] holds has been stopped.
+    pub(crate) fn record_overrun(&mut self, index: usize) {
+        let command = &self.assignments[index];
+        let reason = format!("{} was killed because it did not end", command.title);
+        if command.is_test_driver() {
+            self.template.interruption.get_or_insert_with(|| reason.clone());
+        }
+        if self.template.warnings.iter().all(|(_, other)| *other != reason) {
+            self.template.warnings.push(("driver-interrupted", reason));
+        }
+    }
+
+    /// Returns the reason code and the sentence of each warning about test commands.
+    pub(super) fn test_warnings(&self) -> Vec<(&'static str, String)> {
+        let mut warnings = self.template.warnings.clone();
+        let last = self.assignments.last().filter(|it| it.role() == Some(Role::Finally));
+        let singleton = self.assignments.iter().find(|it| it.role() == Some(Role::Singleton));
+        let unfinished = last.or(singleton.filter(|it| it.exited_at.is_none()));
+        if let Some((command, reason)) = unfinished.zip(self.template.interruption.as_ref()) {
+            let sentence = format!("{reason}, so {} has no result", command.title);
+            warnings.push(("driver-interrupted", sentence));
+        }
+        warnings
+    }
+}

@@ -1,0 +1,5 @@
+services:
+  migrate:
+    image: one
+    command: migrate $INNER
+    volumes: ["./schema.sql:/schema.sql"]

@@ -1,0 +1,3 @@
+services:
+  migrate:
+    image: two
