@@ -27,6 +27,11 @@ impl Failover {
         registries[self.index % registries.len()]
     }
 
+    /// Returns true if `client` has left its first registry since it booted.
+    pub(super) fn has_moved(&self, client: NodeId) -> bool {
+        self.index != client.index()
+    }
+
     pub(super) fn begin_request(&mut self) {
         self.failures = 0;
     }

@@ -15,8 +15,8 @@ const REDEPLOY_DOWNTIME: Span = Span::secs(5);
 #[derive(Debug)]
 pub struct Instance {
     config: Config,
-    failover: Failover,
-    dirty: Dirty,
+    pub(super) failover: Failover,
+    pub(super) dirty: Dirty,
     /// The request that has had no response yet. Its own timer serves as its timeout.
     pending: Option<Event>,
     next_renewal: LocalTime,

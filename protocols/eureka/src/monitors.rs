@@ -2,7 +2,7 @@
 
 use super::evidence::Evidence;
 use super::registry::renewal_threshold;
-use super::{Eureka, Participant};
+use super::{Dirty, Eureka, Participant};
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use std::cell::RefCell;
@@ -26,7 +26,7 @@ pub(super) fn properties() -> Properties<Eureka> {
         .always(
             "cancelled-stays-away",
             "Once a registry has removed an instance that cancelled its lease, the instance \
-             reappears in that registry only after a restart.",
+             reappears in that registry only after a restart or a failover.",
             move |world, moment| cancellations.check(world, moment, &for_cancellations.borrow()),
         )
         .eventually(
@@ -57,24 +57,40 @@ fn check_self_preservation(world: Cluster<'_>, moment: Moment, evidence: &Eviden
     Err(PropertyFailure::new("evicted", message).with_witnesses(witnesses))
 }
 
-/// Checks that a cancelled instance does not reappear in a registry that removed it. Both
-/// collections are keyed by (registry, instance).
+/// Checks that a cancelled instance does not reappear in a registry that removed it. Pairs are
+/// (registry, instance).
 #[derive(Default)]
 struct CancellationMonitor {
-    registered: VecSet<(NodeId, NodeId)>,
+    /// The instances that have used several registries. Eureka keeps no record of a cancellation,
+    /// so a registration that travels through another registry can arrive after it.
+    failed_over: VecSet<NodeId>,
+    /// The version of each registration. After the removal of an old version, the registration of
+    /// the current one can still be on its way.
+    registered: VecMap<(NodeId, NodeId), Dirty>,
     removed: VecMap<(NodeId, NodeId), EventId>,
 }
 
 impl CancellationMonitor {
     fn check(&mut self, world: Cluster<'_>, moment: Moment, evidence: &Evidence) -> Verdict {
         if let Moment::Down(id) = moment {
-            self.registered.retain(|(registry, _)| *registry != id);
+            self.registered.retain(|(registry, _), _| *registry != id);
             self.removed.retain(|(registry, _), _| *registry != id);
         }
-        let Some((id, Participant::Registry(registry))) = moment.node_at_rest(world) else {
-            return Ok(());
+        let (id, registry) = match moment.node_at_rest(world) {
+            Some((id, Participant::Registry(registry))) => (id, registry),
+            Some((id, Participant::Instance(instance))) => {
+                if instance.failover.has_moved(id) {
+                    self.failed_over.insert(id);
+                }
+                if instance.is_running() {
+                    self.removed.retain(|(_, other), _| *other != id);
+                }
+                return Ok(());
+            }
+            _ => return Ok(()),
         };
-        for (node, instance) in at_rest(world) {
+        for (node, instance) in at_rest(world).filter(|(node, _)| !self.failed_over.contains(node))
+        {
             let Participant::Instance(instance) = instance else { continue };
             let (pair, is_registered) = ((id, node), registry.is_registered(node));
             let removed = self.removed.get(&pair).copied().filter(|_| !instance.is_running());
@@ -83,12 +99,14 @@ impl CancellationMonitor {
                     evidence.explain_return(world, (id, registry), (node, event));
                 return Err(PropertyFailure::new("came-back", message).with_witnesses(witnesses));
             }
-            if instance.is_running() {
-                self.removed.remove(&pair);
-            }
-            if is_registered {
-                self.registered.insert(pair);
-            } else if self.registered.remove(&pair) && !instance.is_running() {
+            let was_evicted =
+                || registry.last_eviction().is_some_and(|it| it.evicted.contains(&node));
+            if let Some(version) = registry.version_of(node) {
+                self.registered.insert(pair, version);
+            } else if self.registered.remove(&pair) == Some(instance.dirty)
+                && !instance.is_running()
+                && !was_evicted()
+            {
                 self.removed.insert(pair, world.event());
             }
         }

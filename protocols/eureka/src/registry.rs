@@ -90,6 +90,11 @@ impl Registry {
         self.leases.contains_key(&instance)
     }
 
+    /// Returns the version with which `instance` is registered.
+    pub(super) fn version_of(&self, instance: NodeId) -> Option<Dirty> {
+        self.leases.get(&instance).map(|lease| lease.dirty)
+    }
+
     /// Returns the registry's most recent eviction.
     pub(super) fn last_eviction(&self) -> Option<&Eviction> {
         self.last_eviction.as_ref()

@@ -118,3 +118,14 @@ fn finds_mismatched_renewal_interval() {
 fn finds_registry_forwarding_replicated_updates() {
     assert_finds_bug::<Eureka>("replication-forwards", 0, "cancelled-stays-away/came-back");
 }
+
+#[test]
+fn late_registration_after_a_restart_is_no_violation() {
+    // registry2 gets an old cancellation and the next registration while instance1 stops again.
+    let restart = "faults=[{at='100s',for='53s',nodes='registry2',pause={}},\
+        {at='105s',nodes='instance1',restart={down='1s'}},\
+        {at='150s',for='9s',nodes='registry1',pause={}},\
+        {at='151s',nodes='instance1',restart={down='1s'}}]";
+    let check = scenario::<Eureka>("everything").set("chaos={}").set("checks={}");
+    check.set(restart).seed(0).holds();
+}
