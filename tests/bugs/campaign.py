@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
 """Searches real systems for their known bugs, and prints the effort to the first find.
 
-A campaign is one bug, version and strategy. It runs sweeps until a failure has the bug's cause or
-the CPU time is used up. Each sweep is appended to results.jsonl in the cache, so the same command
-continues an interrupted campaign, and a higher cap extends a finished one.
+A campaign is one system, version and strategy, and the bugs of that version share it. It runs
+sweeps until a failure has the requested bug's cause or the CPU time is used up. Each sweep is
+appended to the results, so the same command continues an interrupted campaign, and a higher cap
+extends a finished one.
 """
 
 import argparse
@@ -15,7 +16,6 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any
@@ -35,11 +35,16 @@ UNKNOWN = "unknown cause"
 
 @dataclass(frozen=True)
 class Campaign:
-    bug: str
+    system: str
     variant: str
     strategy: str
     label: str
     first_seed: int
+
+    def bugs(self) -> list[Bug]:
+        """Returns the bugs that this variant has or is the control of, or else the system's."""
+        bugs = [bug for bug in BUGS.values() if bug.system.name == self.system]
+        return [bug for bug in bugs if self.variant in map(str, (bug.affected, bug.control))] or bugs
 
 
 @dataclass(frozen=True)
@@ -113,14 +118,15 @@ def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float)
     """Continues a campaign until a failure needs to be classified, or the cap is reached."""
     sweeps = target.directory / "sweeps"
     sweeps.mkdir(exist_ok=True)
-    out = Path(tempfile.mkdtemp(prefix=f"{campaign.bug}-{campaign.strategy}-", dir=sweeps))
-    # Failures that cannot be this bug stop a campaign only once, because a new sweep forgets what
-    # its strategy has learned.
+    out = Path(tempfile.mkdtemp(prefix=f"{campaign.strategy}-", dir=sweeps))
+    # Failures that cannot be an unfound bug stop a campaign only once, because a new sweep forgets
+    # what its strategy has learned.
+    unfound = [bug for bug in (target.bug, *campaign.bugs()) if not has_found(bug.name, earlier)]
     known = {
         failure["symptom"]: failure
         for record in earlier
         for failure in record["failures"]
-        if not target.bug.has_symptom(failure["symptom"])
+        if not any(bug.has_symptom(failure["symptom"]) for bug in unfound)
     }
     groups = [{"scenario": target.scenario, **failure["group"]} for failure in known.values()]
     baseline = {"version": 1, "kind": "baseline", "known": groups}
@@ -143,7 +149,7 @@ def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float)
     for group in summary["groups"]:
         symptom = f"{group['signature']}: {group.get('cause') or ''}"
         repro = out / f"{group['stem']}.json"
-        failure = {"symptom": symptom, "runs": group["runs"], "repro": str(repro)}
+        failure = {"symptom": symptom, "runs": group["runs"], "seed": group["seed"]}
         failure["group"] = {key: group[key] for key in ("signature", "cause") if key in group}
         failure["bug"] = classify(target, symptom, repro)
         print(f"  {failure['bug']}: {symptom} ({repro})", flush=True)
@@ -173,34 +179,43 @@ def load_campaigns(results: Path) -> dict[Campaign, list[Record]]:
 
 
 def search(target: Target, campaign: Campaign, cap: float, results: Path) -> bool:
-    """Returns whether the campaign finds its bug within `cap` CPU seconds."""
+    """Returns whether the campaign finds the target's bug within `cap` CPU seconds."""
     records = load_campaigns(results).get(campaign, [])
-    while not has_found(campaign.bug, records) and cpu_seconds(records) < cap:
+    while not has_found(target.bug.name, records) and cpu_seconds(records) < cap:
         records.append(sweep(target, campaign, records, cap))
         with results.open("a") as file:
             print(json.dumps(records[-1]), file=file)
         if records[-1]["interrupted"]:
             sys.exit(130)
-    return has_found(campaign.bug, records)
+    return has_found(target.bug.name, records)
 
 
-def print_table(results: Path, is_shown: Callable[[Campaign], bool]) -> None:
+def table_row(bug: str, campaign: Campaign, records: list[Record]) -> str:
+    """Describes the part of a campaign up to its first find of a bug."""
+    ends = (index + 1 for index, record in enumerate(records) if has_found(bug, [record]))
+    records = records[: next(ends, None)]
+    others: Counter[str] = Counter()
+    for failure in (failure for record in records for failure in record["failures"]):
+        if failure["bug"] != bug:
+            name = failure["symptom"] if failure["bug"] == UNKNOWN else failure["bug"]
+            others[name] += failure["runs"]
+    cells = [bug, campaign.variant, campaign.strategy, campaign.label]
+    cells.append("yes" if has_found(bug, records) else "no")
+    cells.append(f"{cpu_seconds(records) / 60:.2f}")
+    cells.append(str(sum(record["runs"] for record in records)))
+    cells.append("; ".join(f"{runs} × {name}" for name, runs in others.most_common()))
+    return f"| {' | '.join(cells)} |"
+
+
+def print_table(results: Path, names: list[str], only: list[Campaign] | None = None) -> None:
     campaigns = load_campaigns(results)
     print("| bug | version | strategy | squall | found | CPU min | runs | other failures |")
     print("|---|---|---|---|---|---|---|---|")
-    for campaign in sorted(filter(is_shown, campaigns), key=lambda campaign: campaign.bug):
-        records = campaigns[campaign]
-        others: Counter[str] = Counter()
-        for failure in (failure for record in records for failure in record["failures"]):
-            if failure["bug"] != campaign.bug:
-                name = failure["symptom"] if failure["bug"] == UNKNOWN else failure["bug"]
-                others[name] += failure["runs"]
-        cells = [campaign.bug, campaign.variant, campaign.strategy, campaign.label]
-        cells.append("yes" if has_found(campaign.bug, records) else "no")
-        cells.append(f"{cpu_seconds(records) / 60:.2f}")
-        cells.append(str(sum(record["runs"] for record in records)))
-        cells.append("; ".join(f"{runs} × {name}" for name, runs in others.most_common()))
-        print(f"| {' | '.join(cells)} |")
+    for name in names:
+        for campaign, records in campaigns.items():
+            is_relevant = BUGS[name] in campaign.bugs() or has_found(name, records)
+            if is_relevant and (only is None or campaign in only):
+                print(table_row(name, campaign, records))
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -211,6 +226,7 @@ def parse_arguments() -> argparse.Namespace:
     add("bugs", nargs="*", metavar="BUG", help="names in bugs.toml; by default all")
     add("--squall", type=Path, default=target / "release/squall", help="the squall binary")
     add("--cache", type=Path, default=target / "bugs", help="where builds and results are kept")
+    add("--results", type=Path, help="the file of results; by default in the cache")
     add("--strategy", default="portfolio", help="a strategy of `squall sweep`")
     add("--cap", type=float, default=20, help="CPU minutes for each campaign")
     add("--first-seed", type=int, default=0, help="another value starts an independent campaign")
@@ -238,10 +254,10 @@ def main() -> int:
     arguments = parse_arguments()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     cache, squall = arguments.cache.resolve(), arguments.squall.resolve()
-    results = cache / "results.jsonl"
+    results = arguments.results or cache / "results.jsonl"
     names = arguments.bugs or list(BUGS)
     if arguments.action == "table":
-        print_table(results, lambda campaign: campaign.bug in names)
+        print_table(results, names)
         return 0
     campaigns, unexpected = [], []
     for bug in (BUGS[name] for name in names):
@@ -254,14 +270,14 @@ def main() -> int:
         if arguments.action == "run":
             label = arguments.label or hashlib.sha256(squall.read_bytes()).hexdigest()[:8]
             campaign = Campaign(
-                bug.name, str(variant), arguments.strategy, label, arguments.first_seed
+                bug.system.name, str(variant), arguments.strategy, label, arguments.first_seed
             )
             campaigns.append(campaign)
             outcome = "found" if search(target, campaign, 60 * arguments.cap, results) else "absent"
             if arguments.expect not in (None, outcome):
                 unexpected.append(bug.name)
     if campaigns:
-        print_table(results, lambda campaign: campaign in campaigns)
+        print_table(results, names, campaigns)
     if unexpected:
         print(f"not {arguments.expect}: {' '.join(unexpected)}", file=sys.stderr)
     return 1 if unexpected else 0
