@@ -68,11 +68,25 @@ impl<'a> Planner<'a> {
         seed: u64,
         adjust: &mut dyn FnMut(&mut Chaos),
     ) -> Result<Plan, ScenarioError> {
+        self.plan_on_scale(seed, false, adjust)
+    }
+
+    /// Like [`Planner::plan_with_chaos`], but can sample the ranges of `[vary]` on a log scale.
+    ///
+    /// # Errors
+    /// See [`Planner::plan`].
+    #[doc(hidden)]
+    pub fn plan_on_scale(
+        &self,
+        seed: u64,
+        is_log_scale: bool,
+        adjust: &mut dyn FnMut(&mut Chaos),
+    ) -> Result<Plan, ScenarioError> {
         let (mut scenario, config, varied) = match &self.fixed {
             Some((scenario, config)) => (scenario.clone(), config.clone(), Vec::new()),
             None => {
                 let mut document = self.document.clone();
-                let varied = document.vary(seed)?;
+                let varied = document.vary_on_scale(seed, is_log_scale)?;
                 let (scenario, config) = self.subject.typed(&document)?;
                 (scenario, config, varied)
             }

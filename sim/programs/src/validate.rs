@@ -38,7 +38,29 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     validate_target_kind(scenario, config)?;
     validate_client_kind(scenario, config)?;
     validate_operations(scenario, config)?;
+    validate_site_faults(scenario, config)?;
     validate_faults(scenario)
+}
+
+/// Checks that each fault with `at_site` waits for a program that reports its sites.
+fn validate_site_faults(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
+    let roster = Roster::new(&scenario.cluster, &[]);
+    let has_sites = |program: &Program| program.limits.stall_rare.is_some();
+    let lacks_sites = |selector: &str| {
+        let node = roster.find(selector).filter(|node| !node.is_client());
+        let kind = node.map_or(selector, |node| crate::config::kind_of(node, &roster));
+        config.programs.get(kind).is_some_and(|program| !has_sites(program))
+    };
+    for fault in scenario.faults.iter().filter(|fault| fault.added_keys().at_site.is_some()) {
+        if !config.programs.values().any(has_sites)
+            || fault.nodes.is_some() && fault.selectors().all(lacks_sites)
+        {
+            let message =
+                format!("`at_site` of `{}` needs a program with `limits.stall_rare`", fault.name);
+            return invalid(&["faults"], message);
+        }
+    }
+    Ok(())
 }
 
 fn validate_kinds(roster: &Roster, config: &Config) -> Result<(), InvalidSetting> {

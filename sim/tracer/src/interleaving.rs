@@ -2,6 +2,7 @@
 //! stalls a run has.
 
 use crate::frame::Frame;
+use crate::ipc::JobId;
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Display};
 use std::str::FromStr;
@@ -58,6 +59,27 @@ impl Display for CodePoint {
                 write!(f, "{file}+{offset:#x}@{checksum:08x}")
             }
         }
+    }
+}
+
+/// Makes threads stall at the sites that their process has not reached recently. A site is a syscall
+/// with its call stack, or the template of a line of output.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RareSites {
+    /// The command whose threads stall.
+    pub job: JobId,
+    /// The time since its last pass after which a site is rare, in nanoseconds.
+    pub interval: u64,
+    /// The longest stall, in nanoseconds.
+    pub max_stall: u64,
+}
+
+impl RareSites {
+    /// Creates the settings from their fields.
+    #[must_use]
+    pub fn new(job: JobId, interval: u64, max_stall: u64) -> RareSites {
+        RareSites { job, interval, max_stall }
     }
 }
 

@@ -13,7 +13,7 @@ pub use crate::dump_report::{
 };
 pub use crate::fault::{Damage, DamageAction, SyscallClass, SyscallFault};
 pub use crate::frame::{Frame, SourceLine};
-pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, ThreadDelay};
+pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, RareSites, ThreadDelay};
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
@@ -157,6 +157,8 @@ pub struct Request {
     pub inputs: Vec<Input>,
     /// Whether the request ends just before a thread changes a file; see [`Response::next_change`].
     pub stops_before_changes: bool,
+    /// If set, threads stall at rare sites during this request.
+    pub rare_sites: Option<RareSites>,
     /// If set, the node is left as it is, and the response has only [`Response::crash_states`],
     /// with at most this many power losses.
     pub survey: Option<u32>,
@@ -587,6 +589,8 @@ pub struct Response {
     /// The syscall before which the request ended, such as `write on /srv/wal`. The next request
     /// performs it.
     pub next_change: Option<String>,
+    /// The name of the syscall at which a thread has last stalled for [`Request::rare_sites`].
+    pub rare_site: Option<String>,
     /// The answer to [`Request::survey`].
     pub crash_states: CrashStates,
     /// The points of the node's boot that have matched loaded code for the first time.

@@ -1,5 +1,6 @@
 //! Tests of the plans that the guided strategy generates for shipped scenarios.
 
+use squall_engine::ids::Time;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Document;
 use squall_engine::sim::Progress;
@@ -135,6 +136,56 @@ fn rate_of_faults_is_raised_unless_check_depends_on_it() {
     assert!(count_faults(&runs(StrategyKind::Guided, "locks", &[], 100)) > 3 * plain);
     let bounded = runs(StrategyKind::Guided, "locks", &["measures.held-for={ max = \"1h\" }"], 100);
     assert!(count_faults(&bounded) < 3 * plain / 2, "{} and {plain}", count_faults(&bounded));
+}
+
+/// Returns the values that the runs have drawn for a key.
+fn drawn<'a>(runs: &'a [FinishedRun], key: &str) -> Vec<&'a str> {
+    let varied = runs.iter().flat_map(|run| &run.plan.varied);
+    varied.filter(|(other, _)| other == key).map(|(_, value)| value.as_str()).collect()
+}
+
+#[test]
+fn only_open_settings_are_varied_and_only_in_the_storm() {
+    let open = runs(StrategyKind::Guided, "cache", &[], 30);
+    for key in ["network.reordering", "disk.sync"] {
+        assert!(drawn(&open, key).len() > 2, "{key}");
+    }
+    for key in ["network.latency", "network.duplication", "workload.mix", "workload.pace"] {
+        assert!(drawn(&open, key).is_empty(), "{key}");
+    }
+    assert!(drawn(&open, "workload.keys").iter().all(|keys| ["2", "10", "50"].contains(keys)));
+    let mut injections = open.iter().flat_map(|run| &run.report.outcome.strikes);
+    assert!(injections.all(|it| it.until.is_none_or(|end| end <= Time::ZERO + Span::secs(7))));
+
+    let changed =
+        runs(StrategyKind::Guided, "cache", &["disk.sync=1ms", "workload={operations=20}"], 30);
+    assert!(drawn(&changed, "disk.sync").is_empty());
+    for key in ["workload.keys", "workload.mix", "workload.pace"] {
+        assert!(drawn(&changed, key).len() > 2, "{key}");
+    }
+}
+
+#[test]
+fn ranges_of_vary_are_drawn_on_a_log_scale() {
+    let subject = general_sweep("raft", &[], 1).lanes[0].planner.subject();
+    let text = "format = 1\nscenario = { protocol = 'raft', duration = '1s' }\ncluster.nodes = 3\n\
+                vary.cluster.clients = '1..64'";
+    let document = Document::parse("ranges", text).expect("valid TOML");
+    let planner = Planner::new(subject, document).expect("a valid scenario");
+    let plan = |seed| planner.plan_on_scale(seed, true, &mut |_| {}).expect("a valid plan");
+    let mut clients: Vec<u32> = (0..200).map(|seed| plan(seed).cluster.clients).collect();
+    clients.sort();
+    assert!(clients[0] == 1 && (5..=12).contains(&clients[100]), "{clients:?}");
+    assert!((55..=64).contains(&clients[199]), "{clients:?}");
+}
+
+#[test]
+fn failure_with_a_short_calm_is_judged_by_the_whole_run() {
+    let is_whole = |run: &&FinishedRun| run.plan.scenario.calm == Span::secs(5);
+    let passing = runs(StrategyKind::Guided, "cache", &[], 40);
+    assert!((1..20).contains(&passing.iter().filter(is_whole).count()));
+    let failing = runs(StrategyKind::Guided, "cache", &["checks.progress_within=1ms"], 20);
+    assert!(failing.iter().all(|run| run.signature().is_some() && is_whole(&run)));
 }
 
 #[test]

@@ -208,6 +208,10 @@ pub struct Limits {
     /// each syscall. Default: 0%.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall: Option<Ratio>,
+    /// Until the calm, a thread stalls at each syscall stack or log line that its process has not
+    /// reached for this long. Default: no such stalls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall_rare: Option<NonZeroSpan>,
     /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,
@@ -386,7 +390,8 @@ impl Program {
         if self.limits.cpus.is_some_and(|cpus| cpus.get() > most) {
             return Err(format!("`limits.cpus` of `{kind}` must be at most {most}"));
         }
-        if self.limits.max_stall.is_some() && self.limits.stall.is_none() {
+        let Limits { stall, stall_rare, max_stall, .. } = self.limits;
+        if max_stall.is_some() && stall.is_none() && stall_rare.is_none() {
             return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
         }
         let problem = self.ready.as_ref().and_then(|ready| self.find_ready_problem(ready));

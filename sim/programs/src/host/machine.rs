@@ -8,7 +8,7 @@ use squall::engine::crash_points::CrashStates;
 use squall::engine::sim::CrashLosses;
 use squall::prelude::*;
 use squall_tracer::ipc::{
-    Clock, Connection, Input, JobId, Packet, Request, Response, UnsyncedWrite,
+    Clock, Connection, Input, JobId, Packet, RareSites, Request, Response, UnsyncedWrite,
 };
 
 /// The value of `CLOCK_MONOTONIC` when the run begins, in nanoseconds. It is large because programs
@@ -58,6 +58,8 @@ pub(crate) struct Machine {
     /// kept here, because they are sent immediately.
     backlog: Option<Response>,
     pub(crate) is_disk_full: bool,
+    /// The value of [`Request::rare_sites`] in the next request.
+    pub(crate) rare_sites: Option<RareSites>,
     /// The command that is the node's program, if that was running at the latest machine input.
     pub(super) program_job: Option<JobId>,
     /// The faults that began or ended before the first boot. They follow it in the first request.
@@ -105,6 +107,7 @@ impl Machine {
             deferred: Vec::new(),
             backlog: None,
             is_disk_full: false,
+            rare_sites: None,
             program_job: None,
             early_faults: Vec::new(),
             effective_faults: Vec::new(),
@@ -331,7 +334,7 @@ impl Machine {
 
     fn request(&mut self, run: &Run, inputs: Vec<Input>, paused: bool) -> Response {
         let mut request = self.new_request();
-        request.paused = paused;
+        (request.paused, request.rare_sites) = (paused, self.rare_sites.take());
         // `run_start` has its largest value only before time 0, when no fault can begin.
         request.stops_before_changes = run.has_change_steps && self.run_start != u64::MAX;
         request.inputs = self.deferred.drain(..).chain(inputs).collect();
@@ -353,6 +356,7 @@ impl Machine {
         merged.packets = later.packets;
         merged.wake = later.wake;
         merged.next_change = later.next_change;
+        merged.rare_site = later.rare_site;
         merged.connections = later.connections.or(merged.connections);
         merged.clients.extend(later.clients);
         merged.output.extend(later.output);

@@ -38,6 +38,7 @@ pub(crate) struct Run {
     pub(crate) addresses: RefCell<Addresses>,
     /// The duration from which default deadlines are derived. Shrinking does not lower it.
     pub(crate) duration: Span,
+    pub(crate) calm_start: Time,
     /// Whether the plan has a fault that fills a disk.
     pub(crate) can_fill_disk: bool,
     /// The cause of the latest violation of the property `runs`, such as a program's panic message.
@@ -134,6 +135,7 @@ impl Run {
         Ok(Run {
             addresses: RefCell::new(Addresses::new(config, &roster)),
             duration,
+            calm_start: Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm),
             can_fill_disk: settings.disk.can_fill,
             failure_cause: RefCell::default(),
             failed_commands: RefCell::default(),

@@ -1,16 +1,19 @@
 //! Builds the tracer's inputs that boot a node and start its commands.
 
+use super::Supervisor;
 use crate::config::Program;
 use crate::host::Run;
 use crate::{copy, image, placeholders};
 use squall::engine::units::Bytes;
 use squall::prelude::{NodeId, Ratio, Span};
-use squall_tracer::ipc::{Boot, Command};
+use squall_tracer::ipc::{Boot, Command, RareSites};
 use std::num::NonZeroU32;
 use std::path::Path;
 use std::{fs, io};
 
 const DEFAULT_MAX_STALL: Span = Span::millis(2);
+/// All sites are rare while a program starts, and their stalls must not make it miss `ready.within`.
+const STARTUP_MAX_STALL: Span = Span::micros(1);
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders
 /// expanded for `node`.
@@ -64,6 +67,18 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot.preempt_at = program.limits.preempt_at.parsed();
     run.interleaving().prepare_boot(node, &mut boot, &run.roster);
     boot
+}
+
+/// Returns the settings for `limits.stall_rare`, unless the calm has begun.
+pub(super) fn rare_sites(supervisor: &Supervisor, run: &Run) -> Option<RareSites> {
+    let limits = &supervisor.config.limits;
+    let interval = Span::from(limits.stall_rare?).as_nanos();
+    let mut max_stall = limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from);
+    if !supervisor.is_ready {
+        max_stall = max_stall.min(STARTUP_MAX_STALL);
+    }
+    let is_storm = squall::current()?.time < run.calm_start;
+    is_storm.then(|| RareSites::new(supervisor.job.id, interval, max_stall.as_nanos()))
 }
 
 fn add_copy(boot: &mut Boot, name: &str, source: &str) -> io::Result<()> {

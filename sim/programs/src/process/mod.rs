@@ -30,7 +30,7 @@ use crate::health::{self, Endpoint, ReadyProgram, Reply};
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
-use squall::engine::scenario::fault::BeforeSync;
+use squall::engine::scenario::fault::{AtSite, BeforeSync};
 use squall::prelude::*;
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Input, JobId, Response, SyncId};
@@ -101,6 +101,8 @@ pub(crate) struct Process {
     syncs: VecMap<Ticket, SyncId>,
     /// The value of [`Response::syncs_across_blocks`] in the latest event.
     syncs_across_blocks: bool,
+    /// The value of [`Response::rare_site`] in the latest event.
+    rare_site: Option<String>,
 }
 
 /// Adds a step to the handler's effects, so that a fault can begin at this point.
@@ -129,6 +131,7 @@ impl Process {
             wake: None,
             syncs: VecMap::new(),
             syncs_across_blocks: false,
+            rare_site: None,
         }
     }
 
@@ -186,7 +189,7 @@ impl Process {
 
     pub(crate) fn begin_event(&mut self) {
         self.log.begin_event();
-        self.syncs_across_blocks = false;
+        (self.syncs_across_blocks, self.rare_site) = (false, None);
     }
 
     pub(crate) fn request_stop(&mut self) {
@@ -255,6 +258,7 @@ impl Process {
         let mut machine = self.run.machine(self.id);
         machine.is_disk_full =
             self.run.can_fill_disk && cx.disk().try_append(SPACE_PROBE, &[0]).is_err();
+        machine.rare_sites = launch::rare_sites(&self.supervisor, &self.run);
         let response = machine.run_program(&self.run, inputs);
         drop(machine);
         if self.stdout == StdoutUse::Messages {
@@ -292,6 +296,7 @@ impl Process {
         }
         self.supervisor.observe(&self.run, now, response, lines);
         self.syncs_across_blocks = response.syncs_across_blocks;
+        self.rare_site.clone_from(&response.rare_site);
         for id in &response.syncs {
             self.syncs.insert(cx.disk().begin_sync(), *id);
         }
@@ -408,6 +413,9 @@ impl Process {
     pub(crate) fn view_status(&self, view: &mut View) {
         view.role(self.log.role);
         view.field("ready", if self.is_ready() { "yes" } else { "no" });
+        if let Some(syscall) = &self.rare_site {
+            view.field(AtSite::FIELD, syscall);
+        }
         if self.syncs_across_blocks {
             view.field(BeforeSync::ACROSS_BLOCKS_FIELD, "yes");
         }

@@ -130,11 +130,20 @@ impl Node {
     }
 
     /// Preempts or stalls the running thread at random, with the probabilities in the node's
-    /// settings.
+    /// settings, or stalls it at a rare site.
     pub(super) fn inject_delay(&mut self, tid: Tid, site: Site) -> Flow {
-        let drawn = self.preemptor.draw();
+        let mut drawn = self.preemptor.draw();
+        if self.rare_sites.is_some()
+            && let (Site::BeforeSyscall(_), Some(call)) = (site, self.threads[&tid].call)
+        {
+            drawn = self.pass_site(tid, call).or(drawn);
+        }
         match self.apply_delay_script(tid, site, false, drawn) {
-            None => return Flow::Continue,
+            None => {
+                // A script can leave out the stall at a rare site.
+                self.thread_at_site.take_if(|waiting| *waiting == tid);
+                return Flow::Continue;
+            }
             Some(Delay::Preempt) => {
                 self.log(tid, format_args!("--- preempted ---"));
                 self.poll_kernel();

@@ -82,7 +82,11 @@ impl Node {
                 processes.for_each(|process| process.exhausted_by.push(id));
             }
             SyscallFault::IoErrors { seed, .. } => random = Random::new(seed),
-            SyscallFault::Stall { .. } => {}
+            SyscallFault::Stall { .. } => {
+                if let Some(tid) = self.thread_at_site {
+                    self.scheduler.wake_thread(tid);
+                }
+            }
         }
         self.faults.push(ActiveFault { id, fault, random, count: 0, stalled: None });
     }

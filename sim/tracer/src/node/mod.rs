@@ -14,6 +14,7 @@ mod jobs;
 mod lifecycle;
 mod preemption;
 mod process;
+mod rare_sites;
 mod run;
 mod scheduler;
 pub(crate) mod sdk;
@@ -42,8 +43,8 @@ pub(crate) use watch::{WatchToken, poll_now};
 use crate::arch::{ClockPage, Vdso};
 use crate::cpus::CpuSet;
 use crate::error::Error;
-use crate::ipc::Survival;
 use crate::ipc::{Boot, Clock, Input, JobId, Preemption, Request, Response, Settings, Warning};
+use crate::ipc::{RareSites, Survival};
 use crate::net::{SECOND, Stack};
 use crate::ptrace::interrupts;
 use crate::random::Random;
@@ -98,6 +99,10 @@ pub(crate) struct Node {
     pub(crate) threads: BTreeMap<Tid, process::Thread>,
     pub(crate) scheduler: scheduler::Scheduler,
     preemptor: preemption::Preemptor,
+    /// The value of [`Request::rare_sites`].
+    rare_sites: Option<RareSites>,
+    /// The thread that has last stalled at a rare site, until it continues.
+    thread_at_site: Option<Tid>,
     points: Vec<code_points::Point>,
     script_state: delay_script::ScriptState,
     faults: Vec<faults::ActiveFault>,
@@ -173,6 +178,8 @@ impl Node {
             threads: BTreeMap::new(),
             scheduler: scheduler::Scheduler::default(),
             preemptor: preemption::Preemptor::new(boot),
+            rare_sites: None,
+            thread_at_site: None,
             points: Vec::new(),
             script_state: delay_script::ScriptState::default(),
             faults: Vec::new(),
@@ -204,6 +211,7 @@ impl Node {
             return Ok(Response { crash_states, ..Response::default() });
         }
         self.stops_before_changes = request.stops_before_changes;
+        self.rare_sites = request.rare_sites;
         let Request { clock, run_time, disk_full, paused, inputs, .. } = request;
         if clock.monotonic != self.clock.monotonic {
             self.work = 0;
@@ -316,6 +324,7 @@ impl Node {
         let shared = self.shared.clone();
         self.random = Random::new(boot.seed);
         self.preemptor = preemption::Preemptor::new(&boot);
+        self.thread_at_site = None;
         self.points = code_points::Point::list(&boot);
         self.script_state = delay_script::ScriptState::new(&boot);
         if !std::mem::replace(&mut self.has_power, true) || boot.address != self.boot.address {

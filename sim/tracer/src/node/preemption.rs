@@ -33,10 +33,14 @@ impl Preemptor {
 
     pub(super) fn draw(&mut self) -> Option<Delay> {
         if self.draw_with_probability(self.settings.stall_ppm) {
-            let longest = self.settings.max_stall >> self.random.below(STALL_SCALES);
-            return Some(Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1)));
+            return Some(self.draw_stall(self.settings.max_stall));
         }
         self.draw_with_probability(self.settings.preempt_ppm).then_some(Delay::Preempt)
+    }
+
+    pub(super) fn draw_stall(&mut self, max_stall: u64) -> Delay {
+        let longest = max_stall >> self.random.below(STALL_SCALES);
+        Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1))
     }
 
     fn draw_with_probability(&mut self, ppm: u32) -> bool {

@@ -2,6 +2,7 @@
 
 use super::code_points::Breakpoint;
 use super::descriptors::File;
+use super::rare_sites::Sites;
 use super::scheduler::{Deadline, Polling, ShortWaits};
 use super::servers::Lineage;
 use super::tracebacks::Tracebacks;
@@ -106,6 +107,7 @@ pub(crate) struct Process {
     pub(super) job: JobId,
     pub(super) lineage: Lineage,
     pub(super) tracebacks: Tracebacks,
+    pub(super) sites: Sites,
     pub(crate) threads: BTreeSet<Tid>,
     pub(crate) address_space: AddressSpace,
     /// A cache of the files that the process's descriptors refer to.
@@ -145,6 +147,7 @@ impl Process {
             job,
             lineage: Lineage::default(),
             tracebacks: Tracebacks::default(),
+            sites: Sites::default(),
             threads: BTreeSet::new(),
             address_space,
             files: BTreeMap::new(),

@@ -113,7 +113,7 @@ impl Node {
     }
 
     fn run_thread(&mut self, mut tid: Tid, turn: &mut Turn) -> Result<(), Failure> {
-        if self.continue_stall(tid) {
+        if self.continue_stall(tid) || self.extend_site_stall(tid) {
             return Ok(());
         }
         if self.threads[&tid].call.is_some() && self.handle_syscall(tid, turn)? == Flow::EndTurn {

@@ -5,12 +5,14 @@ mod binary;
 mod go;
 mod goroutines;
 mod maps;
+mod sites;
 mod unwind;
 
 #[cfg(test)]
 mod tests;
 
 pub(crate) use maps::{Mapping, read_mappings};
+pub(crate) use sites::KnownStacks;
 
 use crate::arch::Registers;
 use crate::frame::Frame;

@@ -53,6 +53,10 @@ impl Cursor {
         self.registers[PC]
     }
 
+    pub(super) fn sp(&self) -> u64 {
+        self.registers[SP]
+    }
+
     pub(super) fn caller(&self, code: &ProcessCode, tracee: &Tracee) -> Option<Cursor> {
         let Some(mapping) = code.mapping_at(self.pc()) else {
             // A call through a bad pointer has pushed only its return address.

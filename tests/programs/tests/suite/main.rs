@@ -38,6 +38,7 @@ mod network_faults;
 mod probe;
 mod races;
 mod separate;
+mod sites;
 mod startup;
 mod workloads;
 
@@ -73,6 +74,7 @@ const MODULES: &[&[Test]] = &[
     network_faults::TESTS,
     races::TESTS,
     separate::TESTS,
+    sites::TESTS,
     startup::TESTS,
     workloads::TESTS,
 ];

@@ -200,11 +200,20 @@ impl Document {
     /// # Errors
     /// Returns an error if a path cannot be resolved or a variation is neither a list nor a range.
     pub fn vary(&mut self, seed: u64) -> Result<Vec<(String, String)>, ScenarioError> {
+        self.vary_on_scale(seed, false)
+    }
+
+    pub(crate) fn vary_on_scale(
+        &mut self,
+        seed: u64,
+        is_log_scale: bool,
+    ) -> Result<Vec<(String, String)>, ScenarioError> {
         let mut chosen = Vec::new();
         for variation in
             vary::parse_variations(&self.root).map_err(|error| self.locate_error(error))?
         {
-            let value = variation.sample(seed).map_err(|error| self.locate_error(error))?;
+            let value =
+                variation.sample(seed, is_log_scale).map_err(|error| self.locate_error(error))?;
             chosen.push((variation.key.clone(), value.to_cli_string()));
             self.apply_variation(&variation, value)?;
         }

@@ -39,7 +39,7 @@ pub mod fault {
     #[doc(hidden)]
     pub use crate::compat::scenario_fault::*;
     pub use crate::faults::kinds::{
-        AddedKeys, Address, BeforeSync, Chance, ClientSide, Clock, Clog, Connection,
+        AddedKeys, Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection,
         ConnectionAction, Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust,
         Fault, FaultKind, Hold, Join, Lag, LinkEndpoints, Membership, Partition, Pause, Restart,
         Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall, Unsynced, Wipe,

@@ -41,6 +41,31 @@ enum Choices<'a> {
     Spans(SpanRange),
 }
 
+impl Choices<'_> {
+    /// Returns a random part of a range, whose upper end is at most about twice its lower end.
+    fn narrow_to_one_doubling(self, stream: &mut Stream) -> Self {
+        // A range that begins at 0 has any number of doublings.
+        const DOUBLINGS_MAX: u32 = 12;
+        let mut narrow = |low: u64, high: u64| {
+            let doublings = (high / low.max(1)).max(2).ilog2().min(DOUBLINGS_MAX);
+            let shift = stream.below(doublings.into());
+            let is_lowest = shift + 1 == u64::from(doublings);
+            (if is_lowest { low } else { high >> (shift + 1) }, high >> shift)
+        };
+        match self {
+            Choices::Integers { low: low @ 0.., high } => {
+                let (low, high) = narrow(low.cast_unsigned(), high.cast_unsigned());
+                Choices::Integers { low: low.cast_signed(), high: high.cast_signed() }
+            }
+            Choices::Spans(range) => {
+                let (low, high) = narrow(range.low.as_nanos(), range.high.as_nanos());
+                Choices::Spans(SpanRange::new(Span::nanos(low), Span::nanos(high)))
+            }
+            other => other,
+        }
+    }
+}
+
 /// Returns all entries of `[vary]` in file order.
 ///
 /// # Errors
@@ -121,13 +146,17 @@ fn collect_variations(
 }
 
 impl Variation {
-    /// Samples the value for `seed`.
+    /// Samples the value for `seed`. On a log scale, each doubling within a range is equally likely.
     ///
     /// # Errors
     /// Returns an error if the entry is neither a list nor a range.
-    pub(crate) fn sample(&self, seed: u64) -> Result<Value, LocatedError> {
+    pub(crate) fn sample(&self, seed: u64, is_log_scale: bool) -> Result<Value, LocatedError> {
         let mut stream = Stream::named(seed, StreamKind::Vary, &self.key);
-        Ok(match self.parse_choices()? {
+        let mut choices = self.parse_choices()?;
+        if is_log_scale {
+            choices = choices.narrow_to_one_doubling(&mut stream);
+        }
+        Ok(match choices {
             Choices::List(items) => items[stream.below(items.len() as u64) as usize].clone(),
             Choices::Integers { low, high } => {
                 let width = high.abs_diff(low).saturating_add(1);

@@ -73,6 +73,10 @@ impl Percentage {
     }
 
     pub(crate) fn scale_spans(self, range: SpanRange) -> SpanRange {
+        if self.0 == u32::MAX {
+            let width = range.high.saturating_sub(range.low);
+            return SpanRange::new(range.high.saturating_sub(width / 4), range.high);
+        }
         let scale_nanos =
             |nanos: u64| (u128::from(nanos) * u128::from(self.0)).div_ceil(100) as u64;
         let span = |span: Span| Span::nanos(scale_nanos(span.as_nanos()));

@@ -55,7 +55,7 @@ pub use pause::{ChaosPause, Pause};
 pub use restart::{ChaosRestart, Restart};
 pub(crate) use slow::ActiveSlowdowns;
 pub use slow::{ChaosSlow, Slow};
-pub use stall::{ChaosStall, SyscallClass, ThreadStall};
+pub use stall::{AtSite, ChaosStall, SyscallClass, ThreadStall};
 pub use wipe::{ChaosWipe, Wipe};
 
 use crate::api::event::EventKind;
@@ -169,6 +169,8 @@ fault_kinds! {
         revision: u32,
         /// With `crash`: delays the fault until one of its nodes is about to sync.
         before_sync: BeforeSync,
+        /// For real programs: delays the fault until one of its nodes stalls at a rare site.
+        at_site: AtSite,
         /// With a `crash` of real programs: a power loss, and the choices that decide what survives
         /// it. Used in repros of the exhaustive search.
         outcome: Vec<u64>,

@@ -38,6 +38,32 @@ pub enum SyscallClass {
     Network,
 }
 
+/// Delays a fault until one of its nodes stalls at a rare site of its program, which needs
+/// `limits.stall_rare`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct AtSite {
+    /// Which of these stalls to wait for. Default: the next one.
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+    #[schemars(range(min = 1))]
+    pub nth: Option<u64>,
+    /// The longest delay, after which the fault begins anyway.
+    pub within: Span,
+}
+
+impl AtSite {
+    /// The field that a program's view has after an event in which it stalled at a rare site.
+    #[doc(hidden)]
+    pub const FIELD: &str = "stalls at rare";
+
+    /// Waits for the `nth` stall, counted from 1.
+    #[must_use]
+    pub fn new(nth: u64, within: Span) -> AtSite {
+        AtSite { nth: Some(nth), within }
+    }
+}
+
 impl FaultBehaviour for ThreadStall {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         table.require_programs("stall")

@@ -321,7 +321,7 @@ macro_rules! chaos_kinds {
             }
 
             /// Scales the fault kind `key`: its rate, and its duration, in percent. A rate of 0
-            /// disables the kind.
+            /// disables the kind. A duration of `u32::MAX` selects the top quarter of its range.
             #[doc(hidden)]
             pub fn scale(&mut self, key: &str, rate_percent: u64, duration_percent: u32) {
                 let mut file = ChaosFile::from(std::mem::take(self));

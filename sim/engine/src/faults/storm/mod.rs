@@ -11,10 +11,10 @@ mod mock;
 mod no_effect;
 mod operator;
 mod pin;
-mod sync_wait;
 mod system;
 mod targeting;
 mod trigger;
+mod waits;
 
 pub(crate) use label::NameSuffix;
 #[cfg(test)]
@@ -97,8 +97,8 @@ struct FaultState {
     /// Sequence number of the queue entry that starts the fault, if the fault is scheduled by time.
     entry: u64,
     phase: FaultPhase,
-    /// Whether the fault has become due, and has applied its `before_sync` key.
-    has_waited_for_sync: bool,
+    /// Whether the fault has become due, and has applied its `before_sync` or `at_site` key.
+    has_waited: bool,
     /// The event that started the fault.
     begin_event: EventId,
     /// Latest time at which the fault ends.
@@ -156,7 +156,7 @@ impl FaultState {
             start_point: StartPoint::Between,
             entry: 0,
             phase: FaultPhase::Planned,
-            has_waited_for_sync: false,
+            has_waited: false,
             begin_event: EventId::BEGINNING,
             until: Time::MAX,
             cut_short: false,
@@ -369,7 +369,7 @@ impl Storm {
         if self.calm_start.is_some_and(|calm| system.now() >= calm) {
             return self.skip_fault(system, index, "the storm is over");
         }
-        if self.waits_for_sync_first(system, index) || self.try_inject(system, index) {
+        if self.waits_first(system, index) || self.try_inject(system, index) {
             return;
         }
         let fault = &self.faults[index as usize].fault;

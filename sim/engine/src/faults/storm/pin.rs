@@ -50,7 +50,7 @@ impl Storm {
             bind: None,
             ..fault.clone()
         };
-        pinned.edit_added_keys(&mut |keys| keys.before_sync = None);
+        pinned.edit_added_keys(&mut |keys| (keys.before_sync, keys.at_site) = (None, None));
         // A pinned plan omits skipped faults, so their events must not be counted.
         let without_skips =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;

@@ -350,9 +350,13 @@ impl Storm {
             self.armed.retain(|armed| armed.fault != index);
             let state = &mut self.faults[index as usize];
             state.trigger_node = Some(trigger_node);
-            if let Some(delay) = state.fault.delay.filter(|_| !state.has_waited_for_sync) {
+            if let Some(delay) = state.fault.delay.filter(|_| !state.has_waited) {
                 let at = system.now() + state.timing.span(delay);
                 self.schedule_fault(system, index, at);
+            } else if state.has_waited && state.fault.added_keys().at_site.is_some() {
+                // What the program has sent before the site must leave first.
+                let now = system.now();
+                self.schedule_fault(system, index, now);
             } else {
                 state.start_point = start_point;
                 self.begin_fault(system, index);

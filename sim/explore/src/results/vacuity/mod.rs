@@ -6,7 +6,7 @@ mod assertion_hints;
 use crate::exec::finished_run::FinishedRun;
 use crate::results::bounded::BoundedCoverage;
 use crate::results::coverage::{
-    Coverage, MissingCoverage, is_generated_chaos_fault, record_skip_reason,
+    Coverage, MissingCoverage, VARIED_PREFIX, is_generated_chaos_fault, record_skip_reason,
 };
 use serde::{Deserialize, Serialize};
 use squall_engine::ids::Time;
@@ -136,6 +136,9 @@ impl IntentCoverage {
         let (mut first_fault, mut faults_end) = (None, None);
         for injection in &outcome.strikes {
             let Some(fault) = plan.faults.get(injection.number as usize) else { continue };
+            if fault.name.starts_with(VARIED_PREFIX) {
+                continue;
+            }
             let source = Intent::source_of(fault);
             if let Some(reason) = outcome.why_not_injected(injection) {
                 record_skip_reason(&mut self.reasons, &source, reason);

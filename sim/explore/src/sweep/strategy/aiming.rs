@@ -38,10 +38,13 @@ pub(super) fn aim(
     let (kind, has_budget) = (first.fault.kind().name(), has_budget(first.fault));
     // A budget need not protect client programs, but `[chaos]` never targets them.
     let has_client_programs = roster.nodes().any(|node| roster.is_client_program(node));
-    let (watched, count) = if has_budget && !has_client_programs {
-        (moment.node_kind.as_deref(), moment.count)
+    let (watched, target, count) = if has_budget && !has_client_programs {
+        (moment.node_kind.as_deref(), TRIGGER_NODE, moment.count)
+    } else if has_client_programs && moment.trigger.assertion.is_some() {
+        // The assertion may be a client program's, and an SDK reports it once in each process.
+        (None, first.node, 1)
     } else {
-        (Some(first.node), moment.count.div_ceil(2))
+        (Some(first.node), TRIGGER_NODE, moment.count.div_ceil(2))
     };
     // `[chaos]` stops a handler only with a crash before a step, and monitors may rely on that.
     let point = moment.trigger.point;
@@ -56,13 +59,10 @@ pub(super) fn aim(
         let nodes = watched.map(|name| Target::One(name.to_string()));
         let when = Some(Trigger { nodes, nth: Some(nth), ..moment.trigger.clone() });
         let delay = is_delayed.then(|| random_delay(fault, stream));
-        aimed.push(target_trigger_node(Fault {
-            at: None,
-            step: None,
-            when,
-            delay,
-            ..fault.clone()
-        }));
+        aimed.push(with_target(
+            target,
+            Fault { at: None, step: None, when, delay, ..fault.clone() },
+        ));
     }
     // Faults at random times can use up the budget before the moment comes.
     if !has_budget || (!moment.keeps_earlier_faults && stream.below(2) == 0) {
@@ -130,16 +130,16 @@ fn template<'a>(fault: &'a Fault, roster: &Roster) -> Option<Template<'a>> {
     is_only_target.then_some(Template { fault, node })
 }
 
-/// Replaces the single target of a fault by the node that fires its trigger.
-fn target_trigger_node(mut fault: Fault) -> Fault {
+/// Replaces the single target of a fault by `selector`.
+fn with_target(selector: &str, mut fault: Fault) -> Fault {
     let mut targets = vec![&mut fault.nodes];
     if let Some(partition) = &mut fault.partition {
         let names = partition.groups.iter_mut().chain(&mut partition.one_way).flatten();
-        names.filter(|name| *name != "others").for_each(|name| *name = TRIGGER_NODE.to_string());
+        names.filter(|name| *name != "others").for_each(|name| *name = selector.to_string());
         targets.extend([&mut partition.isolate, &mut partition.among]);
     }
     for target in targets.into_iter().flatten() {
-        *target = Target::One(TRIGGER_NODE.to_string());
+        *target = Target::One(selector.to_string());
     }
     fault
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariant: a branch has the same run as its parent until the mark is reached.
 
-use super::intensity::is_chaos;
+use super::intensity::{is_chaos, storm_length};
 use crate::FinishedRun;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
@@ -107,7 +107,7 @@ impl Corpus {
 /// more of them overlap than before. Aimed faults that had not begun are removed.
 fn postpone_faults_after(parent: &Parent, event: EventId, stream: &mut Stream) -> Plan {
     let mut plan = Plan { faults: Vec::new(), ..parent.plan.clone() };
-    let storm = plan.scenario.duration.saturating_sub(plan.scenario.calm);
+    let storm = storm_length(&plan);
     let mut shifts: VecMap<&str, Span> = VecMap::new();
     for (index, fault) in parent.plan.faults.iter().enumerate() {
         let mut fault = fault.clone();

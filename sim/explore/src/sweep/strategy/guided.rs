@@ -1,13 +1,16 @@
-//! Guided search: raises the rate of faults, aims them at notable moments, and branches from runs
-//! that reached rare marks.
+//! Guided search: varies the rate of faults and the open settings, aims faults at notable moments,
+//! and branches from runs that reached rare marks.
 //!
 //! Invariant: runs within a generation do not influence each other, and their feedback is applied
 //! in run order.
 
 use super::aiming::aim;
 use super::corpus::{Corpus, Timeline};
-use super::intensity::{Density, depends_on_fault_rate, plan_with_density};
+use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
 use super::moments::{Moment, Moments};
+use super::open_settings::vary_open_settings;
+use super::short_calm::{ShortCalm, cut_calm};
+use super::sites::aim_at_sites;
 use super::{RunFeedback, Strategy, Task};
 use crate::FinishedRun;
 use crate::exec::threads::lock;
@@ -25,6 +28,10 @@ const FIRST_GENERATION: u64 = 8;
 const GENERATION_MAX: u64 = 256;
 /// Messages are recorded in one of this many runs, and in every other run of the first generation.
 const SURVEY_INTERVAL: u64 = 64;
+/// One of this many runs is a branch of an earlier one.
+const BRANCH_INTERVAL: u64 = 8;
+/// One of this many runs always has the whole calm.
+const WHOLE_CALM_INTERVAL: u64 = 8;
 
 /// The guided strategy.
 pub(super) struct GuidedStrategy {
@@ -33,6 +40,16 @@ pub(super) struct GuidedStrategy {
     runs: u64,
     /// The timelines of the current generation, by the number of their task.
     timelines: Mutex<VecMap<u64, Timeline>>,
+    /// The whole plans of the current generation's shortened runs, by the number of their task.
+    shortened: Mutex<VecMap<u64, Plan>>,
+}
+
+/// What the faults of a plan are aimed at.
+enum Aiming {
+    /// This many moments, which may be none.
+    Moments(u32),
+    /// The rare sites of real programs.
+    Sites,
 }
 
 /// What is known about one scenario variant.
@@ -40,6 +57,8 @@ struct Knowledge {
     facts: ProtocolInfo,
     dynamic_properties: bool,
     keeps_fault_rate: bool,
+    has_programs: bool,
+    short_calm: ShortCalm,
     corpus: Corpus,
     moments: Moments,
     /// The sends of the current generation.
@@ -49,17 +68,30 @@ struct Knowledge {
 impl GuidedStrategy {
     pub(super) fn new(variants: &[Variant<'_>]) -> Result<GuidedStrategy, ScenarioError> {
         let variants = variants.iter().map(Knowledge::new).collect::<Result<_, _>>()?;
-        Ok(GuidedStrategy { variants, runs: 0, timelines: Mutex::default() })
+        Ok(GuidedStrategy {
+            variants,
+            runs: 0,
+            timelines: Mutex::default(),
+            shortened: Mutex::default(),
+        })
     }
 }
 
 impl Knowledge {
     fn new(variant: &Variant<'_>) -> Result<Knowledge, ScenarioError> {
         let subject = variant.planner.subject();
+        let (plan, mut facts) = (variant.planner.plan(0)?, subject.facts());
+        let has_programs = subject.capabilities().external_processes;
+        if has_programs && let Some(programs) = plan.config["programs"].as_object() {
+            // A program takes only the roles that its scenario defines.
+            facts.roles.retain(|role| programs.values().any(|it| !it["roles"][role].is_null()));
+        }
         Ok(Knowledge {
-            facts: subject.facts(),
+            facts,
             dynamic_properties: subject.capabilities().dynamic_properties,
-            keeps_fault_rate: depends_on_fault_rate(&variant.planner.plan(0)?),
+            keeps_fault_rate: depends_on_fault_rate(&plan),
+            has_programs,
+            short_calm: ShortCalm::default(),
             corpus: Corpus::default(),
             moments: Moments::default(),
             surveyed: Mutex::default(),
@@ -84,27 +116,42 @@ impl Knowledge {
 
     fn plan(&self, variant: &Variant<'_>, seed: u64) -> Result<Plan, ScenarioError> {
         let stream = &mut Stream::named(seed, StreamKind::Chaos, "guided");
-        // Of eight runs, three are dense, four are aimed and one is a branch.
-        let (density, aims) = match stream.below(8) {
-            0..3 => (Density::High, 0),
-            3..6 => (Density::Mixed, 1),
-            6 => (Density::Mixed, 2),
-            _ => match self.branch(stream) {
-                Some(mut plan) => {
-                    // The sweep adds the grid cell to every run again.
-                    plan.varied.retain(|entry| !variant.cell.contains(entry));
-                    return Ok(plan);
-                }
-                None => (Density::Mixed, 0),
-            },
-        };
+        if stream.below(BRANCH_INTERVAL) == 0
+            && let Some(mut plan) = self.branch(stream)
+        {
+            // The sweep adds the grid cell to every run again.
+            plan.varied.retain(|entry| !variant.cell.contains(entry));
+            return Ok(plan);
+        }
+        let (density, aiming) = self.choose_faults(stream);
         let density = if self.keeps_fault_rate { Density::Unchanged } else { density };
         let (mut plan, spare) = plan_with_density(&variant.planner, seed, density, stream)?;
         let roster = Roster::new(&plan.cluster, &self.facts.kinds);
-        for _ in 0..aims {
-            aim(&mut plan, &spare, &self.moments.choose(&self.facts, stream), &roster, stream);
+        match aiming {
+            Aiming::Moments(count) => {
+                for _ in 0..count {
+                    let moment = self.moments.choose(&self.facts, stream);
+                    aim(&mut plan, &spare, &moment, &roster, stream);
+                }
+            }
+            Aiming::Sites => aim_at_sites(&mut plan, &roster, stream),
+        }
+        if !self.keeps_fault_rate {
+            vary_open_settings(&mut plan, &variant.planner, &self.facts, stream);
         }
         Ok(plan)
+    }
+
+    fn choose_faults(&self, stream: &mut Stream) -> (Density, Aiming) {
+        use Density::{High, Mixed, Sparse};
+        let moments = choose(stream, [0, 0, 0, 1, 1, 1, 2]);
+        if !self.has_programs {
+            return (if moments == 0 { High } else { Mixed }, Aiming::Moments(moments));
+        }
+        // Real programs recover slowly, and do little if faults are dense.
+        let density = choose(stream, [Sparse, Sparse, Mixed, High]);
+        let uses_sites = stream.below(2) == 0 && !self.keeps_fault_rate;
+        (density, if uses_sites { Aiming::Sites } else { Aiming::Moments(moments) })
     }
 }
 
@@ -117,6 +164,16 @@ impl Strategy for GuidedStrategy {
             return variant.planner.plan(task.seed).map(Some);
         }
         Ok(Some(plan))
+    }
+
+    fn shorten(&self, task: Task, plan: &Plan) -> Option<Plan> {
+        let stream = &mut Stream::named(task.seed, StreamKind::Chaos, "guided calm");
+        if stream.below(WHOLE_CALM_INTERVAL) == 0 {
+            return None;
+        }
+        let saving = self.variants[task.lane].short_calm.saving(plan)?;
+        lock(&self.shortened).insert(task.number, plan.clone());
+        Some(cut_calm(plan, saving))
     }
 
     fn generation(&self) -> Option<u64> {
@@ -139,9 +196,13 @@ impl Strategy for GuidedStrategy {
 
     fn learn(&mut self, feedback: Vec<RunFeedback>) -> bool {
         self.runs += feedback.len() as u64;
-        for RunFeedback { task, plan, .. } in feedback {
+        for RunFeedback { task, mut plan, .. } in feedback {
             let Some(timeline) = lock(&self.timelines).remove(&task.number) else { continue };
             let known = &mut self.variants[task.lane];
+            if let Some(whole) = lock(&self.shortened).remove(&task.number) {
+                known.short_calm.record(plan.scenario.calm == whole.scenario.calm);
+                plan = whole;
+            }
             for (_, mark) in &timeline.marks {
                 if known.can_trigger_on(mark) {
                     known.moments.add_mark(mark);

@@ -1,15 +1,18 @@
 //! Plans with more frequent chaos faults than the scenario asks for, so that they coincide more
 //! often. No fault is longer or more severe than `[chaos]` allows.
 
+use crate::results::coverage::VARIED_PREFIX;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::scenario::budget::CHAOS_PREFIX;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::stream::Stream;
 use squall_engine::subject::Planner;
+use squall_engine::units::Span;
 
 /// The durations of one kind of fault, in percent. Short faults leave room in the budget for more.
-const DURATION_PERCENTS: [u32; 5] = [100, 100, 50, 25, 10];
+/// `u32::MAX` selects the longest that the scenario allows, which outlast more timeouts.
+const DURATION_PERCENTS: [u32; 6] = [u32::MAX, 100, 100, 50, 25, 10];
 /// Membership changes are an operator's actions, and at a high rate they shrink the cluster until
 /// it cannot tolerate the other faults.
 const MEMBERSHIP_RATE_PERCENT_MAX: u64 = 200;
@@ -19,6 +22,8 @@ const MEMBERSHIP_RATE_PERCENT_MAX: u64 = 200;
 pub(super) enum Density {
     /// As the scenario says.
     Unchanged,
+    /// Few kinds, at 1 to 4 times their rate, so that the system keeps making progress.
+    Sparse,
     /// Any share of the kinds, at 1 to 8 times their rate.
     Mixed,
     /// Most or all kinds, at 4 or 8 times their rate.
@@ -33,7 +38,11 @@ pub(super) fn depends_on_fault_rate(plan: &Plan) -> bool {
 }
 
 pub(super) fn is_chaos(fault: &Fault) -> bool {
-    fault.name.starts_with(CHAOS_PREFIX)
+    fault.name.starts_with(CHAOS_PREFIX) && !fault.name.starts_with(VARIED_PREFIX)
+}
+
+pub(super) fn storm_length(plan: &Plan) -> Span {
+    plan.scenario.duration.saturating_sub(plan.scenario.calm)
 }
 
 /// Returns the plan of `seed`, and the faults of the kinds that were left out of it.
@@ -45,19 +54,22 @@ pub(super) fn plan_with_density(
 ) -> Result<(Plan, Vec<Fault>), ScenarioError> {
     let (enabled_eighths, least_rate) = match density {
         Density::Unchanged => return Ok((planner.plan(seed)?, Vec::new())),
+        Density::Sparse => (2, choose(stream, [100, 200])),
         Density::Mixed => (choose(stream, [2, 4, 6, 8]), choose(stream, [100, 200, 400])),
         Density::High => (choose(stream, [6, 8, 8]), 400),
     };
     let mut disabled = Vec::new();
-    let mut plan = planner.plan_with_chaos(seed, &mut |chaos| {
+    let mut plan = planner.plan_on_scale(seed, stream.below(2) == 0, &mut |chaos| {
         chaos.swarm = false;
-        for (kind, _) in chaos.rates() {
+        let rates = chaos.rates();
+        let always_enabled = stream.below(rates.len().max(1) as u64) as usize;
+        for (index, (kind, _)) in rates.into_iter().enumerate() {
             let mut rate = least_rate << stream.below(2);
             if kind == "membership" {
                 rate = rate.min(MEMBERSHIP_RATE_PERCENT_MAX);
             }
             chaos.scale(kind, rate, choose(stream, DURATION_PERCENTS));
-            if stream.below(8) >= enabled_eighths {
+            if stream.below(8) >= enabled_eighths && index != always_enabled {
                 disabled.push(kind);
             }
         }

@@ -10,8 +10,11 @@ mod feedback;
 mod guided;
 mod intensity;
 mod moments;
+mod open_settings;
 mod portfolio;
 mod priorities;
+mod short_calm;
+mod sites;
 mod states;
 
 pub use crash_points::{CrashPointResult, CrashPoints};
@@ -34,6 +37,12 @@ pub trait Strategy: Send + Sync {
     /// # Errors
     /// Returns an error if the values sampled from `[vary]` form an invalid scenario.
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError>;
+
+    /// Returns a shorter plan to run first. If that passes without a warning, it replaces `plan`.
+    #[doc(hidden)]
+    fn shorten(&self, _: Task, _plan: &Plan) -> Option<Plan> {
+        None
+    }
 
     /// Returns the number of runs per generation, or `None` if the strategy uses no feedback.
     fn generation(&self) -> Option<u64> {

@@ -1,6 +1,6 @@
 //! The moments of a run at which a fault can be aimed, as far as earlier runs have shown them.
 
-use super::intensity::choose;
+use super::intensity::{choose, storm_length};
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::{Point, Trigger};
@@ -57,7 +57,7 @@ impl Moments {
     }
 
     pub(super) fn add_sends(&mut self, plan: &Plan, roster: &Roster, points: &[ChoicePoint]) {
-        let calm_start = Time::ZERO + plan.scenario.duration.saturating_sub(plan.scenario.calm);
+        let calm_start = Time::ZERO + storm_length(plan);
         let kinds: Vec<&str> = roster.kinds().collect();
         let mut counts: VecMap<(&str, &str), u64> = VecMap::new();
         for point in points {

@@ -31,14 +31,22 @@ impl<'a> PortfolioStrategy<'a> {
         let guided = GuidedStrategy::new(variants)?;
         Ok(PortfolioStrategy { unguided, guided, variants: variants.len() as u64 })
     }
+
+    fn unguided_strategy(&self, task: Task) -> Option<&dyn Strategy> {
+        Some(&**self.unguided.get((task.number / self.variants % CYCLE) as usize)?)
+    }
 }
 
 impl Strategy for PortfolioStrategy<'_> {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        match self.unguided.get((task.number / self.variants % CYCLE) as usize) {
+        match self.unguided_strategy(task) {
             Some(strategy) => strategy.plan(variant, task),
             None => self.guided.plan(variant, task),
         }
+    }
+
+    fn shorten(&self, task: Task, plan: &Plan) -> Option<Plan> {
+        self.unguided_strategy(task).unwrap_or(&self.guided).shorten(task, plan)
     }
 
     fn generation(&self) -> Option<u64> {

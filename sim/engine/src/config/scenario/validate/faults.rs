@@ -29,7 +29,7 @@ impl Validator<'_> {
             self.validate_fault_name(index, fault)?;
             self.validate_fault_start(index, fault)?;
             self.validate_fault_revision(index, fault)?;
-            self.validate_crash_keys(index, fault)?;
+            self.validate_added_keys(index, fault)?;
             if let Some(target) = &fault.nodes {
                 // A fault with `bind` must not target clients. A later fault may refer to its
                 // targets by that name, and may accept only nodes.
@@ -98,11 +98,18 @@ impl Validator<'_> {
         }
     }
 
-    fn validate_crash_keys(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_added_keys(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
         let keys = fault.added_keys();
         if keys.before_sync.is_some() && fault.crash.is_none() {
             let at = steps!["faults", index, "before_sync"];
             return self.key_error(&at, "`before_sync` needs `crash`");
+        }
+        if keys.at_site.is_some() {
+            if keys.before_sync.is_some() {
+                let at = steps!["faults", index, "at_site"];
+                return self.key_error(&at, "`at_site` cannot be combined with `before_sync`");
+            }
+            TableValidator::for_fault(self, index, "at_site").require_programs("at_site")?;
         }
         if keys.outcome.is_none() {
             return Ok(());

@@ -1,0 +1,132 @@
+//! Stalls a thread briefly at each site that its process has not reached recently, so that other
+//! threads or a fault can intervene there.
+//!
+//! A site is a syscall with its call stack, or the template of a line of output.
+
+use super::Node;
+use super::descriptors::File;
+use super::preemption::Delay;
+use super::process::Tid;
+use crate::arch::Call;
+use crate::ptrace::Ptr;
+use crate::stack::KnownStacks;
+use crate::syscall::{Fd, table};
+
+/// The number of bytes, and of words, at the start of a line that form its template.
+const TEMPLATE_BYTES: u64 = 200;
+const TEMPLATE_WORDS: usize = 12;
+const TEMPLATES_MAX: usize = 1024;
+
+/// The syscalls with which runtimes schedule threads, manage memory and read clocks.
+const RUNTIME_SYSCALLS: [i64; 19] = [
+    libc::SYS_futex,
+    libc::SYS_epoll_pwait,
+    libc::SYS_epoll_pwait2,
+    libc::SYS_epoll_wait,
+    libc::SYS_epoll_ctl,
+    libc::SYS_nanosleep,
+    libc::SYS_clock_nanosleep,
+    libc::SYS_sched_yield,
+    libc::SYS_sched_getaffinity,
+    libc::SYS_clock_gettime,
+    libc::SYS_gettimeofday,
+    libc::SYS_time,
+    libc::SYS_tgkill,
+    libc::SYS_rt_sigaction,
+    libc::SYS_rt_sigprocmask,
+    libc::SYS_mprotect,
+    libc::SYS_madvise,
+    libc::SYS_sysinfo,
+    libc::SYS_getrusage,
+];
+
+/// The sites of one process, each with the monotonic time of its last pass.
+#[derive(Debug, Default)]
+pub(super) struct Sites {
+    syscalls: Vec<SyscallSites>,
+    /// Sorted by template.
+    templates: Vec<(Vec<u8>, Option<u64>)>,
+}
+
+#[derive(Debug, Default)]
+struct SyscallSites {
+    number: i64,
+    stacks: KnownStacks,
+    /// The time for each of `stacks`.
+    passed_at: Vec<Option<u64>>,
+}
+
+/// Returns the first words of a line, without those that contain a digit.
+fn template_of(line: &[u8]) -> Vec<u8> {
+    let end = line.iter().rposition(|byte| !byte.is_ascii_alphanumeric());
+    let is_cut = line.len() as u64 == TEMPLATE_BYTES;
+    let line = if is_cut { &line[..end.unwrap_or(0)] } else { line };
+    let words = line.split(|byte| !byte.is_ascii_alphanumeric());
+    let words = words.filter(|word| !word.is_empty() && word.iter().all(u8::is_ascii_alphabetic));
+    words.take(TEMPLATE_WORDS).collect::<Vec<_>>().join(&b' ')
+}
+
+impl Node {
+    /// Records a thread's pass of a site, and returns its stall if the site is rare.
+    pub(super) fn pass_site(&mut self, tid: Tid, call: Call) -> Option<Delay> {
+        let (settings, now) = (self.rare_sites?, self.clock.monotonic);
+        let pid = self.threads[&tid].pid;
+        if self.processes[&pid].job != settings.job || RUNTIME_SYSCALLS.contains(&call.number) {
+            return None;
+        }
+        let last = self.last_pass(tid, call)?.replace(now);
+        if last.is_some_and(|last| now - last < settings.interval) {
+            return None;
+        }
+        self.response.rare_site = Some(table::name(call.number));
+        self.thread_at_site = Some(tid);
+        Some(self.preemptor.draw_stall(settings.max_stall))
+    }
+
+    fn last_pass(&mut self, tid: Tid, call: Call) -> Option<&mut Option<u64>> {
+        let (pid, [fd, buffer, length, ..]) = (self.threads[&tid].pid, call.arguments);
+        let is_output = call.number == libc::SYS_write
+            && matches!(self.file(pid, Fd(fd as i32)), Ok(File::Output(..)));
+        let tracee = &self.threads[&tid].tracee;
+        let Sites { syscalls, templates } = &mut self.processes.get_mut(&pid)?.sites;
+        if is_output {
+            let line = tracee.read_array(Ptr::new(buffer), length.min(TEMPLATE_BYTES) as usize);
+            let template = template_of(&line.ok()?);
+            let index = templates.partition_point(|(known, _)| *known < template);
+            if templates.get(index).is_none_or(|(known, _)| *known != template) {
+                if templates.len() == TEMPLATES_MAX {
+                    return None;
+                }
+                templates.insert(index, (template, None));
+            }
+            return Some(&mut templates[index].1);
+        }
+        if syscalls.iter().all(|sites| sites.number != call.number) {
+            syscalls.push(SyscallSites { number: call.number, ..SyscallSites::default() });
+        }
+        let sites = syscalls.iter_mut().find(|sites| sites.number == call.number)?;
+        let index = sites.stacks.identify(tracee)?;
+        if index == sites.passed_at.len() {
+            sites.passed_at.push(None);
+        }
+        Some(&mut sites.passed_at[index])
+    }
+
+    /// Lets a `stall` fault that has begun at a rare site take the thread that waits there. Returns
+    /// true if `tid` is that thread, and is now blocked.
+    pub(super) fn extend_site_stall(&mut self, tid: Tid) -> bool {
+        self.thread_at_site.take_if(|waiting| *waiting == tid).is_some()
+            && self.threads[&tid].call.is_some_and(|call| self.begin_stall(tid, call))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn template_omits_times_numbers_and_ids() {
+        let template = template_of(b"2025-01-01T10:00:03Z [INFO] node 8e9e05c5 won term=12\n");
+        assert_eq!(template, b"INFO node won term");
+    }
+}

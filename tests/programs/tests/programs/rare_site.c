@@ -1,0 +1,34 @@
+// A counter that is saved every 2 ms, and rewritten once a second through the same syscall. With the
+// argument "unsafe", that rewrite leaves the file invalid between two writes.
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+static int file;
+
+__attribute__((noinline)) static void save(long value) {
+    if (pwrite(file, &value, sizeof value, 0) != sizeof value) _exit(2);
+}
+
+__attribute__((noinline)) static void rewrite(long value, int is_unsafe) {
+    save(is_unsafe ? -1 : value);
+    save(value);
+    dprintf(1, "rewrote %ld\n", value);
+}
+
+int main(int count, char **arguments) {
+    long value = 0;
+    file = open("counter", O_RDWR | O_CREAT, 0600);
+    if (count != 2 || read(file, &value, sizeof value) < 0) return 2;
+    if (value < 0) {
+        puts("the counter is invalid");
+        return 1;
+    }
+    for (;;) {
+        usleep(2000);
+        save(++value);
+        if (value % 10 == 0) dprintf(1, "saved %ld\n", value);
+        if (value % 500 == 0) rewrite(value, strcmp(arguments[1], "unsafe") == 0);
+    }
+}

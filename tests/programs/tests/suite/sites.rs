@@ -1,0 +1,72 @@
+//! Tests of `limits.stall_rare`, `at_site` and the search that uses them, with
+//! `programs/rare_site.c`.
+
+use crate::harness::{TRIAL, compiled, create_empty_dir};
+use crate::probe::{PROBE, Probe};
+use std::fs;
+use std::process::Command;
+use std::sync::LazyLock;
+
+tests![
+    fault_begins_at_the_nth_rare_stack_or_line,
+    stall_takes_the_thread_at_the_site,
+    at_site_without_sites_is_rejected,
+    guided_search_crashes_between_two_rare_writes,
+];
+
+static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/rare_site.c"));
+
+const SITES: Probe<'static> =
+    Probe { duration: "1500ms", program: "limits.stall_rare = '100ms'", ..PROBE };
+const KILL: &str = "crash = { down = '1ms', unsynced = 'keep' }";
+
+fn fault(nth: u32, kind: &str) -> String {
+    format!("{{ at = '300ms', nodes = 'n1', at_site = {{ nth = {nth}, within = '1s' }}, {kind} }}")
+}
+
+fn fault_begins_at_the_nth_rare_stack_or_line() {
+    // The rare sites are two writes and a line. Without a fourth, the fault begins after `within`.
+    for (nth, expected) in
+        [(1, "saved 510"), (2, "the counter is invalid"), (3, "saved 510"), (4, "rewrote 500")]
+    {
+        let run = Probe { faults: &fault(nth, KILL), ..SITES }.run("sites", &[&PROGRAM, "unsafe"]);
+        let output = run.raw_output("n1");
+        assert!(output.contains(&format!("saved 500\n{expected}\n")), "{nth}: {output}");
+        assert_eq!(run.outcome["strikes"][0]["at"] == 1_300_000_000, nth == 4, "{}", run.outcome);
+    }
+}
+
+fn stall_takes_the_thread_at_the_site() {
+    let faults = &fault(2, "for = '100ms', stall = {}");
+    let events = Probe { faults, ..SITES }.events("sites-stall", &[&PROGRAM, "safe"]);
+    assert!(events.contains("at pwrite64 was stalled for 100ms"), "{events}");
+}
+
+fn at_site_without_sites_is_rejected() {
+    let error = Probe { faults: &fault(1, KILL), ..PROBE }.error("sites-invalid", &["true"]);
+    assert!(error.contains("needs a program with `limits.stall_rare`"), "{error}");
+}
+
+fn guided_search_crashes_between_two_rare_writes() {
+    let dir = create_empty_dir("sites-search");
+    let sweep = |mode: &str, strategy: &str, seeds: &str| {
+        let scenario = format!(
+            "format = 1
+            scenario = {{ protocol = 'programs', duration = '2500ms', calm = '100ms' }}
+            cluster.nodes = 1
+            chaos.crash = {{ every = '1s', down = '1ms', unsynced = 'keep' }}
+            config.programs.node.command = ['{}', '{mode}']",
+            *PROGRAM
+        );
+        fs::write(dir.join("counter.toml"), scenario).expect("the directory is writable");
+        let mut command = Command::new(TRIAL);
+        command.args(["sweep", "counter.toml", "--stop-after", "1", "--strategy", strategy]);
+        let output = command.args(["--seeds", seeds]).current_dir(&dir).output();
+        let output = output.expect("squall-trial starts");
+        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+    };
+    assert_eq!(sweep("unsafe", "uniform", "4").0, Some(0));
+    assert_eq!(sweep("safe", "guided", "8").0, Some(0));
+    let (code, text) = sweep("unsafe", "guided", "200");
+    assert!(code == Some(1) && text.contains("the counter is invalid"), "{text}");
+}
