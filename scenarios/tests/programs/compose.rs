@@ -156,6 +156,8 @@ pub(crate) fn bad_input_is_one_error_with_its_line_and_writes_nothing() {
         ("secrets: [key]", "`secrets` defines no `key`"),
         ("x-squall: 3", "expected a mapping of scenario keys"),
         ("healthcheck: { test: [curl] }", "expected NONE, or CMD"),
+        ("enviroment: { A: b }", "unknown key `enviroment`; did you mean `environment`?"),
+        ("x-squal: {}", "unknown key `x-squal`"),
         ("ports: [http]", "expected a port"),
         ("restart: sometimes", "expected no, always"),
         ("scale: -1", "expected a whole number"),
@@ -274,6 +276,7 @@ pub(crate) fn errors_in_scenario_keys_point_to_the_compose_file() {
         ("x-squall:\n  faults:\n    - at: 1s\n      nodes: b\n      crash: {}", "7: "),
         ("    x-squall:\n      ready: { port: high }", "5: "),
         ("    scale: 2\n    networks: { n: { ipv4_address: 10.9.0.1 } }", "2: a1 and a2 would"),
+        ("x-sqall: {}", "4: unknown key `x-sqall`"),
         ("    hostname: a b", "2: `a b` is not a valid host name"),
         ("include: [compose.yaml]", "4: `include` has a cycle: compose.yaml -> compose.yaml"),
     ];
@@ -321,6 +324,43 @@ x-squall:
     let failing = "--set config.programs.migrate.command=['sh','-c','false']";
     let output = project.expect(1, &format!("run compose.yaml --seed 1 {failing}"));
     assert!(output.contains("migrate1") && output.contains("status 1"), "{output}");
+}
+
+pub(crate) fn mounts_are_read_only_or_in_memory_as_requested() {
+    let compose = "
+services:
+  app:
+    image: ./image
+    command: main
+    read_only: true
+    tmpfs: [/run, '/data/cache:size=1m', /declared]
+    secrets: [key]
+    volumes:
+      - data:/data
+      - /conf/state
+      - frozen:/frozen:ro
+      - ./conf:/conf:ro
+      - ./conf/settings:/data/settings:ro
+      - ./conf/settings:/settings
+secrets: { key: { file: conf/settings } }
+x-squall: { faults: [{ at: 1s, nodes: app, crash: { down: 1s } }] }
+";
+    let script = "
+        for path in /new /conf/new /conf/settings /frozen/new /data/settings /run/secrets/key; do
+            if (echo >>$path); then exit 1; fi
+        done
+        for path in /run/new /data/cache/new /declared/new; do [ ! -e $path ]; echo >$path; done
+        for path in /data/new /conf/state/new /settings; do echo x >>$path; done
+        sync; echo kept $(cat /data/new /conf/state/new /run/secrets/key); sleep 9999";
+    let scripts = [("bin/main".into(), script.into()), ("run/new".into(), String::new())];
+    let project = Project::new("mounts", compose).with("conf/settings", "on\n");
+    let project = project.with_image(&json!({"Volumes": {"/declared": {}}}), &scripts);
+    let output = project.expect(0, "run compose.yaml --seed 1 --logs");
+    for text in ["kept x x x x on", "Read-only file system", "app.tmpfs (the option `size=1m`)"] {
+        assert!(output.contains(text), "{text}: {output}");
+    }
+    let output = project.expect(2, "run compose.yaml --set config.programs.app.read_only=['/no']");
+    assert!(output.contains("mount /no: the node has no such file"), "{output}");
 }
 
 pub(crate) fn exit_of_a_service_after_startup_violates_runs() {

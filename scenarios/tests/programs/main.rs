@@ -48,6 +48,7 @@ fn main() -> ExitCode {
     let traced = trials![
         compose::translated_scenario_runs_with_faults,
         compose::project_runs_its_images_in_the_order_of_its_dependencies,
+        compose::mounts_are_read_only_or_in_memory_as_requested,
         compose::exit_of_a_service_after_startup_violates_runs,
         compose::services_have_their_aliases_and_addresses,
         test_templates::commands_follow_the_rules_of_their_prefixes,

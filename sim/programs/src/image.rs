@@ -135,5 +135,9 @@ pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     // A copy to the working directory itself adds to it.
     let is_hiding = |name: &String| Path::new(name).file_name().is_some();
     container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();
+    container.tmpfs.clone_from(&settings.tmpfs);
+    container.read_only.clone_from(&settings.read_only);
+    let mounted = container.volumes.iter().chain(program.copy.keys()).chain(program.files.keys());
+    container.writable = mounted.cloned().collect();
     boot.container = Some(container);
 }

@@ -139,6 +139,8 @@ fn validate_container(
         ("entrypoint", container.entrypoint.is_some()),
         ("working_dir", container.working_dir.is_some()),
         ("volumes", !container.volumes.is_empty()),
+        ("tmpfs", !container.tmpfs.is_empty()),
+        ("read_only", !container.read_only.is_empty()),
         ("healthcheck", container.healthcheck.is_some()),
     ] {
         if is_set && !program.has_image() {
@@ -154,15 +156,21 @@ fn validate_container(
     if let Some(path) = container.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
         return invalid("working_dir", format!("`{path}` must be an absolute path"));
     }
-    for path in &container.volumes {
-        let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
-        if !path.starts_with('/') || path.contains(':') {
-            return invalid(
-                "volumes",
-                format!("`{path}` must be one absolute path, such as /data"),
-            );
-        } else if let [] | ["etc" | "run"] | ["dev" | "proc" | "sys", ..] = names[..] {
-            return invalid("volumes", format!("`{path}` cannot be a volume"));
+    for (key, paths, what) in [
+        ("volumes", &container.volumes, "a volume"),
+        ("tmpfs", &container.tmpfs, "a tmpfs"),
+        ("read_only", &container.read_only, "read-only"),
+    ] {
+        for path in paths {
+            let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();
+            if !path.starts_with('/') || path.contains(':') {
+                return invalid(key, format!("`{path}` must be one absolute path, such as /data"));
+            } else if let (_, ["dev" | "proc" | "sys", ..])
+            | ("volumes" | "tmpfs", [] | ["etc"])
+            | ("volumes", ["run"]) = (key, &names[..])
+            {
+                return invalid(key, format!("`{path}` cannot be {what}"));
+            }
         }
     }
     Ok(())

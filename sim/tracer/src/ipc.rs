@@ -278,6 +278,12 @@ pub struct Container {
     pub volumes: Vec<String>,
     /// The directories whose contents come only from [`Boot::files`], and not from the image.
     pub hidden: Vec<String>,
+    /// The directories that are empty at each boot, even inside a volume.
+    pub tmpfs: Vec<String>,
+    /// The paths that are mounted read-only. This does not extend to the mounts below them.
+    pub read_only: Vec<String>,
+    /// The paths that get a mount of their own if they are below one of `read_only`.
+    pub writable: Vec<String>,
 }
 
 impl Boot {

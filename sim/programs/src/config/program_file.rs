@@ -78,6 +78,13 @@ struct ProgramFile {
     /// boot resets all other files.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     volumes: Vec<String>,
+    /// Directories that are in memory and empty at each boot, even inside a volume.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    tmpfs: Vec<String>,
+    /// Paths that the node cannot change, such as `/`. Entries of `volumes`, `tmpfs`, `copy` and
+    /// `files` below them stay writable unless they are listed too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    read_only: Vec<String>,
     /// Whether the image's `HEALTHCHECK` is the default of `ready`. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     healthcheck: Option<bool>,
@@ -110,6 +117,8 @@ pub(crate) struct Container {
     pub(crate) entrypoint: Option<Vec<String>>,
     pub(crate) working_dir: Option<String>,
     pub(crate) volumes: Vec<String>,
+    pub(crate) tmpfs: Vec<String>,
+    pub(crate) read_only: Vec<String>,
     pub(crate) healthcheck: Option<bool>,
     pub(crate) stop_signal: Option<String>,
     pub(crate) after_start: Vec<String>,
@@ -183,6 +192,8 @@ impl Serialize for Program {
             entrypoint: added.entrypoint,
             working_dir: added.working_dir,
             volumes: added.volumes,
+            tmpfs: added.tmpfs,
+            read_only: added.read_only,
             healthcheck: added.healthcheck,
             stop_signal: added.stop_signal,
             after_start: added.after_start,
@@ -204,6 +215,8 @@ impl<'de> Deserialize<'de> for Program {
             entrypoint: file.entrypoint,
             working_dir: file.working_dir,
             volumes: file.volumes,
+            tmpfs: file.tmpfs,
+            read_only: file.read_only,
             healthcheck: file.healthcheck,
             stop_signal: file.stop_signal,
             after_start: file.after_start,

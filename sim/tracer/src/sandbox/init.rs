@@ -109,9 +109,7 @@ impl Init<'_> {
     /// Mounts the node's volumes on its image, and returns the root directory.
     fn mount_on_image(&self, overlay: &Overlay) -> Result<PathBuf, Error> {
         let (volumes, root) = (self.volumes, overlay.tree.path());
-        for path in &overlay.volumes {
-            mounts::bind(&volumes.disk().join(path), &root.join(path))?;
-        }
+        overlay.mount_paths(volumes.disk())?;
         let sdk_directory = volumes.memory().join(&SDK_DIRECTORY[1..]);
         mounts::bind(&sdk_directory, &root.join(&overlay.sdk_directory))?;
         for name in ["dev", "sys"] {

@@ -8,6 +8,7 @@ use rustix::mount::{MountFlags, MoveMountFlags, OpenTreeFlags, move_mount, open_
 use std::ffi::CString;
 use std::fmt::Display;
 use std::io;
+use std::os::fd::OwnedFd;
 use std::path::Path;
 
 /// The mount flags of every file system that the tracer creates, except devpts.
@@ -41,12 +42,27 @@ pub(super) fn tmpfs(at: &Path, size: u64) -> Result<(), Error> {
 /// Recursively bind-mounts `source` on `target`. If `target` is a symlink, the mount covers the
 /// link itself.
 pub(super) fn bind(source: &Path, target: &Path) -> Result<(), Error> {
+    attach(clone_tree(source)?, target)
+}
+
+/// Returns a detached copy of the mounts at `source`, which later mounts do not change.
+pub(super) fn clone_tree(source: &Path) -> Result<OwnedFd, Error> {
     let flags = OpenTreeFlags::OPEN_TREE_CLONE
         | OpenTreeFlags::OPEN_TREE_CLOEXEC
         | OpenTreeFlags::AT_RECURSIVE;
     open_tree(CWD, source, flags)
-        .and_then(|tree| move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH))
         .map_err(|error| classify(format_args!("bind {}", source.display()), error))
+}
+
+pub(super) fn attach(tree: OwnedFd, target: &Path) -> Result<(), Error> {
+    move_mount(tree, "", CWD, target, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
+        .map_err(|error| classify(format_args!("mount on {}", target.display()), error))
+}
+
+/// Makes one mount read-only, without changing the mounts below it.
+pub(super) fn forbid_writes(at: &Path) -> Result<(), Error> {
+    sys::mount_setattr(at, false, MOUNT_ATTR_RDONLY, 0)
+        .map_err(|error| classify(format_args!("make {} read-only", at.display()), error))
 }
 
 /// Makes a mount and all mounts below it read-only, nosuid and nodev.

@@ -26,6 +26,10 @@ pub(super) struct Overlay {
     pub(super) device: u64,
     /// The outermost volumes. Like all paths here, they are relative and have no symbolic links.
     pub(super) volumes: Vec<PathBuf>,
+    tmpfs: Vec<PathBuf>,
+    read_only: Vec<PathBuf>,
+    /// The paths that init mounts, with each directory before its entries.
+    mount_points: Vec<PathBuf>,
     /// The mount point of the directory for Antithesis SDK output.
     pub(super) sdk_directory: PathBuf,
 }
@@ -43,9 +47,19 @@ impl Overlay {
         let root = mount_layers(&directory, host, &container.image, boot.limits.disk)?;
         let device = root.metadata().during("inspect the root directory")?.dev();
         let tree = Tree::open(root).during("open the root directory")?;
-        let (volumes, sdk_directory) = Default::default();
-        let mut overlay = Overlay { directory, tree, device, volumes, sdk_directory };
+        let (volumes, tmpfs, read_only, mount_points, sdk_directory) = Default::default();
+        let mut overlay = Overlay {
+            directory,
+            tree,
+            device,
+            volumes,
+            tmpfs,
+            read_only,
+            mount_points,
+            sdk_directory,
+        };
         overlay.prepare(host, boot, container, owner).during("prepare the image")?;
+        overlay.list_mount_points(container).during("prepare the image")?;
         Ok(overlay)
     }
 
@@ -71,7 +85,44 @@ impl Overlay {
     }
 
     pub(super) fn is_in_volume(&self, path: &Path) -> bool {
-        self.volumes.iter().any(|volume| path.starts_with(volume))
+        let mut ancestors =
+            path.ancestors().take_while(|it| self.tmpfs.iter().all(|own| own != it));
+        ancestors.any(|ancestor| self.volumes.iter().any(|volume| volume == ancestor))
+    }
+
+    /// Resolves paths that may be relative to the working directory, and sorts them.
+    fn resolve_all(&self, paths: &[String], container: &Container) -> io::Result<Vec<PathBuf>> {
+        let resolve = |path| self.resolve(Path::new(&container.working_dir).join(path));
+        let mut paths = paths.iter().map(resolve).collect::<io::Result<Vec<_>>>()?;
+        paths.sort();
+        Ok(paths)
+    }
+
+    fn list_mount_points(&mut self, container: &Container) -> io::Result<()> {
+        self.read_only = self.resolve_all(&container.read_only, container)?;
+        let mut points = self.resolve_all(&container.writable, container)?;
+        points.retain(|path| self.read_only.iter().any(|above| path.starts_with(above)));
+        points.extend([&self.volumes[..], &self.tmpfs, &self.read_only].concat());
+        points.retain(|path| path.parent().is_some());
+        points.sort();
+        points.dedup();
+        self.mount_points = points;
+        Ok(())
+    }
+
+    /// Mounts the volumes, tmpfs directories and read-only paths in the caller's mount namespace.
+    pub(super) fn mount_paths(&self, disk: &Path) -> Result<(), Error> {
+        let root = self.tree.path();
+        // A volume can hide the source of a later mount, so all sources are opened first.
+        let mut trees = Vec::new();
+        for path in &self.mount_points {
+            let base = if self.is_in_volume(path) { disk } else { root };
+            trees.push(mounts::clone_tree(&locate_mount(base, path)?)?);
+        }
+        for (path, tree) in self.mount_points.iter().zip(trees) {
+            mounts::attach(tree, &locate_mount(root, path)?)?;
+        }
+        self.read_only.iter().try_for_each(|path| mounts::forbid_writes(&root.join(path)))
     }
 
     fn prepare(
@@ -86,12 +137,16 @@ impl Overlay {
             self.create_directories(name.as_ref(), Owner::default())?;
         }
         let working_dir = Path::new(&container.working_dir);
-        for path in &container.hidden {
-            let path = self.resolve(working_dir.join(path))?;
+        self.tmpfs = self.resolve_all(&container.tmpfs, container)?;
+        let emptied = [&container.hidden[..], &container.tmpfs].concat();
+        for path in self.resolve_all(&emptied, container)? {
             if self.tree.path().join(&path).is_dir() && path.parent().is_some() {
                 fs::remove_dir_all(self.tree.path().join(&path))?;
             }
             self.create_directories(&path, owner)?;
+            if self.tmpfs.contains(&path) {
+                fs::set_permissions(self.tree.path().join(&path), Permissions::from_mode(0o1777))?;
+            }
         }
         let etc = self.resolve("/etc")?;
         self.write_etc_files(&etc, host, boot)?;
@@ -106,7 +161,7 @@ impl Overlay {
                 return Err(io::Error::other(format!("/{volume} cannot be a volume")));
             }
             self.create_directories(&volume, owner)?;
-            if !self.is_in_volume(&volume) {
+            if !self.is_in_volume(&volume) && !self.tmpfs.contains(&volume) {
                 self.volumes.push(volume);
             }
         }
@@ -158,6 +213,15 @@ impl Overlay {
         let names = sorted_entries(&source).into_iter().map(|(name, _)| path.join(name));
         names.into_iter().try_for_each(|child| self.copy_to(disk, &child, created))
     }
+}
+
+/// Returns the host's path of a mount's source or target. A node may have put a symbolic link on
+/// its disk, which must not lead the mount out of `base`.
+fn locate_mount(base: &Path, path: &Path) -> Result<PathBuf, Error> {
+    if resolve_below(base, path).is_ok_and(|found| found == path) && base.join(path).exists() {
+        return Ok(base.join(path));
+    }
+    Err("the node has no such file or directory").during(format_args!("mount /{}", path.display()))
 }
 
 /// Mounts the overlay, and returns its mount point.

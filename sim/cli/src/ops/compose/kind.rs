@@ -24,6 +24,8 @@ pub(super) struct Launch {
     pub(super) command: Vec<String>,
     pub(super) working_dir: Option<String>,
     pub(super) volumes: Vec<String>,
+    pub(super) tmpfs: Vec<String>,
+    pub(super) read_only: Vec<String>,
     pub(super) init: Vec<Vec<String>>,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) copy: BTreeMap<String, String>,
@@ -50,11 +52,20 @@ pub(super) fn launch_image(service: &Service, project: &str, remarks: &mut Remar
     if service.command.as_ref().is_some_and(Vec::is_empty) && service.entrypoint.is_none() {
         remarks.skip(&service.at, format!("{}.command (it is empty)", service.name));
     }
+    if service.is_read_only {
+        launch.read_only.push("/".to_string());
+    }
     for mount in service.mounts.iter().rev() {
         match &mount.source {
-            Source::Memory | Source::Volume(_) => {}
+            // Every node has this tmpfs.
+            Source::Memory if mount.target == "/dev/shm" => {}
+            Source::Memory => launch.tmpfs.push(mount.target.clone()),
+            Source::Volume(_) => {}
             Source::Host(path) => drop(launch.copy.insert(mount.target.clone(), path.clone())),
             Source::Text(text) => drop(launch.files.insert(mount.target.clone(), text.clone())),
+        }
+        if mount.is_read_only {
+            launch.read_only.push(mount.target.clone());
         }
         if mount.is_persistent {
             launch.volumes.push(mount.target.clone());
@@ -126,6 +137,8 @@ pub(super) fn to_table(service: &Service, launch: &Launch, is_job: bool, names: 
     table.add("init", (!init.is_empty()).then_some(Value::List(init)));
     table.add_text("working_dir", launch.working_dir.as_deref());
     table.add_list("volumes", &launch.volumes, str::to_string);
+    table.add_list("tmpfs", &launch.tmpfs, str::to_string);
+    table.add_list("read_only", &launch.read_only, str::to_string);
     table.add("ready", Some(readiness(service, launch, is_job, Table::new(&table.0)).0.value));
     if service.health.is_disabled && launch.image.is_some() {
         table.add_literal("healthcheck", Some(&false));

@@ -46,6 +46,9 @@ pub(super) fn launch(service: &mut Service, remarks: &mut Remarks) -> Launch {
     rewrite_texts(&mut launch, &service.mounts);
     enter_working_dir(&mut launch, service, remarks);
     add_mounts(&mut launch, &service.mounts, remarks);
+    if service.is_read_only {
+        remarks.skip(&service.at, format!("{}.read_only", service.name));
+    }
     launch
 }
 
@@ -177,6 +180,9 @@ fn add_mounts(launch: &mut Launch, mounts: &[Mount], remarks: &mut Remarks) {
         if !texts.any(|text| text.contains(&path)) {
             let note = format!("{} is {path} on the node; tell the program so", mount.target);
             remarks.note(&mount.at, note);
+        }
+        if mount.is_read_only || mount.source == Source::Memory {
+            remarks.note(&mount.at, format!("{} is writable and on the node's disk", mount.target));
         }
         match &mount.source {
             Source::Host(source) => drop(launch.copy.insert(mount.name.clone(), source.clone())),

@@ -28,6 +28,7 @@ use health::Probe;
 use loader::Project;
 use names::Names;
 use service::{Condition, Service};
+use squall_engine::scenario::error::closest_match;
 use std::collections::BTreeSet;
 use std::path::Path;
 use yaml::{Node, Value};
@@ -183,9 +184,17 @@ fn read_services(mut root: Node, project: &mut Project<'_>) -> Result<Vec<Servic
     for key in ["volumes", "networks"] {
         for (name, node) in fields.take_fields(key)?.entries {
             let mut options = node.into_fields(&format!("{key}.{name}"))?;
-            options.discard(&["name", "labels", "driver", "ipam", "internal", "attachable"]);
+            options.entries.retain(|(option, node)| {
+                option != "driver" || key == "volumes" && node.text().ok() != Some("local")
+            });
+            options.discard(&["name", "labels", "ipam", "internal", "attachable"]);
             options.finish(&mut project.remarks);
         }
+    }
+    if let Some((key, node)) =
+        fields.entries.iter().find(|(key, _)| closest_match(key, ["x-squall"]).is_some())
+    {
+        return Err(node.at.error(format!("unknown key `{key}`; did you mean `x-squall`?")));
     }
     fields.discard(&["version", "name", "configs", "secrets"]);
     fields.finish(&mut project.remarks);

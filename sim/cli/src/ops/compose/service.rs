@@ -8,12 +8,17 @@ use super::volumes::{self, Mount};
 use super::words;
 use super::yaml::{Fields, Node, Value};
 use crate::host::exit::CliError;
+use squall_engine::scenario::error::closest_match;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Keys that concern only Docker's management of a container.
 const MANAGEMENT_KEYS: [&str; 6] =
     ["annotations", "attach", "develop", "labels", "logging", "pull_policy"];
+const TRANSLATED_KEYS: &str = "build command configs container_name depends_on deploy entrypoint \
+    env_file environment expose extends extra_hosts healthcheck hostname image links networks \
+    ports profiles read_only restart scale secrets stop_grace_period stop_signal tmpfs user \
+    volumes working_dir x-squall";
 
 /// The keys of a service that squall can translate.
 #[derive(Debug)]
@@ -28,6 +33,7 @@ pub(super) struct Service {
     pub(super) working_dir: Option<(Location, String)>,
     pub(super) environment: BTreeMap<String, String>,
     pub(super) mounts: Vec<Mount>,
+    pub(super) is_read_only: bool,
     /// TCP ports inside the container.
     pub(super) ports: Vec<u16>,
     pub(super) health: HealthCheck,
@@ -67,6 +73,7 @@ pub(super) fn read(
 ) -> Result<Option<Service>, CliError> {
     let at = node.at.clone();
     let mut fields = node.into_fields(name)?;
+    reject_misspelled_keys(&fields)?;
     let mut deploy = fields.take_fields("deploy")?;
     let replicas = read_replicas(&mut fields, &mut deploy)?;
     if replicas == 0 || !is_in_active_profile(&mut fields, &at, project)? {
@@ -90,6 +97,7 @@ pub(super) fn read(
         },
         environment,
         mounts,
+        is_read_only: fields.take("read_only").map_or(Ok(false), |node| node.boolean())?,
         ports: read_ports(&mut fields)?,
         health: health::read(fields.take_fields("healthcheck")?, remarks)?,
         dependencies: read_dependencies(&mut fields, &network, remarks)?,
@@ -116,6 +124,20 @@ pub(super) fn read(
     deploy.finish(remarks);
     fields.finish(remarks);
     Ok(Some(service))
+}
+
+/// Compose refuses unknown keys. A key that resembles none of ours may be from a later version, and
+/// only gets a warning.
+fn reject_misspelled_keys(fields: &Fields) -> Result<(), CliError> {
+    for (key, node) in &fields.entries {
+        if let Some(known) = closest_match(key, TRANSLATED_KEYS.split(' '))
+            && known != key
+            && (known == "x-squall" || !key.starts_with("x-"))
+        {
+            return Err(node.at.error(format!("unknown key `{key}`; did you mean `{known}`?")));
+        }
+    }
+    Ok(())
 }
 
 fn read_replicas(fields: &mut Fields, deploy: &mut Fields) -> Result<u32, CliError> {

@@ -7,6 +7,8 @@ use super::source::{Location, Remarks};
 use super::yaml::{Fields, Node, Value};
 use crate::host::exit::CliError;
 
+const HONOURED_TMPFS_OPTIONS: [&str; 6] = ["rw", "ro", "exec", "nosuid", "nodev", "mode=1777"];
+
 /// A file or directory that is mounted into the container.
 #[derive(Debug)]
 pub(super) struct Mount {
@@ -16,7 +18,7 @@ pub(super) struct Mount {
     pub(super) target: String,
     /// Whether this is a directory whose changes outlive the container.
     pub(super) is_persistent: bool,
-    is_read_only: bool,
+    pub(super) is_read_only: bool,
     /// The name in the directory of a node that runs a local program.
     pub(super) name: String,
 }
@@ -102,8 +104,14 @@ pub(super) fn read(
         found.push(read_volume(node, &fields.path_of("volumes"), project)?);
     }
     for node in fields.take_list("tmpfs")? {
-        let target = node.text()?.split(':').next().unwrap_or_default();
-        found.push(Mount::new(node.at.clone(), Source::Memory, target));
+        let text = node.text()?;
+        let (target, options) = text.split_once(':').unwrap_or((text, "rw"));
+        for option in options.split(',').filter(|it| !HONOURED_TMPFS_OPTIONS.contains(it)) {
+            let key = fields.path_of("tmpfs");
+            project.remarks.skip(&node.at, format!("{key} (the option `{option}`)"));
+        }
+        let is_read_only = options.split(',').any(|option| option == "ro");
+        found.push(Mount { is_read_only, ..Mount::new(node.at.clone(), Source::Memory, target) });
     }
     for key in ["configs", "secrets"] {
         for node in fields.take_list(key)? {
@@ -138,6 +146,8 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
     let kind = long.take_text("type")?.ok_or_else(|| missing("type"))?;
     let target = long.take_text("target")?.ok_or_else(|| missing("target"))?;
     let is_read_only = long.take("read_only").map_or(Ok(false), |node| node.boolean())?;
+    let mut bind = long.take_fields("bind")?;
+    let may_create = bind.take("create_host_path").map_or(Ok(true), |node| node.boolean())?;
     let is_empty_directory = |path: &str| {
         project.dir.join(path).read_dir().is_ok_and(|mut entries| entries.next().is_none())
     };
@@ -146,6 +156,9 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
         ("bind", Some(path)) if is_empty_directory(&path) => Source::Volume(Some(path)),
         ("bind", Some(path)) if is_absolute(&path) || project.dir.join(&path).exists() => {
             Source::Host(path)
+        }
+        ("bind", Some(path)) if !may_create => {
+            return Err(at.error(format!("there is no file {path}")));
         }
         ("bind", Some(path)) => {
             remarks.note(&at, format!("{path} does not exist, so {target} starts empty"));
@@ -158,7 +171,7 @@ fn read_volume(node: Node, path: &str, project: &mut Project<'_>) -> Result<Moun
             Source::Memory
         }
     };
-    long.discard(&["bind", "consistency"]);
+    long.discard(&["consistency"]);
     long.take_fields("volume")?.finish(remarks);
     long.finish(remarks);
     let is_persistent = match &source {
@@ -199,7 +212,9 @@ fn read_config(
             .at
             .error(format!("`{name}` needs `file`, `content` or `environment`")));
     };
-    Ok(Mount::new(at, source, &target))
+    // Compose mounts a file read-only, but copies other contents into the container.
+    let is_read_only = matches!(source, Source::Host(_));
+    Ok(Mount { is_read_only, ..Mount::new(at, source, &target) })
 }
 
 /// Reports each directory that one node can change and another has mounted too.
