@@ -53,6 +53,7 @@ fn main() -> ExitCode {
         compose::services_have_their_aliases_and_addresses,
         test_templates::commands_follow_the_rules_of_their_prefixes,
         test_templates::eventually_kills_drivers_and_finally_waits_for_them,
+        test_templates::background_process_survives_its_command_but_not_a_kill,
         test_templates::failed_command_is_a_violation_and_shrinking_removes_the_others,
         test_templates::mistakes_in_a_harness_are_reported,
         diagnostics::strace_log_is_written_only_when_requested,

@@ -83,15 +83,22 @@ pub(crate) fn eventually_kills_drivers_and_finally_waits_for_them() {
     assert_eq!(count(&logs(&project, 1)[0], "finally_a"), 1);
 
     let endless = ("main/singleton_driver_endless", "sleep 9999");
-    let log = &logs(&harness("endless", &[endless, ("main/finally_a", "exit 1")]), 1)[0];
-    assert!(
-        log.contains("`main/finally_a` has no result") && !log.contains("final-checks"),
-        "{log}"
-    );
+    let project = harness("endless", &[endless, ("main/finally_a", "")]);
+    let output = project.expect(1, "run compose.yaml --seed 1");
+    assert!(output.contains("VIOLATED: drivers") && output.contains("did not end"), "{output}");
     let commands = [endless, ("main/finally_a", "exit 1"), ("main/eventually_a", "")];
     for log in logs(&harness("fallback", &commands), 4) {
         assert_eq!(count(&log, "eventually_a"), 1, "{log}");
     }
+}
+
+pub(crate) fn background_process_survives_its_command_but_not_a_kill() {
+    let commands = [
+        ("main/first_a", "while sleep 1; do echo tick; : >daemon; done &"),
+        ("main/parallel_driver_a", "trap '' TERM; while sleep 1; do : >driver; done & wait"),
+        ("main/eventually_a", "rm daemon driver; sleep 3; any daemon; none driver"),
+    ];
+    assert_eq!(count(&logs(&harness("background", &commands), 1)[0], "eventually_a"), 1);
 }
 
 pub(crate) fn failed_command_is_a_violation_and_shrinking_removes_the_others() {
@@ -126,6 +133,13 @@ pub(crate) fn mistakes_in_a_harness_are_reported() {
     fs::write(project.0.join("conf/finally_b"), "#!/bin/sh").expect("cannot write the command");
     let mount = format!(" --set config.programs.tester.copy={{'/{DIRECTORY}/new'='conf'}}");
     expect(2, &mount, "new/finally_b is not executable");
+    let script = " --set config.programs.server.files={'/a'='#!/bin/bash'} \
+                  --set config.programs.server.command=['/a']";
+    expect(2, script, "lacks its `#!` interpreter");
     let output = harness("idle", &[("main/finally_a", "")]).expect(2, "run compose.yaml");
     assert!(output.contains("compose.yaml:4: the test template `main` has no driver"), "{output}");
+    for path in ["parallel_driver_a", "v1/main/parallel_driver_a"] {
+        let output = harness("misplaced", &[(path, "exit 1")]).expect(2, "run compose.yaml");
+        assert!(output.contains("parallel_driver_a would never run"), "{output}");
+    }
 }

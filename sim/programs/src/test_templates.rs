@@ -19,6 +19,8 @@ use std::{fs, io};
 const DEFAULT_DIRECTORY: &str = "/opt/antithesis/test/v1";
 /// The prefix of files and directories that are neither commands nor templates.
 const HELPER_PREFIX: &str = "helper_";
+/// How many levels of a directory without templates are searched for commands.
+const MISPLACED_DEPTH: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
@@ -120,6 +122,7 @@ fn list_commands(kind: &str, program: &Program, duration: Span) -> io::Result<Ve
     let directory = files.working_dir.join(setting.unwrap_or(DEFAULT_DIRECTORY));
     let mut commands = Vec::new();
     for template in files.list(&directory)? {
+        reject_misplaced(&files, &template, &directory, 0)?;
         for path in files.list(&template)? {
             let source = files.locate(&path);
             let mut command =
@@ -134,12 +137,29 @@ fn list_commands(kind: &str, program: &Program, duration: Span) -> io::Result<Ve
             }
         }
     }
+    if commands.is_empty() {
+        reject_misplaced(&files, &directory, &directory, MISPLACED_DEPTH)?;
+    }
     if setting.is_some() && commands.iter().all(|command| command.role().is_none()) {
         let example = directory.join("TEMPLATE/parallel_driver_NAME");
         let message = format!("`{kind}` has no test command such as {}", example.display());
         return Err(io::Error::other(message));
     }
     Ok(commands)
+}
+
+/// Fails if there is a test command at `path` or up to `depth` levels below it.
+fn reject_misplaced(files: &NodeFiles<'_>, path: &Path, top: &Path, depth: u32) -> io::Result<()> {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    if PREFIXES.iter().any(|(prefix, _)| name.starts_with(prefix))
+        && files.locate(path).is_some_and(|source| source.is_file())
+    {
+        let (path, top) = (path.display(), top.display());
+        let message = format!("{path} would never run; move it to {top}/TEMPLATE/{name}");
+        return Err(io::Error::other(message));
+    }
+    let Some(depth) = depth.checked_sub(1) else { return Ok(()) };
+    files.list(path)?.iter().try_for_each(|entry| reject_misplaced(files, entry, top, depth))
 }
 
 /// The files with which a node boots, as far as they come from the host.

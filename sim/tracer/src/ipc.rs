@@ -329,6 +329,8 @@ pub struct Command {
     pub is_program: bool,
     /// The number of the signal that [`Input::Terminate`] sends instead of SIGTERM.
     pub stop_signal: Option<i32>,
+    /// Whether the job ends with its first process even if others remain, as `docker exec` does.
+    pub ends_with_first_process: bool,
 }
 
 /// An action of a simulated client on its TCP connection to a node.

@@ -364,6 +364,9 @@ impl Supervisor {
             let Some((index, timeout)) = run.cluster().start_next(self.node) else { return };
             let words = run.cluster().assignment(index).words.clone();
             let id = self.spawn(run, &words, false);
+            if let Some(Input::Spawn(_, command)) = self.inputs.last_mut() {
+                run.cluster().assignment(index).configure(command);
+            }
             self.tasks.push((index, Task::new(id, now, timeout)));
             let note = format!("starts {}", run.cluster().assignment(index).title);
             self.events.push(Event::Note(note));

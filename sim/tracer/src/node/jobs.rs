@@ -20,6 +20,7 @@ pub(super) struct Job {
     /// The processes that have got `stop_signal`, or `None` if the job is not being terminated.
     terminated: Option<BTreeSet<Tid>>,
     stop_signal: i32,
+    ends_with_first_process: bool,
     stdin: Option<OwnedFd>,
     /// Bytes for standard input that do not fit into the pipe yet.
     unwritten: VecDeque<u8>,
@@ -55,6 +56,7 @@ impl Node {
             has_ended: false,
             terminated: None,
             stop_signal: command.stop_signal.unwrap_or(libc::SIGTERM),
+            ends_with_first_process: command.ends_with_first_process,
             stdin: spawned.stdin,
             unwritten: VecDeque::new(),
             outputs,
@@ -107,6 +109,9 @@ impl Node {
         let (Some(job), Some(sandbox)) = (self.jobs.get_mut(&id), &self.sandbox) else {
             return Ok(());
         };
+        if job.stop_signal == libc::SIGKILL {
+            return self.kill_job(id);
+        }
         let terminated = job.terminated.get_or_insert_default();
         for (pid, process) in self.processes.iter().filter(|(_, process)| process.job == id) {
             if read_status(process.host_pid)?.ppid == sandbox.init_pid() && terminated.insert(*pid)
@@ -115,6 +120,17 @@ impl Node {
             }
         }
         self.check_all_signals()
+    }
+
+    /// Kills all processes of a job. SIGKILL acts even on a stopped tracee, so each process is
+    /// reaped before the next, or the host would decide the order of their exits.
+    fn kill_job(&mut self, id: JobId) -> Result<(), Error> {
+        while let Some((&pid, _)) = self.processes.iter().find(|(_, process)| process.job == id) {
+            self.prepare_exit(pid);
+            self.threads[&pid].tracee.raise(libc::SIGKILL);
+            self.reap_process(pid, None)?;
+        }
+        Ok(())
     }
 
     /// Records the wait status of a process that has exited. If that exit ends the process's job,
@@ -128,7 +144,7 @@ impl Node {
         if self.processes.values().any(|process| process.job == id) {
             if job.terminated.is_some() {
                 return self.terminate(id);
-            } else if status == 0 {
+            } else if status == 0 && !job.ends_with_first_process {
                 // The first process has daemonized, so the job continues.
                 return Ok(());
             }

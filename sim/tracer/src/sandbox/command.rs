@@ -109,6 +109,9 @@ impl Launcher<'_> {
         process::chdir(directory).during(format_args!("enter {directory}"))?;
         reset_attributes(&limits).during("prepare a process")?;
         self.user.switch_to()?;
+        let is_in_image = self.boot.container.is_some()
+            && program.contains('/')
+            && std::path::Path::new(program).exists();
         let forbidden = |what: &str, error: &dyn std::error::Error| {
             Error::Ptrace(format!("cannot {what}: {error}"))
         };
@@ -122,7 +125,12 @@ impl Launcher<'_> {
         // Truncate the program name so that `Error::Exec` fits into the buffer of the socket to the
         // tracer. A blocking write would deadlock, because the tracer is in `waitpid`.
         let program = program.chars().take(libc::PATH_MAX as usize).collect();
-        Err(Error::Exec { program, reason: error.to_string() })
+        let reason = if is_in_image && error.kind() == io::ErrorKind::NotFound {
+            "the image lacks its `#!` interpreter or its dynamic loader".to_string()
+        } else {
+            error.to_string()
+        };
+        Err(Error::Exec { program, reason })
     }
 }
 

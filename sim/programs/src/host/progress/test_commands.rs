@@ -10,6 +10,7 @@ use squall::engine::scenario::Roster;
 use squall::engine::stream::StreamKind;
 use squall::engine::units::SpanRange;
 use squall::prelude::*;
+use squall_tracer::ipc::Command;
 
 const ROUND_LENGTHS: [Span; 3] = [Span::millis(500), Span::secs(1), Span::secs(2)];
 /// How many copies of a parallel driver may run at once on a node.
@@ -18,8 +19,10 @@ const COPY_COUNTS: [u32; 3] = [1, 2, 4];
 const SERIAL_ROUND_ODDS: u64 = 4;
 /// One in this many drivers is left out of a run.
 const OMISSION_ODDS: u64 = 4;
-/// The timeout of the commands that run without faults.
+/// The timeout of the commands that run without faults, and the extra time of a driver that a
+/// `finally_` command depends on.
 const TIMEOUT: Span = Span::secs(600);
+const SIGKILL: i32 = 9;
 
 /// The state of one copy of a test command on one node.
 pub(super) struct Slot {
@@ -96,7 +99,15 @@ impl AssignedCommand {
     /// Returns true if the command is stopped with a warning when it exceeds its timeout, because
     /// Antithesis does not limit how long it runs.
     pub(crate) fn may_overrun(&self) -> bool {
-        self.role().is_some_and(Role::runs_under_faults)
+        self.role().is_some_and(Role::runs_under_faults) && self.within.is_none()
+    }
+
+    /// Lets a test command leave background processes, and keeps it from ignoring its termination.
+    pub(crate) fn configure(&self, command: &mut Command) {
+        if self.slot.is_some() {
+            command.ends_with_first_process = true;
+            command.stop_signal = Some(SIGKILL);
+        }
     }
 }
 
@@ -117,6 +128,8 @@ impl ClusterProgress {
         let has = |role| selected.iter().any(|command| command.role() == Some(role));
         self.template.awaits_setup = !selected.is_empty();
         self.template.kills_drivers = has(Role::Eventually) && !has(Role::Finally);
+        // Without an `eventually_` command, killing a hung driver would leave the run unchecked.
+        let drivers_must_end = has(Role::Finally) && !has(Role::Eventually);
         for command in selected {
             let Some(role) = command.role() else { continue };
             let (purpose, node_count, copies) = match role {
@@ -134,6 +147,9 @@ impl ClusterProgress {
                     let starts = command.starts;
                     new.slot = Some(Slot { role, copy, starts, round: None, is_wanted: false });
                     new.within = (purpose != CommandPurpose::Driver).then_some(TIMEOUT);
+                    if drivers_must_end && role.is_driver() {
+                        new.within = Some(self.duration + TIMEOUT);
+                    }
                     let index = self.assignments.partition_point(|it| it.purpose <= purpose);
                     self.assignments.insert(index, new);
                 }
