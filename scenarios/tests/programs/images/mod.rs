@@ -169,6 +169,14 @@ pub(crate) fn health_check_decides_readiness() {
     assert!(report.contains("main on n1 was not ready within 30s"), "{report}");
     project.run(&format!("{}\nhealthcheck = false", keys(60)), 0);
     project.run(&format!("{}\nready.command = ['ls']", keys(60)), 0);
+
+    let relapse = "sleep 1; : >/tmp/up; sleep 2; rm /tmp/up; sleep $DELAY; : >/tmp/up";
+    project.build("image", &settings, script(relapse));
+    project.run(&keys(9), 0);
+    let report = project.run(&keys(60), 1).squall;
+    assert!(report.contains("main on n1 was unhealthy after the faults"), "{report}");
+    let once = "healthcheck = false\nready.command = ['ls', '/tmp/up']";
+    project.run(&format!("{}\n{once}", keys(60)), 0);
 }
 
 /// Only root has other ids here, since `newuidmap` is not on the `PATH`. `.ci/long images` covers

@@ -85,7 +85,8 @@ struct ProgramFile {
     /// `files` below them stay writable unless they are listed too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     read_only: Vec<String>,
-    /// Whether the image's `HEALTHCHECK` is the default of `ready`. Default: true.
+    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and `ready.command` must pass
+    /// again at the end of a run. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     healthcheck: Option<bool>,
     /// The signal with which a `restart` fault stops the program. Default: the image's, or SIGTERM.

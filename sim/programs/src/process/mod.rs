@@ -7,6 +7,7 @@
 mod crash;
 mod crash_loop;
 mod deadline;
+mod final_health;
 mod go_trace;
 mod job;
 mod launch;

@@ -7,6 +7,7 @@
 
 use super::crash_loop::CrashLoop;
 use super::deadline::Now;
+use super::final_health::FinalHealth;
 use super::job::{Job, MAX_OUTPUT, OutputLine};
 use super::launch;
 use super::portless::{Evidence, Identity};
@@ -89,6 +90,7 @@ pub(crate) struct Supervisor {
     /// The readiness check. It is created when the program starts, and dropped once the program is
     /// ready.
     readiness: Option<Readiness>,
+    final_health: FinalHealth,
     pub(super) is_ready: bool,
     /// Whether the node is about to halt. If so, no further commands are started or checked.
     is_halting: bool,
@@ -113,6 +115,7 @@ impl Supervisor {
             server: Server::default(),
             crash_loop: CrashLoop::default(),
             readiness: None,
+            final_health: FinalHealth::Idle,
             is_ready: false,
             is_halting: false,
             tasks: Vec::new(),
@@ -152,7 +155,9 @@ impl Supervisor {
     pub(super) fn is_starting(&self, run: &Run) -> bool {
         let is_stuck = matches!(self.stage, Stage::Waiting) && run.cluster().is_stalled();
         let is_in_doubt = self.server.deadline().is_some() || self.crash_loop.is_suspected();
-        (!self.is_ready || is_in_doubt) && !self.is_halting && !is_stuck
+        (!self.is_ready || is_in_doubt || self.final_health.is_undecided())
+            && !self.is_halting
+            && !is_stuck
     }
 
     /// Returns true if the program has exited or failed. Use this only during startup before time
@@ -175,6 +180,7 @@ impl Supervisor {
             if let Some(readiness) = &mut self.readiness {
                 readiness.probe(run, &self.config, now, &mut self.inputs);
             }
+            self.final_health.probe(run, self.node, &self.config, now, &mut self.inputs);
             self.start_assignments(run, now);
         }
         self.has_changed = false;
@@ -222,6 +228,10 @@ impl Supervisor {
         {
             let problem = readiness.describe_timeout() + &self.crash_loop.describe_exits();
             self.fail(run, "not-ready", problem);
+        } else if !self.is_halting
+            && let Some(problem) = self.final_health.observe(run, now, seen, &mut self.inputs)
+        {
+            self.fail(run, "unhealthy", problem);
         }
         self.crash_loop.update(now);
     }
@@ -261,6 +271,7 @@ impl Supervisor {
         let mut wakes: Vec<u64> = stage.into_iter().collect();
         wakes.extend(self.readiness.as_ref().map(Readiness::next_wake));
         wakes.extend(self.server.deadline().into_iter().chain(self.crash_loop.next_wake()));
+        wakes.extend(self.final_health.next_wake(&cluster, now));
         wakes.extend(self.tasks.iter().map(|(_, task)| task.deadline.at));
         if cluster.has_unfinished_commands() {
             wakes.push(poll(if cluster.is_waiting(self.node) { FAST_POLL } else { SLOW_POLL }));
@@ -435,6 +446,7 @@ impl Supervisor {
             if readiness.has_settled && !self.server.has_bound {
                 run.cluster().set_shortcut(self.node, Shortcut::Settled);
             }
+            self.final_health = FinalHealth::new(&self.config, self.recovery_timeout());
             self.record_up(now);
             self.set_ready(run, true);
         } else if is_met {
@@ -499,6 +511,7 @@ impl Supervisor {
     }
 
     fn on_exit(&mut self, run: &Run, now: Now, exit: Exit) {
+        self.final_health = FinalHealth::Idle;
         self.events.extend(self.job.flush(|_| true).into_iter().map(Event::Printed));
         let has_port = std::mem::take(&mut self.server).has_bound || self.has_known_port(run);
         let is_job = !has_port && self.is_ready && self.readiness.is_none();

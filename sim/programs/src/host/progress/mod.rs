@@ -17,6 +17,8 @@ pub(crate) const DEFAULT_COMMAND_TIMEOUT: Span = Span::secs(60);
 const PERMANENTLY_DOWN_AFTER: Span = Span::secs(2);
 /// How long a program waits for a kind in its `after_start` that has started but is not ready.
 const HEAD_START: Span = Span::secs(5);
+/// How long before the end of a run the final health checks begin, so that most do not extend it.
+const FINAL_HEALTH_LEAD: Span = Span::secs(1);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Status {
@@ -114,6 +116,7 @@ pub(crate) struct ClusterProgress {
     /// The value of [`Run::duration`](super::Run::duration).
     duration: Span,
     storm: Span,
+    calm: Span,
     members: Vec<NodeProgress>,
     /// The setup commands, the drivers and the final checks, in this order.
     assignments: Vec<AssignedCommand>,
@@ -145,6 +148,7 @@ impl ClusterProgress {
             origin: None,
             duration,
             storm: plan.scenario.duration.saturating_sub(plan.scenario.calm),
+            calm: plan.scenario.calm,
             members: roster.nodes().map(member).collect(),
             assignments: assign_commands(config, roster),
             template: Template::default(),
@@ -284,6 +288,12 @@ impl ClusterProgress {
         let has_tests = self.assignments.iter().any(|it| it.node == node && it.slot.is_some());
         let times = times.chain(self.next_round().filter(|_| has_tests));
         times.filter(|time| *time > self.now).min().map(|time| time.saturating_sub(self.now))
+    }
+
+    /// Returns the time until containers repeat their health checks, or `None` before time 0.
+    pub(crate) fn time_until_final_health_check(&self) -> Option<Span> {
+        let due = self.origin? + self.storm + self.calm.saturating_sub(FINAL_HEALTH_LEAD);
+        Some(due.saturating_sub(self.now))
     }
 
     /// Marks the next command that is due on `node` as running. Returns its index and its timeout.

@@ -1,0 +1,83 @@
+//! Repeats the health check of a container at the end of a run. Docker never stops checking, so it
+//! would notice a service that a fault has left unhealthy for good.
+
+use super::deadline::Now;
+use super::readiness::Readiness;
+use crate::config::Program;
+use crate::host::{ClusterProgress, Run};
+use squall::prelude::{NodeId, Span};
+use squall_tracer::ipc::{Input, Response};
+
+pub(super) enum FinalHealth {
+    /// The check has yet to begin. It may then take this long to pass.
+    Pending(Span),
+    Probing(Box<Readiness>),
+    /// The check has passed, or there is no ready program that has one.
+    Idle,
+}
+
+impl FinalHealth {
+    /// Returns the state of a program that has become ready.
+    pub(super) fn new(program: &Program, timeout: Span) -> FinalHealth {
+        let has_probe = program.ready.as_ref().is_some_and(|ready| ready.command.is_some());
+        if has_probe && program.has_image() && program.container().healthcheck != Some(false) {
+            FinalHealth::Pending(timeout)
+        } else {
+            FinalHealth::Idle
+        }
+    }
+
+    pub(super) fn is_undecided(&self) -> bool {
+        !matches!(self, FinalHealth::Idle)
+    }
+
+    /// Starts a probe if one is due.
+    pub(super) fn probe(
+        &mut self,
+        run: &Run,
+        node: NodeId,
+        program: &Program,
+        now: Now,
+        out: &mut Vec<Input>,
+    ) {
+        if let (FinalHealth::Pending(timeout), Some(ready)) = (&*self, &program.ready)
+            && run.cluster().time_until_final_health_check() == Some(Span::ZERO)
+        {
+            let check = Readiness::new(node, ready.clone(), program.ready_keys(), now, *timeout);
+            *self = FinalHealth::Probing(Box::new(check));
+        }
+        if let FinalHealth::Probing(check) = self {
+            check.probe(run, program, now, out);
+        }
+    }
+
+    /// Returns the problem, as a verb phrase, if no probe has succeeded in time.
+    pub(super) fn observe(
+        &mut self,
+        run: &Run,
+        now: Now,
+        response: &Response,
+        out: &mut Vec<Input>,
+    ) -> Option<String> {
+        let FinalHealth::Probing(check) = self else { return None };
+        let has_passed = check.observe(now, response, out);
+        if !has_passed && !check.deadline.poll_expired(now) {
+            return None;
+        }
+        // A health check may depend on a node that the scenario has taken down for good.
+        let problem = (!has_passed && !run.cluster().is_incomplete())
+            .then(|| format!("was unhealthy after the faults, and {}", check.describe_timeout()));
+        *self = FinalHealth::Idle;
+        problem
+    }
+
+    pub(super) fn next_wake(&self, cluster: &ClusterProgress, now: Now) -> Option<u64> {
+        match self {
+            FinalHealth::Pending(_) => {
+                cluster.time_until_final_health_check().map(|span| now.after(span))
+            }
+            FinalHealth::Probing(check) => Some(check.next_wake()),
+            FinalHealth::Idle => None,
+        }
+    }
+}
