@@ -266,13 +266,15 @@ fn relative_links_name_existing_pages() {
 fn yaml_in_the_guide_equals_the_recipe_files() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);
     let read = |name: &str| fs::read_to_string(guide.join(name)).expect("cannot read the file");
-    for (page, recipe) in
-        [("services.md", "recipes/github-workflow.yml"), ("ci.md", "recipes/kubernetes-job.yml")]
+    let tutorial = ["../../../tests/go/shop/compose.yaml", "recipes/github-workflow.yml"];
+    for (page, recipes) in
+        [("services.md", &tutorial[..]), ("ci.md", &["recipes/kubernetes-job.yml"])]
     {
         let text = read(page);
         let blocks: Vec<&str> =
             text.split("```").filter_map(|it| it.strip_prefix("yaml\n")).collect();
-        assert_eq!(blocks, [read(recipe)], "{page} differs from {recipe}");
+        let files: Vec<String> = recipes.iter().map(|recipe| read(recipe)).collect();
+        assert_eq!(blocks.join("\n"), files.join("\n"), "{page} differs from {recipes:?}");
     }
 }
 

@@ -32,7 +32,9 @@ def summarize_service(name: str, project: Table) -> Table:
     networks = [options or {} for options in service["networks"].values()]
     mounts = service.get("volumes", [])
     binds = {it["target"]: it["source"] for it in mounts if it["type"] == "bind"}
+    read_only = [it["target"] for it in mounts if it.get("read_only")]
     for secret in service.get("secrets", []):
+        read_only.append(secret["target"])
         binds[secret["target"]] = project["secrets"][secret["source"]]["file"]
     conditions = {key: it["condition"] for key, it in service.get("depends_on", {}).items()}
     return {key: service.get(key) for key in COPIED_KEYS} | {
@@ -44,6 +46,7 @@ def summarize_service(name: str, project: Table) -> Table:
         "probe": test and (["/bin/sh", "-c"] if test[0] == "CMD-SHELL" else []) + test[1:],
         "timeout": test and service["healthcheck"].get("timeout", "30s"),
         "copy": binds,
+        "read_only": sorted(read_only + (["/"] if service.get("read_only") else [])),
         "volumes": sorted(it["target"] for it in mounts if it["type"] == "volume"),
         "after": sorted(key for key, it in conditions.items() if it != "service_started"),
         "after_start": sorted(key for key, it in conditions.items() if it == "service_started"),
@@ -61,6 +64,7 @@ def summarize_kind(name: str, scenario: Table, directory: Path) -> Table:
         "probe": program["ready"].get("command"),
         "timeout": program["ready"].get("timeout"),
         "copy": {key: str(directory / it) for key, it in program.get("copy", {}).items()},
+        "read_only": sorted(program.get("read_only", [])),
         "volumes": sorted(program.get("volumes", [])),
         "after": sorted(program.get("after", [])),
         "after_start": sorted(program.get("after_start", [])),
