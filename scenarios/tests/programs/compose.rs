@@ -359,6 +359,7 @@ x-squall: { faults: [{ at: 1s, nodes: app, crash: { down: 1s } }] }
     for text in ["kept x x x x on", "Read-only file system", "app.tmpfs (the option `size=1m`)"] {
         assert!(output.contains(text), "{text}: {output}");
     }
+    assert_eq!(output.matches("each boot resets conf/settings").count(), 1, "{output}");
     let output = project.expect(2, "run compose.yaml --set config.programs.app.read_only=['/no']");
     assert!(output.contains("mount /no: the node has no such file"), "{output}");
 }

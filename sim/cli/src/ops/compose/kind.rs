@@ -7,6 +7,7 @@ use super::source::Remarks;
 use super::volumes::Source;
 use super::yaml::{Node, Value};
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 /// The beginnings of texts that squall replaces in commands, environment values and files.
@@ -69,6 +70,12 @@ pub(super) fn launch_image(service: &Service, project: &str, remarks: &mut Remar
         }
         if mount.is_persistent {
             launch.volumes.push(mount.target.clone());
+        } else if let Some(path) = mount.host_path()
+            && !mount.is_read_only
+            && launch.volumes.iter().all(|volume| !Path::new(&mount.target).starts_with(volume))
+        {
+            let note = format!("each boot resets {path}; add `ro`, or mount its directory");
+            remarks.note(&mount.at, note);
         }
     }
     launch
