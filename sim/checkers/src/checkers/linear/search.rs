@@ -331,7 +331,7 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
     }
 
     /// Returns true if applying `step` now would overwrite a unique value that other steps still
-    /// have to read, or if `step` is a pending write whose value is never read. `readers` caches up
+    /// have to read, or if `step` is a pending write that nothing can observe. `readers` caches up
     /// to two unapplied readers of the current value, so that `config` is scanned only once.
     fn should_prune_write(
         &self,
@@ -346,7 +346,13 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         }
         let steps = &self.partition.steps;
         if steps[step as usize].returned == NEVER && values.is_never_read(written) {
-            return true;
+            // Such a write matters only directly before an unknown read, which must be open.
+            let is_waiting = |&other: &u32| {
+                values.is_unknown_read(other) && !config.applied_open.contains(steps[other as usize].bit)
+            };
+            if !self.partition.open_at(config.due).iter().any(is_waiting) {
+                return true;
+            }
         }
         let value = self.states.value_of(config.state);
         if value == written || !values.is_unique(value) {

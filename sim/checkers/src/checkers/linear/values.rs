@@ -105,9 +105,15 @@ impl<'s> ValueTable<'s> {
         value != NO_VALUE && self.stats[value as usize].writers == 1
     }
 
-    /// Returns true if no step can observe `value`, so that an optional write of it can be skipped.
+    /// Returns true if no step returns or expects `value`.
     pub(super) fn is_never_read(&self, value: u32) -> bool {
-        value != NO_VALUE && !self.has_unknown_reads && self.stats[value as usize].readers == 0
+        value != NO_VALUE && self.stats[value as usize].readers == 0
+    }
+
+    /// Returns true if a step depends on the value without returning it, as a failed
+    /// compare-and-swap does.
+    pub(super) fn is_unknown_read(&self, step: u32) -> bool {
+        self.read[step as usize] == NO_VALUE && self.written[step as usize] == NO_VALUE
     }
 
     /// Finds steps that conflict in every possible order. This detects all violations in a
