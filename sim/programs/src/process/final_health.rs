@@ -55,6 +55,7 @@ impl FinalHealth {
     pub(super) fn observe(
         &mut self,
         run: &Run,
+        node: NodeId,
         now: Now,
         response: &Response,
         out: &mut Vec<Input>,
@@ -64,10 +65,15 @@ impl FinalHealth {
         if !has_passed && !check.deadline.poll_expired(now) {
             return None;
         }
-        // A health check may depend on a node that the scenario has taken down for good.
-        let problem = (!has_passed && !run.cluster().is_incomplete())
+        let mut problem = (!has_passed)
             .then(|| format!("was unhealthy after the faults, and {}", check.describe_timeout()));
         *self = FinalHealth::Idle;
+        // A health check may depend on a node that the scenario has taken down for good.
+        let mut cluster = run.cluster();
+        if let Some(problem) = problem.take_if(|_| cluster.is_incomplete()) {
+            let sentence = format!("while a node was missing, {} {problem}", run.roster.name(node));
+            cluster.doubts.push(("unhealthy", sentence));
+        }
         problem
     }
 

@@ -229,7 +229,8 @@ impl Supervisor {
             let problem = readiness.describe_timeout() + &self.crash_loop.describe_exits();
             self.fail(run, "not-ready", problem);
         } else if !self.is_halting
-            && let Some(problem) = self.final_health.observe(run, now, seen, &mut self.inputs)
+            && let Some(problem) =
+                self.final_health.observe(run, self.node, now, seen, &mut self.inputs)
         {
             self.fail(run, "unhealthy", problem);
         }
@@ -522,6 +523,14 @@ impl Supervisor {
             has_completed || self.config.restart == Restart::OnFailure && !exit.is_failure;
         if has_completed {
             run.cluster().set_shortcut(self.node, Shortcut::Completed);
+            if self.config.container().ready.settles.is_some() && !run.allows_exits {
+                let sentence = format!(
+                    "{} exited with 0 during startup, and counts as a one-shot job; if it is one, \
+                     set its `ready` to `completes` alone",
+                    run.roster.name(self.node)
+                );
+                run.cluster().doubts.push(("unexpected-exit", sentence));
+            }
         }
         if !self.is_halting && !is_finished {
             run.health().suspects.discard(self.job.id);

@@ -348,7 +348,8 @@ impl<'p, 's, B: BitMask> Search<'p, 's, B> {
         if steps[step as usize].returned == NEVER && values.is_never_read(written) {
             // Such a write matters only directly before an unknown read, which must be open.
             let is_waiting = |&other: &u32| {
-                values.is_unknown_read(other) && !config.applied_open.contains(steps[other as usize].bit)
+                values.is_unknown_read(other)
+                    && !config.applied_open.contains(steps[other as usize].bit)
             };
             if !self.partition.open_at(config.due).iter().any(is_waiting) {
                 return true;

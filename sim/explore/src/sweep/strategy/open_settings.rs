@@ -65,9 +65,9 @@ impl Variation<'_> {
         let has_own_workload = self.plan.config.get("workload").is_some_and(|it| !it.is_null());
         if self.varies("workload.keys") && !has_own_workload {
             // With an arrival rate, an outage leaves many unknown operations, which can exhaust the
-// history checker if they share a key.
-let is_closed = original.arrivals == Arrivals::Closed;
-let keys = choose(self.stream, if is_closed { [1, 2, 8] } else { [4, 8, 16] });
+            // history checker if they share a key.
+            let is_closed = original.arrivals == Arrivals::Closed;
+            let keys = choose(self.stream, if is_closed { [1, 2, 8] } else { [4, 8, 16] });
             self.plan.workload.keys = keys;
             self.record("workload.keys", &keys);
         }

@@ -126,6 +126,8 @@ pub(crate) struct ClusterProgress {
     /// How long the cluster may go without progress before it counts as stalled. This exceeds every
     /// readiness timeout.
     stall_timeout: Span,
+    /// Warnings about what may be a failure but was accepted, each with its reason code.
+    pub(crate) doubts: Vec<(&'static str, String)>,
 }
 
 impl ClusterProgress {
@@ -153,6 +155,7 @@ impl ClusterProgress {
             assignments: assign_commands(config, roster),
             template: Template::default(),
             is_set_up: false,
+            doubts: Vec::new(),
             last_progress: Span::ZERO,
             stall_timeout: longest_start + DEFAULT_COMMAND_TIMEOUT + PERMANENTLY_DOWN_AFTER,
         }
@@ -361,6 +364,7 @@ impl ClusterProgress {
     /// finished on its node because of a fault.
     pub(crate) fn warnings(&self, roster: &Roster) -> Vec<(&'static str, String)> {
         let mut warnings = self.test_warnings();
+        warnings.extend_from_slice(&self.doubts);
         for it in self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Driver) {
             if it.exited_at.is_none() && it.slot.is_none() {
                 let node = roster.name(it.node);
