@@ -3,11 +3,14 @@
 use squall_tracer::ipc::Frame;
 
 /// The beginnings of the names of the functions in Go's and Rust's runtimes.
-const RUNTIME_FUNCTIONS: [&str; 10] = [
+const RUNTIME_FUNCTIONS: [&str; 13] = [
     "runtime.",
     "internal/",
     "syscall.",
     "std::",
+    "<std::",
+    "alloc::",
+    "<alloc::",
     "core::",
     "<core::",
     "<&dyn core::",
@@ -24,6 +27,7 @@ pub(super) fn is_runtime(frame: &Frame) -> bool {
     let function = frame.function.as_deref().unwrap_or_default();
     let file = frame.file.rsplit('/').next().unwrap_or_default();
     file.is_empty() && function.is_empty()
+        || frame.source.as_ref().is_some_and(|source| source.path.starts_with("/rustc/"))
         || RUNTIME_FILES.iter().any(|it| file.starts_with(it))
         || RUNTIME_FUNCTIONS.iter().any(|it| function.starts_with(it))
 }
@@ -94,5 +98,7 @@ mod tests {
         let stack = ["runtime.gopark", "runtime.chanrecv1", "main.wait", "runtime.goexit"];
         assert_eq!(abridged(&stack), ["runtime.chanrecv1 (app+0x0)", "main.wait (app+0x0)"]);
         assert_eq!(abridged(&stack[..2]), ["runtime.gopark (app+0x0), in the runtime"]);
+        let stack = ["<std::sys::fs::File>::fsync", "<std::fs::File>::sync_all", "db::put"];
+        assert_eq!(abridged(&stack), ["<std::fs::File>::sync_all (app+0x0)", "db::put (app+0x0)"]);
     }
 }
