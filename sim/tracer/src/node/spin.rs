@@ -21,6 +21,13 @@ const FRAME_CHARS_MAX: usize = 240;
 /// An instruction belongs to the loop if it is executed at least this often.
 const ITERATIONS_MIN: usize = 3;
 
+const GENERATED_CODE_ADVICE: [&str; 4] = [
+    "this loop is in code from a JIT compiler or a VM, which can have no yield point",
+    "if it waits for another thread, make it yield, sleep or read the clock, for example with",
+    "  `Thread.yield()` in Java (not `Thread.onSpinWait()`), or `Atomics.wait` in Node.js",
+    "if it only computes, raise --handler-timeout",
+];
+
 /// An executed instruction: the stack pointer, and then the instruction's address.
 type Step = [u64; 2];
 
@@ -92,6 +99,9 @@ impl Node {
                 lines.push(format!("  limits.yield_at = [{}]", list.join(", ")));
             }
             _ if candidates.is_empty() => {}
+            (None, _) if self.is_generated_code(tid, candidates[0]) => {
+                lines.extend(GENERATED_CODE_ADVICE.map(String::from));
+            }
             _ => lines.push(
                 "squall cannot set a yield point in this loop; if it waits for another thread, \
                  make it call `sched_yield`"
@@ -116,6 +126,11 @@ impl Node {
             ticks += u32::from(interrupts::take_tick());
         }
         Ok(steps)
+    }
+
+    fn is_generated_code(&self, tid: Tid, address: u64) -> bool {
+        let code = ProcessCode::read(self.threads[&tid].tracee.host_tid);
+        code.mappings().iter().any(|it| it.range.contains(&address) && !it.has_file())
     }
 
     /// Returns the point for an instruction, unless it is generated code or cannot be trapped.

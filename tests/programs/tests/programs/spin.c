@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -140,6 +141,13 @@ static void rely_on_timing(void) {
     }
 }
 
+static void spin_in_generated_code(void) {
+    void *code = mmap(NULL, 4096, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    memcpy(code, "\x90\xeb\xfd", 3); // nop, and a jump back to it
+    mprotect(code, 4096, PROT_READ | PROT_EXEC);
+    ((void (*)(void))code)();
+}
+
 int main(int count, char **arguments) {
     const char *mode = arguments[1];
     is_locked = !strcmp(mode, "locked");
@@ -147,6 +155,7 @@ int main(int count, char **arguments) {
     else if (!strcmp(mode, "signals")) use_signals();
     else if (!strcmp(mode, "timing")) rely_on_timing();
     else if (!strcmp(mode, "compute")) compute();
+    else if (!strcmp(mode, "generated")) spin_in_generated_code();
     else wait_for_other_thread(mode);
     puts("done");
     fflush(stdout);

@@ -9,6 +9,7 @@ use std::sync::LazyLock;
 
 tests![
     hang_suggests_a_yield_point_that_ends_it,
+    hang_in_generated_code_names_a_remedy,
     yield_point_in_a_critical_section_lets_the_other_thread_lock,
     loop_that_is_too_long_to_search_gets_a_warning,
     changing_registers_count_as_work,
@@ -71,6 +72,14 @@ fn hang_suggests_a_yield_point_that_ends_it() {
         assert_eq!(run.outcome["oversights"], Value::Null);
         assert_eq!(run.outcome, run_mode("spin-yields", mode, 1, &line).outcome);
     }
+}
+
+fn hang_in_generated_code_names_a_remedy() {
+    let (code, report) =
+        squall("spin-jit", PROBE, "generated", &["run", "--handler-timeout", "2s"]);
+    assert_eq!(code, 4, "{report}");
+    assert!(report.contains("JIT compiler") && report.contains("Thread.yield()"), "{report}");
+    assert!(!report.contains("yield_at"), "{report}");
 }
 
 fn yield_point_in_a_critical_section_lets_the_other_thread_lock() {
