@@ -59,7 +59,11 @@ pub(crate) fn replay(
         load_run(catalogue, &options.source, console)?;
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
-        view.cursor = resolve_event_id(&recording, at)?;
+        let at = resolve_event_id(&recording, at)?;
+        if at != view.cursor {
+            // The greeting describes the event at which the replay opens by default.
+            (view.cursor, view.remark) = (at, None);
+        }
     }
     if options.headless {
         view.remark = None;
