@@ -14,7 +14,9 @@ use crate::ops::limits::{SearchLimits, search_exit_status};
 use crate::ops::repro_file::planner_from_origin;
 use crate::ops::shrinking::shrink_for_analysis;
 use crate::options::{FailureArgs, LimitArgs, SearchArgs, heading};
-use crate::output::formatting::{format_count, to_single_line, truncate_middle, wrap_list};
+use crate::output::formatting::{
+    format_count, format_duration, to_single_line, truncate_middle, wrap_list,
+};
 use crate::output::ingredients::{describe_removal_outcome, ingredient_kind_name};
 use crate::output::shrink_summary::format_shrink_summary;
 use crate::output::space_time::render_diagram;
@@ -70,7 +72,7 @@ pub(crate) fn explain(
     let planner = planner_from_origin(subject, &origin);
     let delays = find_delays_with_progress(subject, &plan, console, limits);
     let input = (subject, &plan, planner.as_ref());
-    let explanation = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
+    let (explanation, run_ns) = explain_with_progress(input, Scope::Whole, &name, console, limits)?;
     let timed_out = limits.stop_condition(console)();
     if options.json {
         let mut object =
@@ -90,6 +92,9 @@ pub(crate) fn explain(
             format_explanation(&explanation, delays, chart, timed_out, opaque_messages, paint)
         {
             console.print_line(&line)?;
+        }
+        if timed_out && subject.capabilities().expensive_runs {
+            console.print_line(&format_time_advice(run_ns, is_shrunk, paint).join("\n"))?;
         }
     }
     console.flush()?;
@@ -120,11 +125,14 @@ fn format_explanation(
     if !explanation.ingredients.is_empty() || delays.is_none() {
         push_section_title(&mut lines, "needs", paint);
     }
-    let (untried, tried): (Vec<&Ingredient>, Vec<&Ingredient>) = explanation
-        .ingredients
-        .iter()
-        .partition(|ingredient| ingredient.without == RemovalResult::Untried);
-    lines.extend(format_removal_results(&tried, &explanation.story, paint.max_width()));
+    // The messages of programs say little, so their faults are listed even without a result.
+    let is_listed = |it: &&Ingredient| {
+        it.without != RemovalResult::Untried
+            || timed_out && opaque_messages && it.kind == IngredientKind::Fault
+    };
+    let (listed, untried): (Vec<&Ingredient>, Vec<&Ingredient>) =
+        explanation.ingredients.iter().partition(is_listed);
+    lines.extend(format_removal_results(&listed, &explanation.story, paint.max_width()));
     if !untried.is_empty() {
         let reason = if timed_out { "time ran out" } else { "the run is invalid without them" };
         lines.push(format!("  {} not tried: {reason}", format_count(untried.len() as u64, "part")));
@@ -146,6 +154,26 @@ fn format_explanation(
         }
         None => lines.push("  no single change makes it pass".to_string()),
     }
+    lines
+}
+
+/// Says what a complete explanation of real programs costs, and what helps sooner.
+fn format_time_advice(run_ns: u64, is_shrunk: bool, paint: OutputStyle) -> Vec<String> {
+    let mut lines = Vec::new();
+    push_section_title(&mut lines, "incomplete", paint);
+    let cost = format!(
+        "One run takes {}. `needs` takes a run for each fault, operation and message, `threads` \
+         up to 400, and `inevitable` 56 or more: raise --for.",
+        format_duration(run_ns)
+    );
+    lines.extend(paint.wrap_message(&cost, 2));
+    if !is_shrunk {
+        let advice = "`squall shrink` saves a smaller run, which `explain` does not shrink again.";
+        lines.extend(paint.wrap_message(advice, 2));
+    }
+    let advice = "`squall inspect` shows stacks and files, and `squall run --logs` all output, \
+                  without a search.";
+    lines.extend(paint.wrap_message(advice, 2));
     lines
 }
 
@@ -316,7 +344,10 @@ fn format_inevitability(explanation: &Explanation, paint: OutputStyle) -> Vec<St
     let mut lines =
         vec![format!("  of {runs} randomized after an event, the share that still fails")];
     let bars: String = moments.iter().map(sparkline_char).collect();
-    lines.push(format!("  {bars}  from the start to {}", explanation.violation.event));
+    // Sampling begins at the violation, so a time limit cuts off the earliest events.
+    let first = moments.first().filter(|moment| moment.event.0 > 0);
+    let first = first.map_or_else(|| "the start".to_string(), |moment| moment.event.to_string());
+    lines.push(format!("  {bars}  from {first} to {}", explanation.violation.event));
     for jump in &explanation.jumps {
         let (before, after) = (jump.before, jump.after);
         let adjacent = after.event.0 == before.event.0 + 1;

@@ -6,6 +6,7 @@ use crate::ops::limits::SearchLimits;
 use crate::output::formatting::format_count;
 use squall_engine::plan::Plan;
 use squall_engine::subject::{Planner, Subject};
+use squall_engine::trace::Reader;
 use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::explain::{
     Explanation, NeededDelays, Options, Scope, explain_with, find_needed_delays,
@@ -14,19 +15,22 @@ use squall_explore::shrink::ShrinkError;
 use std::time::Duration;
 
 /// Explains a failure while showing a progress line. Once the deadline has passed, modified plans
-/// are skipped and only the original plan is run.
+/// are skipped and only the original plan is run. Also returns the nanoseconds that its run took.
 pub(crate) fn explain_with_progress(
     (subject, plan, planner): (&dyn Subject, &Plan, Option<&Planner<'_>>),
     scope: Scope,
     name: &str,
     console: &mut Console<'_>,
     limits: SearchLimits,
-) -> Result<Explanation, CliError> {
+) -> Result<(Explanation, u64), CliError> {
     let (stop, many) = (limits.stop_condition(console), limits.parallel_runner(subject, console));
     let mut options = Options::from(scope);
     (options.stop, options.many) = (&stop, many.as_deref());
     let mut executor = limits.executor(subject, console);
-    let mut run = executor.runner();
+    let (mut runner, mut run_ns) = (executor.runner(), None);
+    let mut run = |plan: &Plan, reader: Option<&mut dyn Reader>| {
+        runner(plan, reader).inspect(|finished| run_ns = run_ns.or(Some(finished.wall_ns)))
+    };
     let (clock, mut last_update) = (console.clock, Duration::ZERO);
     let mut progress = |stage: &str, done: u64, total: u64| {
         let now = clock();
@@ -37,7 +41,7 @@ pub(crate) fn explain_with_progress(
     };
     let explanation = explain_with(subject, plan, planner, options, &mut run, &mut progress);
     console.show_progress("");
-    explanation.map_err(|error| match error {
+    explanation.map(|it| (it, run_ns.unwrap_or_default())).map_err(|error| match error {
         ShrinkError::Plan(error) => error.into(),
         ShrinkError::Nothing(ending) => CliError::Usage(format!(
             "{name}: nothing to explain: no property was violated ({ending})"

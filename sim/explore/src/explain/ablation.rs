@@ -114,6 +114,19 @@ impl Explainer<'_, '_> {
         candidates
     }
 
+    /// Returns the results for the first of the [removals](Self::removals) of real programs, their
+    /// faults. Listing the other factors takes a run, which may be the last within the time limit.
+    fn try_program_faults(&mut self, scope: Scope) -> Vec<RemovalResult> {
+        if scope != Scope::Whole || !self.subject.capabilities().expensive_runs {
+            return Vec::new();
+        }
+        let runs_max = EVENTS_MAX / self.subject.cost(self.report.outcome.events).max(1);
+        let faults = self.fault_removals().into_iter().take(runs_max as usize);
+        let plans: Vec<Plan> = faults.map(|(_, plan)| plan).collect();
+        (self.progress)("testing removals", 0, plans.len() as u64);
+        self.run_all(&plans).into_iter().map(|run| self.classify_rerun(run)).collect()
+    }
+
     /// Reruns the plan without each contributing factor in turn. Returns the factors with their
     /// results, and the modified plans that pass.
     pub(super) fn rerun_without_each_factor(
@@ -121,12 +134,12 @@ impl Explainer<'_, '_> {
         story: &[Step],
         scope: Scope,
     ) -> (Vec<Ingredient>, Vec<(String, Plan)>) {
+        let mut results = self.try_program_faults(scope);
         let candidates = self.removals(story, scope);
         let mut passing = Vec::new();
         let mut found = Vec::new();
         let (ingredients, plans): (Vec<Ingredient>, Vec<Plan>) = candidates.into_iter().unzip();
-        let mut results = Vec::new();
-        for batch in plans.chunks(BATCH_SIZE) {
+        for batch in plans[results.len()..].chunks(BATCH_SIZE) {
             (self.progress)("testing removals", results.len() as u64, plans.len() as u64);
             let runs = self.run_all(batch);
             results.extend(runs.into_iter().map(|run| self.classify_rerun(run)));

@@ -524,7 +524,11 @@ impl Step {
         let (input, notes) = self.text.split_once(" · ").unwrap_or((&self.text, ""));
         let mut text = describe_action(self, input);
         let has_trace = self.stack_trace().next().is_some();
-        let is_repeated = |note: &str| has_trace && note.starts_with("prints ");
+        let is_repeated = |note: &str| {
+            let Some(preview) = note.strip_prefix("prints ") else { return false };
+            let is_quoted = |line: &str| self.remarks.iter().any(|remark| remark.contains(line));
+            has_trace || preview.trim_end_matches('…').split(" / ").all(is_quoted)
+        };
         for note in notes.split(" · ").filter(|note| !note.is_empty() && !is_repeated(note)) {
             text = format!("{text} · {note}");
         }

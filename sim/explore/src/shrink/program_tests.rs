@@ -150,6 +150,7 @@ fn explaining_programs_tests_faults_before_it_reseeds() {
     let results: Vec<_> = explanation.ingredients.into_iter().map(|it| it.without).collect();
     assert_eq!(results[..3], [RemovalResult::Passes, RemovalResult::Same, RemovalResult::Passes]);
     assert_eq!(explanation.moments, []);
+    assert!(explanation.nearest.is_some() && runs.get() == 5);
 }
 
 #[test]

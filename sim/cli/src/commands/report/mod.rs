@@ -119,7 +119,8 @@ fn render_report(
         if !limits.stop_condition(console)() {
             let planner = planner_from_origin(subject, origin);
             let input = (subject, &recording.header.plan, planner.as_ref());
-            let explanation = explain_with_progress(input, Scope::Curve, name, console, limits)?;
+            let (explanation, _) =
+                explain_with_progress(input, Scope::Curve, name, console, limits)?;
             findings = Some(what_if::explanation_to_findings(subject, &explanation));
         }
         is_incomplete = limits.stop_condition(console)();
