@@ -39,12 +39,24 @@ static void serve(int is_proxy) {
     }
 }
 
+// Adds 1 for each key, retrying like the client, and fails with `complaint` a while later.
+static void drive(const char *complaint, char **keys) {
+    for (char text[100]; *keys; keys++) {
+        sprintf(text, "add 1 for %s", *keys);
+        while (call("store", text) <= 0) usleep(100000);
+    }
+    usleep(100000);
+    puts(complaint);
+    exit(1);
+}
+
 static int field(const char *line, const char *name) {
     return atoi(strchr(strstr(line, name), ':') + 1);
 }
 
 int main(int count, char **arguments) {
     setvbuf(stdout, NULL, _IOLBF, 0);
+    if (count > 2) drive(arguments[1], arguments + 2);
     if (count > 1) serve(!strcmp(arguments[1], "proxy"));
     char line[200], text[100] = "get";
     while (fgets(line, sizeof line, stdin)) {

@@ -8,17 +8,23 @@ tests![
     retried_operation_is_followed_through_a_proxy,
     stack_trace_of_several_events_is_shown_in_one_piece,
     hung_program_is_described_without_internal_timers,
+    failed_driver_shows_the_requests_that_it_names,
+    explain_without_time_names_the_faults_and_the_cost,
 ];
 
 /// Runs a scenario that fails, and returns the output of `squall run`.
 fn run_failing(name: &str, scenario: &str, flags: &[&str]) -> String {
+    run_command("run", 1, name, scenario, flags)
+}
+
+fn run_command(command: &str, code: i32, name: &str, scenario: &str, flags: &[&str]) -> String {
     let file = create_empty_dir(&format!("excerpts-{name}")).join("scenario.toml");
     fs::write(&file, format!("format = 1\n{scenario}")).expect("the directory is writable");
     let output =
-        Command::new(TRIAL).arg("run").arg(file).args(["--seed", "1"]).args(flags).output();
+        Command::new(TRIAL).arg(command).arg(file).args(["--seed", "1"]).args(flags).output();
     let output = output.expect("squall-trial starts");
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert_eq!(output.status.code(), Some(code), "{text}");
     assert!(!text.contains("Wake") && !text.contains("timer Ended"), "{text}");
     text
 }
@@ -45,6 +51,41 @@ fn retried_operation_is_followed_through_a_proxy() {
         assert!(additions().any(|line| line.trim_start().starts_with(first)), "{text}");
     }
     assert!(!text.contains("a banner"), "{text}");
+}
+
+/// Returns a scenario whose driver sends its request for `key` twice, long before it fails.
+fn driver_scenario(key: &str) -> String {
+    let program = compiled("programs/retry.c");
+    let later: Vec<String> = (20..32).map(|number| format!("'item-{number}'")).collect();
+    format!(
+        "scenario = {{ protocol = 'programs', duration = '3s' }}
+        cluster.nodes = {{ tester = 1, store = 1 }}
+        faults = [{{ at = '300ms', for = '10ms', nodes = 'store1', pause = {{}} }}]
+        [config]
+        start = 'ready'
+        programs.tester = {{}}
+        programs.store = {{ command = ['{program}', 'store'], ready.prints = 'banner' }}
+        [[config.drivers]]
+        name = 'load'
+        on = 'tester'
+        command = ['{program}', 'a.c:12: {key} counts 2 times', 'x', 'y', '{key}', {}]",
+        later.join(", ")
+    )
+}
+
+fn failed_driver_shows_the_requests_that_it_names() {
+    for key in ["item-7", "alice", "42"] {
+        let text = run_failing("driver", &driver_scenario(key), &[]);
+        assert_eq!(text.matches(&format!("add 1 for {key}")).count(), 2, "{text}");
+        assert!(text.contains("sum 4") && text.contains("add 1 for item-31"), "{text}");
+    }
+}
+
+fn explain_without_time_names_the_faults_and_the_cost() {
+    let text = run_command("explain", 0, "late", &driver_scenario("alice"), &["--for", "1ms"]);
+    let is_untried = |line: &str| line.contains("pause store1") && line.ends_with("not tried");
+    assert!(text.lines().any(is_untried) && text.contains("One run takes "), "{text}");
+    assert!(text.contains("add 1 for alice") && text.contains("up · the driver"), "{text}");
 }
 
 fn stack_trace_of_several_events_is_shown_in_one_piece() {

@@ -84,6 +84,11 @@ pub(super) fn content(event: &BufferedEvent) -> Option<Content<'_>> {
     (!from.is_client() && !to.is_client() && text != "acknowledges").then_some((from, text))
 }
 
+/// Like [`content`], but omits the segments that only open or close connections.
+pub(super) fn payload(event: &BufferedEvent) -> Option<Content<'_>> {
+    content(event).filter(|(from, text)| text.split("; ").any(|part| !is_control((*from, part))))
+}
+
 fn is_control((_, text): Content<'_>) -> bool {
     CONTROL_TEXTS.iter().any(|start| text.starts_with(start)) && !text.contains("; ")
 }

@@ -10,6 +10,7 @@ mod index;
 mod messages;
 mod programs;
 mod record;
+mod requests;
 mod roles;
 mod select;
 mod stack_trace;

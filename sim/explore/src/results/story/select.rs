@@ -8,6 +8,7 @@ use super::format::{format_remarks, format_stack_traces, has_own_output, summari
 use super::index::{EventIndex, Feature, input_kind, notes, pattern, tokens};
 use super::messages::{OperationMessage, content};
 use super::record::BufferedEvent;
+use super::requests::Requests;
 use super::roles::NodeRole;
 use super::stuck::find_outage;
 use squall_engine::event::EventKind;
@@ -129,6 +130,7 @@ impl<'a, 'b> Selector<'a, 'b> {
         self.propose_faults();
         self.propose_operations();
         self.propose_operation_messages();
+        self.propose_requests();
         self.propose_stack_traces();
         self.propose_failed_attempts();
         self.propose_causes();
@@ -288,6 +290,16 @@ impl<'a, 'b> Selector<'a, 'b> {
             let Some(messages) = index.messages.get(&call.invoked) else { continue };
             self.propose(Rank::Required, call.completed.into_iter().chain([call.invoked]));
             self.propose(Rank::Required, choose_messages(index, messages, limit));
+        }
+    }
+
+    /// Proposes the requests that a failed command or assertion names, and its node's last one.
+    fn propose_requests(&mut self) {
+        let Some(requests) = Requests::new(self.index) else { return };
+        self.propose(Rank::Essential, requests.last_exchange());
+        let shares = [(Rank::Required, Rank::Telling, 8), (Rank::Telling, Rank::Filler, 2)];
+        for (events, (rank, lower, count)) in requests.quoted_exchanges().iter().zip(shares) {
+            self.propose_split(rank, lower, count, events);
         }
     }
 

@@ -88,7 +88,7 @@ pub(super) fn find_stack_traces(
 }
 
 /// Removes the prefix that marks a line of a driver or a script, such as `[load] `.
-fn without_source(line: &str) -> &str {
+pub(super) fn without_source(line: &str) -> &str {
     let source = line.strip_prefix('[').and_then(|rest| rest.split_once("] "));
     source.filter(|(name, _)| !name.contains(' ')).map_or(line, |(_, text)| text)
 }
