@@ -12,6 +12,7 @@ mod sample;
 mod space;
 mod split;
 mod strategy;
+mod substitution;
 mod summary;
 mod validate;
 mod variants;

@@ -2,6 +2,7 @@
 //! earlier versions gave it.
 
 use super::Sample;
+use super::substitution::replace_partitions;
 use super::variants::Circumstances;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::Fingerprint;
@@ -41,8 +42,11 @@ impl ShrunkSample {
             let mut events = CausalHistoryReader::default();
             Some((run(plan, Some(&mut events)).ok()?, events))
         };
-        let (shrunk, events) = record(&self.shrunk.plan)?;
-        let mut circumstances = Circumstances::from_shrunk_run(&shrunk, &events);
+        let shrunk = record(&self.shrunk.plan)?;
+        let mut circumstances = Circumstances::from_shrunk_run(&shrunk.0, &shrunk.1);
+        if let Some((replaced, events)) = replace_partitions(subject, &shrunk, &mut record) {
+            circumstances.set_equivalent_faults(&replaced, &events);
+        }
         let count = if subject.capabilities().expensive_runs { 1 } else { INTERMEDIATE_RUNS };
         for plan in self.failing_plans.iter().step_by(self.failing_plans.len() / count + 1) {
             let (larger, events) = record(plan)?;

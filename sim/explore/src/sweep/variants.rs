@@ -19,6 +19,8 @@ use std::collections::BTreeMap;
 #[derive(Clone, Debug, Default)]
 pub(super) struct Circumstances {
     faults: VecSet<&'static str>,
+    /// Other kinds of fault that cause the very same violation.
+    equivalent_faults: Option<VecSet<&'static str>>,
     /// The kinds of dropped message. A client's requests and responses all count as `""`.
     losses: VecSet<String>,
     /// The steps at which the violation showed, in the shrunk run and on the way there.
@@ -51,6 +53,19 @@ impl Circumstances {
         found
     }
 
+    pub(super) fn set_equivalent_faults(
+        &mut self,
+        run: &FinishedRun,
+        events: &CausalHistoryReader,
+    ) {
+        let violation = run.report.outcome.violation();
+        self.equivalent_faults = violation.map(|it| fault_kinds(&run.plan, it, events));
+    }
+
+    fn fails_with_faults_of(&self, other: &Circumstances) -> bool {
+        self.faults == other.faults || self.equivalent_faults.as_ref() == Some(&other.faults)
+    }
+
     /// Records the step at which a larger run of the same failure shows its violation.
     pub(super) fn add_last_step(&mut self, run: &FinishedRun, events: &CausalHistoryReader) {
         let step = run.report.outcome.violation().and_then(|it| last_step(it, events));
@@ -70,7 +85,7 @@ fn is_same_bug(
 ) -> bool {
     if (&one.scenario, &one.cause, one.judgement, one.known)
         != (&other.scenario, &other.cause, other.judgement, other.known)
-        || needs.faults != other_needs.faults
+        || !(needs.fails_with_faults_of(other_needs) || other_needs.fails_with_faults_of(needs))
     {
         return false;
     }
@@ -143,6 +158,7 @@ mod tests {
         let words = |text: &str| text.split_whitespace().map(str::to_string).collect();
         let circumstances = Circumstances {
             faults: faults.split_whitespace().collect(),
+            equivalent_faults: None,
             losses: words(losses),
             last_steps: words(steps),
             is_detected_late: signature.ends_with("never"),

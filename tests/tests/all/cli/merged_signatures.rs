@@ -72,3 +72,18 @@ fn variants_of_one_bug_share_a_group_but_not_a_baseline_entry() {
     dir.write_file("known.json", baseline.to_string());
     assert_eq!(sweep("").0, [false, true]);
 }
+
+#[test]
+fn partition_joins_a_group_of_crashes_only_if_a_crash_can_replace_it() {
+    // In seed 721, the node that is cut off has to keep running.
+    for (seeds, groups) in [("51..68", 1), ("702..722", 2)] {
+        let dir = TempDir::new("merged-partition");
+        let output = run_squall(&format!(
+            "sweep raft/bugs/vote-not-persisted --jobs 1 --shrink-for 1h --seeds {seeds} --set \
+             scenario.expect.violated=log-matching --out {}",
+            dir.path().display()
+        ));
+        let summary = read_json(dir.path().join("summary.json"));
+        assert_eq!(summary["groups"].as_array().map(Vec::len), Some(groups), "{}", output.out);
+    }
+}

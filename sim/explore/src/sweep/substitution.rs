@@ -1,0 +1,83 @@
+//! Tests whether the partitions of a failing run only silence nodes, as its crashes could too.
+//!
+//! No other seed is tried, and the violation and its witnesses must keep their times and nodes.
+//! A mere repetition of the symptom could come from another bug.
+
+use crate::FinishedRun;
+use crate::results::causal_history::CausalHistoryReader;
+use squall_engine::ids::{EventId, NodeId, Time};
+use squall_engine::plan::Plan;
+use squall_engine::scenario::Roster;
+use squall_engine::scenario::fault::{Crash, Fault, Target, Unsynced};
+use squall_engine::scenario::tables::Nodes;
+use squall_engine::sim::Injection;
+use squall_engine::subject::Subject;
+use squall_engine::units::{Span, SpanRange};
+
+/// Maximum number of crashes that are tried in place of one partition.
+const CANDIDATES_MAX: usize = 24;
+
+pub(super) type RecordedRun = (FinishedRun, CausalHistoryReader);
+/// The time and the place of each witness, and of the violation.
+type Evidence = Vec<(Time, Option<NodeId>)>;
+
+/// Returns a run with the same violation, in which a crash replaces each partition. A run without
+/// crashes of its own has none, because its bug would then resemble one that needs a restart.
+pub(super) fn replace_partitions(
+    subject: &dyn Subject,
+    original: &RecordedRun,
+    record: &mut dyn FnMut(&Plan) -> Option<RecordedRun>,
+) -> Option<RecordedRun> {
+    let (mut plan, outcome) = (original.0.plan.clone(), &original.0.report.outcome);
+    // All violations of a deadline have the same time, whatever their cause.
+    if subject.capabilities().expensive_runs
+        || outcome.is_detected_late()
+        || plan.faults.iter().all(|fault| fault.crash.is_none())
+    {
+        return None;
+    }
+    let (symptom, evidence) = (original.0.symptom(), locate_evidence(original)?);
+    let nodes = Roster::new(&plan.cluster, &subject.facts().kinds).node_names();
+    plan.budget.down = Some(Nodes::Count(nodes.len() as u32));
+    let mut replaced = None;
+    for injection in outcome.strikes.iter().filter(|injection| injection.skipped.is_none()) {
+        let index = injection.number as usize;
+        if plan.faults.get(index)?.partition.is_none() {
+            continue;
+        }
+        replaced =
+            Some(list_crashes(injection, &nodes, &evidence).into_iter().find_map(|crash| {
+                plan.faults[index] = crash;
+                let run = record(&plan)?;
+                (run.0.symptom() == symptom && locate_evidence(&run)? == evidence).then_some(run)
+            })?);
+    }
+    replaced
+}
+
+fn locate_evidence((run, events): &RecordedRun) -> Option<Evidence> {
+    let violation = run.report.outcome.violation()?;
+    let locate = |id: &EventId| events.event_and_role(*id).map(|(it, _)| (it.at, it.place));
+    violation.witnesses.iter().chain([&violation.event]).map(locate).collect()
+}
+
+/// Lists crashes that end with `partition`. They begin with it or after a witness, because a node
+/// that is cut off still receives the messages in flight.
+fn list_crashes(partition: &Injection, nodes: &[String], evidence: &Evidence) -> Vec<Fault> {
+    let is_active = |at: &Time| partition.at < *at && partition.until.is_none_or(|end| *at < end);
+    let later = evidence.iter().map(|(at, _)| *at + Span::nanos(1)).filter(is_active);
+    let mut crashes = Vec::new();
+    for start in std::iter::once(partition.at).chain(later) {
+        let down = partition.until.map(|end| SpanRange::exactly(end.since(start)));
+        for node in nodes.iter().take(CANDIDATES_MAX - crashes.len()) {
+            crashes.push(Fault {
+                name: partition.fault.clone(),
+                at: Some(SpanRange::exactly(start.since(Time::ZERO))),
+                nodes: Some(Target::One(node.clone())),
+                crash: Some(Crash { down, for_good: false, unsynced: Unsynced::Keep }),
+                ..Fault::default()
+            });
+        }
+    }
+    crashes
+}
