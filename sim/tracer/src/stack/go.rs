@@ -84,6 +84,18 @@ impl GoTable {
         named.min_by_key(|function| !function.has_flag(ASSEMBLY))?.entry()
     }
 
+    /// Appends the name and the source file of each function that begins another file.
+    pub(super) fn list_files(&self, files: &mut Vec<(String, String)>) {
+        for function in (0..self.word(COUNT).unwrap_or(0)).map_while(|index| self.function(index)) {
+            if let Some(source) = function.entry().and_then(|entry| function.source_line(entry))
+                && files.last().is_none_or(|(_, path)| *path != source.path)
+            {
+                // The linker escapes the dots in the last element of an import path.
+                files.push((function.name().unwrap_or_default().replace("%2e", "."), source.path));
+            }
+        }
+    }
+
     pub(super) fn function_at(&self, address: u64) -> Option<GoFunction<'_>> {
         let offset = address.checked_sub(self.text)? as usize;
         let (functions, count) = (self.word(FUNCTIONS)?, self.word(COUNT)?);

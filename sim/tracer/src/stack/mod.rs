@@ -66,6 +66,15 @@ impl ProcessCode {
         &self.mappings
     }
 
+    /// Returns a function's name and the path for each source file of a Go program.
+    pub(crate) fn go_files(&self) -> Vec<(String, String)> {
+        let mut files = Vec::new();
+        for binary in self.mappings.iter().filter_map(|it| Binary::load(self.host_pid, it)) {
+            binary.go.iter().for_each(|table| table.list_files(&mut files));
+        }
+        files
+    }
+
     /// See [`stack_of`].
     pub(crate) fn stack_of(&self, tracee: &Tracee) -> Vec<Frame> {
         let Ok(registers) = tracee.registers() else { return Vec::new() };
