@@ -21,6 +21,8 @@ pub use exec::worker_pool::WorkerPool;
 pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, worker};
 pub use results::bound_chart;
 pub use results::bounded::BoundedCoverage;
+#[doc(hidden)]
+pub use results::code_coverage;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::crash_coverage::{CrashCounts, CrashCoverage};
 pub use results::symptom::Symptom;

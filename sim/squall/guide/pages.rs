@@ -29,6 +29,7 @@ pages! {
         strategies "strategies": "find rare bugs sooner"
         exhaustive "exhaustive": "try every run with a few lost messages, partitions or crashes"
         crash_states "crash-states": "test a store against torn writes and every power loss"
+        code_coverage "code-coverage": "the error handling of real programs that no run reached"
         ci "ci": "tests, nightly sweeps and several machines"
     }
     "your protocol" {

@@ -95,6 +95,8 @@ pub use squall_engine::sorted;
 pub use squall_engine::subject::{ProtocolSubject, Subject};
 pub use squall_explore::BoundedCoverage;
 #[doc(hidden)]
+pub use squall_explore::code_coverage;
+#[doc(hidden)]
 pub use squall_explore::watchdog::cleanup;
 pub use tasks::{Alarm, Either, Elapsed, Handle, Message, TaskNode, channel, runtime, task_node};
 #[cfg(feature = "proptest")]

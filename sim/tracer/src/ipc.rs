@@ -7,6 +7,7 @@ use std::io::{self, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4};
 use std::path::PathBuf;
 
+pub use crate::coverage_report::{CoverageReport, CoveredBlock, CoveredFile};
 pub use crate::disk::{CrashStates, FilesystemModel, Losses, Survival, UnsyncedWrite};
 pub use crate::dump_report::{
     Core, CoreSettings, Crash, DumpRequest, NodeDump, ProcessDump, Runtime, Stack,
@@ -42,6 +43,8 @@ pub struct Settings {
     pub shuffle_threads: bool,
     /// Whether the simulator may send [`SyscallFault::Exhaust`], which needs more syscalls trapped.
     pub can_exhaust: bool,
+    /// Whether to read the coverage counters of programs, until [`Request::ends_coverage`].
+    pub measures_coverage: bool,
     /// Whether a node may have a [`Container`], for which the tracer needs subordinate ids.
     pub has_images: bool,
 }
@@ -164,6 +167,8 @@ pub struct Request {
     pub survey: Option<u32>,
     /// If set, the other fields are ignored, and the response has only [`Response::dumps`].
     pub dump: Option<DumpRequest>,
+    /// If true, the other fields are ignored, and the response has only [`Response::coverage`].
+    pub ends_coverage: bool,
 }
 
 /// An event that the simulator delivers to a node.
@@ -609,6 +614,8 @@ pub struct Response {
     pub delays: Vec<ThreadDelay>,
     /// The answer to [`Request::dump`], for each of its nodes.
     pub dumps: Vec<NodeDump>,
+    /// The answer to [`Request::ends_coverage`].
+    pub coverage: CoverageReport,
     /// The last process that has crashed during the request.
     pub crash: Option<Crash>,
     /// Warnings that this node has not reported before.

@@ -28,6 +28,7 @@
 )]
 
 mod client;
+mod coverage_report;
 mod cpus;
 mod disk;
 mod dump_report;
@@ -44,6 +45,8 @@ mod random;
 #[path = "arch/x86_64/mod.rs"]
 mod arch;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod coverage;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod dump;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod keep;
@@ -55,6 +58,8 @@ mod procfs;
 mod ptrace;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod sandbox;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod sections;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod server;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

@@ -1,6 +1,7 @@
 //! The main loop of the tracer process.
 
 use crate::arch::Vdso;
+use crate::coverage::Coverage;
 use crate::dump;
 use crate::error::{During, Error};
 use crate::ipc::{self, Input, Reply, Request, Response};
@@ -78,6 +79,7 @@ impl Server {
             handles: HandleListener::bind(&host.scratch().join("handles"))?,
             pid_namespace_depth: status.nspid.map_or(1, |ids| ids.len()),
             cpuid: RefCell::default(),
+            coverage: RefCell::new(settings.measures_coverage.then(Coverage::default)),
             settings,
             host,
         };
@@ -89,6 +91,11 @@ impl Server {
             let dumps =
                 dump::dump_nodes(self.shared.settings.cores.as_ref(), &self.nodes, request)?;
             return Ok(Response { dumps, ..Response::default() });
+        }
+        if request.ends_coverage {
+            let mut coverage = self.shared.coverage.take().unwrap_or_default();
+            self.nodes.values().for_each(|node| node.read_final_counters(&mut coverage));
+            return Ok(Response { coverage: coverage.into_report(), ..Response::default() });
         }
         let node = match (self.nodes.entry(request.node), request.inputs.first()) {
             (Entry::Occupied(node), _) => node.into_mut(),

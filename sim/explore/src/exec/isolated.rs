@@ -8,6 +8,7 @@ use crate::exec::capture::Capture;
 use crate::exec::panics::{self, InternalError};
 use crate::exec::watchdog::Watchdog;
 use crate::exec::worker::{WorkerFailure, call_worker};
+use crate::results::code_coverage::{CodeCoverage, Collector};
 use crate::{Executor, FinishedRun};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -62,6 +63,8 @@ pub struct RunRequest {
     crash_survey: Option<CrashSurvey>,
     #[serde(default)]
     output_paths: OutputPaths,
+    #[serde(default)]
+    measures_coverage: bool,
 }
 
 /// A worker process's reply to a [`RunRequest`].
@@ -79,6 +82,7 @@ struct WorkerOutput {
     output: RunOutput,
     panicked_at: Option<String>,
     capture: Option<Capture>,
+    coverage: Option<CodeCoverage>,
 }
 
 impl Isolated {
@@ -134,13 +138,16 @@ fn run_requested_plan(
     options.choice_points = request.choice_points;
     options.crash_survey = request.crash_survey;
     options.output_paths = request.output_paths;
+    let collector = request.measures_coverage.then(Collector::default);
+    let _scope = Collector::enter(collector.as_ref());
     let mut executor = Executor::untimed(subject, watchdog);
     let (run, recording) = executor.run_with(request.plan, options)?;
     let mut output = RunOutput::new(run.report, recording.decisions);
     output.choice_points = recording.choice_points;
     output.thread_delays = recording.thread_delays;
     output.core_notes = executor.take_core_notes();
-    Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture })
+    let coverage = collector.as_ref().map(Collector::take);
+    Ok(WorkerOutput { output, panicked_at: run.panicked_at, capture, coverage })
 }
 
 impl Subject for Isolated {
@@ -190,6 +197,7 @@ impl Subject for Isolated {
             choice_points: options.choice_points,
             crash_survey: options.crash_survey,
             output_paths: options.output_paths,
+            measures_coverage: Collector::current().is_some(),
         };
         let incomplete_output = |run: FinishedRun| {
             Ok(RunOutput::new(run.report, request.decisions.then(Default::default)))
@@ -215,6 +223,9 @@ impl Subject for Isolated {
                 ));
             }
         };
+        if let (Some(collector), Some(coverage)) = (Collector::current(), response.coverage) {
+            collector.add(coverage);
+        }
         if let Some(location) = response.panicked_at {
             panics::record_worker_panic(location);
         }

@@ -7,6 +7,7 @@ use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, r
 use crate::exec::panics::{InternalError, catch_internal};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
+use crate::results::code_coverage::Collector;
 use crate::store::repro::Repro;
 use crate::{Executor, FinishedRun, Tally};
 use squall_engine::plan::Plan;
@@ -63,6 +64,12 @@ pub trait SweepEnvironment: Sync {
     /// Called by [`sweep`] when a worker thread takes a task, and with `None` when the thread has
     /// finished or abandoned that task.
     fn set_current_task(&self, _thread: usize, _: Option<Task>) {}
+
+    /// Returns the collector for the code coverage of real programs, if that is to be measured.
+    #[doc(hidden)]
+    fn code_coverage(&self) -> Option<&Collector> {
+        None
+    }
 
     /// Called after each run. Blocks the worker thread until it returns.
     fn ended(&self, _: Task, _: &FinishedRun) {}
@@ -289,6 +296,7 @@ impl SharedState<'_> {
 /// Runs tasks on the current thread until no task with an index below `end` remains.
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
+    let _scope = Collector::enter(shared.host.code_coverage());
     while let Some(task) = shared.next_task(end) {
         shared.host.set_current_task(thread, Some(task));
         let result = catch_internal(|| shared.run_task(worker, strategy, task));

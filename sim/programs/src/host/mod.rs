@@ -2,6 +2,7 @@
 //! run.
 
 pub(crate) mod branch;
+pub(crate) mod coverage;
 pub(crate) mod dumps;
 mod epilogue;
 mod faults;

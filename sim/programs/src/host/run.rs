@@ -244,8 +244,8 @@ impl Run {
         response
     }
 
-    /// Sends a request that nothing else in the run observes: one for crash states, or one of the
-    /// epilogue.
+    /// Sends a request that nothing else in the run observes: one for crash states or coverage, or
+    /// one of the epilogue.
     pub(super) fn request_unobserved(&self, request: &Request) -> Response {
         if self.error.get().is_some() {
             return Response::default();

@@ -2,6 +2,7 @@
 
 use crate::address::{Addresses, hosts_file};
 use crate::config::{Config, Filesystem, Program, Threads};
+use squall::code_coverage::Collector;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::engine::scenario::fault::{Crash, Fault};
@@ -31,6 +32,7 @@ pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> 
     settings.shuffle_threads = config.threads == Threads::Shuffled;
     settings.can_exhaust = plan.faults.iter().any(|fault| fault.added_keys().exhaust.is_some());
     settings.has_images = config.programs.values().any(Program::has_image);
+    settings.measures_coverage = Collector::current().is_some();
     settings.disk = disk_settings(&plan.faults, config);
     settings.tcp.retransmit = stream.retransmit.as_nanos();
     settings.tcp.max_in_flight = stream.buffer;

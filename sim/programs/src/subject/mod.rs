@@ -6,7 +6,7 @@ mod plan_config;
 mod unused_properties;
 
 use crate::config::Config;
-use crate::host::{ProgramHost, ProgramProtocol, Run, dumps, prelude};
+use crate::host::{ProgramHost, ProgramProtocol, Run, coverage, dumps, prelude};
 use crate::validate::InvalidSetting;
 use crate::{doctor, health, image, needs, test_templates, validate_commands};
 use checksums::Checksums;
@@ -125,6 +125,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
         let tracker = options.tracker.clone();
         let mut output = self.0.run_on(&plan, options, host)?;
+        coverage::collect(&run);
         let outcome = &mut output.report.outcome;
         if outcome.ending == Ending::Passed {
             run.check_commands_finished();

@@ -171,6 +171,7 @@ impl Node {
     /// Kills all processes of the node, and closes their open files.
     pub(crate) fn kill(&mut self) {
         let Some(sandbox) = self.sandbox.take() else { return };
+        self.read_all_counters();
         sandbox.kill();
         self.excuse_starting_sdks();
         while let Some(pid) = self.processes.keys().next().copied() {

@@ -66,6 +66,7 @@ impl Node {
         let mut process = Process::new(tracee.host_tid, job, space, self.clock.monotonic)?;
         process.lineage = self.processes[&pid].lineage.for_child(pid);
         process.has_mapped_file = has_mapped_file;
+        process.has_counters = self.processes[&pid].has_counters;
         process.breakpoints.clone_from(&self.processes[&pid].breakpoints);
         process.exhausted_by.clone_from(&self.processes[&pid].exhausted_by);
         process.vfork_parent = is_vfork.then_some(tid);
@@ -149,16 +150,18 @@ impl Node {
         process.tracebacks = Tracebacks::default();
         process.lineage.record_exec(process.host_pid)?;
         self.expect_go_sdk(pid);
+        self.detect_counters(pid);
         self.restore_sdk_variables(pid)
     }
 
-    /// Inspects the descriptors of a process that is about to exit or to be killed.
+    /// Inspects the descriptors and counters of a process that is about to exit or to be killed.
     pub(crate) fn prepare_exit(&mut self, pid: Tid) {
         self.process_mut(pid).closing = Closing::of(self, pid, |_| true);
         // `PR_SET_PDEATHSIG` can kill the children too.
         if self.processes.values().any(|process| process.lineage.parent == Some(pid)) {
             self.held_files = crate::syscall::HeldFile::list(self);
         }
+        self.read_counters_before_exit(pid);
     }
 
     /// Lets the kernel execute a syscall that ends a thread or its process.

@@ -2,6 +2,7 @@
 //! processes that run on it.
 
 mod code_points;
+mod counters;
 mod delay_script;
 mod descriptors;
 mod dispatch;
@@ -41,6 +42,7 @@ pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
 pub(crate) use watch::{WatchToken, poll_now};
 
 use crate::arch::{ClockPage, Vdso};
+use crate::coverage::Coverage;
 use crate::cpus::CpuSet;
 use crate::error::Error;
 use crate::ipc::{Boot, Clock, Input, JobId, Preemption, Request, Response, Settings, Warning};
@@ -69,6 +71,8 @@ pub(crate) struct Shared {
     pub(crate) log: Option<RefCell<SyscallLog>>,
     /// Cached results of the `cpuid` instruction, by leaf and subleaf.
     pub(crate) cpuid: RefCell<BTreeMap<(u32, u32), [u32; 4]>>,
+    /// The code coverage, while it is being measured.
+    pub(crate) coverage: RefCell<Option<Coverage>>,
 }
 
 pub(crate) struct Node {

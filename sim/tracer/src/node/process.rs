@@ -116,6 +116,8 @@ pub(crate) struct Process {
     pub(crate) closing: Closing,
     /// Whether the process may have a shared writable mapping of a file on the node's disk.
     pub(crate) has_mapped_file: bool,
+    /// Whether the run measures coverage and the executable has counters.
+    pub(super) has_counters: bool,
     /// The ids of the faults that leave the process without a free descriptor.
     pub(super) exhausted_by: Vec<u32>,
     /// The monotonic time at which the process was created.
@@ -153,6 +155,7 @@ impl Process {
             files: BTreeMap::new(),
             closing: Closing::default(),
             has_mapped_file: false,
+            has_counters: false,
             exhausted_by: Vec::new(),
             started,
             extra_cpu_time: 0,

@@ -210,6 +210,7 @@ impl Node {
             self.prepare_exit(self.threads[&tid].pid);
         }
         self.log(tid, format_args!("--- {} ---", crate::syscall::log::signal_name(signal)));
+        self.read_counters_before_signal(tid, signal);
         self.record_fatal_signal(tid, signal)?;
         (turn.signal, turn.has_seen_signals) = (signal, true);
         Ok(Flow::Continue)

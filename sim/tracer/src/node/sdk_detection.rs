@@ -4,20 +4,13 @@
 use super::sdk::selected_path;
 use crate::ptrace::{Address, Tracee};
 use crate::sandbox::SDK_VARIABLES;
-use elf::endian::LittleEndian;
-use elf::file::{Class, FileHeader};
-use elf::section::{SectionHeader, SectionHeaderTable};
-use elf::string_table::StringTable;
-use std::fs::File;
+use crate::sections::Sections;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
 
 const GO_MODULE: &[u8] = b"github.com/antithesishq/antithesis-sdk-go";
 /// The prefix of the callbacks that coverage instrumentation looks up in the platform's library.
 const COVERAGE_PREFIX: &[u8] = b"__sanitizer_cov_";
-const ELF_HEADER_SIZE: u64 = 64;
-const SECTION_SIZE_MAX: u64 = 1 << 22;
 const CHUNK_SIZE: u64 = 1 << 20;
 const HEAP_SIZE_MAX: u64 = 1 << 24;
 
@@ -110,19 +103,5 @@ pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
 }
 
 fn read_go_build_info(tracee: &Tracee) -> Option<Vec<u8>> {
-    let file = File::open(format!("/proc/{}/exe", tracee.host_tid)).ok()?;
-    let read = |offset: u64, size: u64| {
-        let mut bytes = vec![0; size.min(SECTION_SIZE_MAX) as usize];
-        file.read_exact_at(&mut bytes, offset).ok().map(|()| bytes)
-    };
-    let read_section = |section: SectionHeader| read(section.sh_offset, section.sh_size);
-    let header = read(0, ELF_HEADER_SIZE)?;
-    let identity = (LittleEndian, Class::ELF64, 0, 0);
-    let header = FileHeader::parse_tail(identity, &header[elf::abi::EI_NIDENT..]).ok()?;
-    let table = read(header.e_shoff, u64::from(header.e_shnum) * u64::from(header.e_shentsize))?;
-    let sections = SectionHeaderTable::new(LittleEndian, Class::ELF64, &table);
-    let names = read_section(sections.get(header.e_shstrndx.into()).ok()?)?;
-    let names = StringTable::new(&names);
-    let name = |section: &SectionHeader| names.get(section.sh_name as usize).ok();
-    read_section(sections.iter().find(|section| name(section) == Some(".go.buildinfo"))?)
+    Sections::open(&format!("/proc/{}/exe", tracee.host_tid))?.read(".go.buildinfo")
 }

@@ -44,6 +44,7 @@ pub(super) fn execve(cx: &mut Context<'_>, _: PathPtr, _: Address, _: Address) -
     let process = &cx.node.processes[&cx.pid];
     let closing = Closing::of(cx.node, cx.pid, |fd| process.closes_on_exec(fd));
     cx.node.thread_mut(cx.tid).closing = closing;
+    cx.node.read_counters(cx.pid);
     Ok(Action::PassThrough)
 }
 

@@ -39,6 +39,7 @@ fn send(cx: &mut Context<'_>, target: Tid, signal: i32, is_for_thread: bool) -> 
         }
     } else if signal == libc::SIGKILL {
         cx.node.held_files = HeldFile::list(cx.node);
+        cx.node.read_all_counters();
     }
     let result = cx.execute_original();
     if matches!(result, Err(Failure::Errno(_))) {

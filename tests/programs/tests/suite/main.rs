@@ -14,6 +14,7 @@ macro_rules! tests {
 mod assertions;
 mod basics;
 mod clients;
+mod code_coverage;
 mod code_points;
 mod commands;
 mod crash_states;
@@ -52,6 +53,7 @@ const MODULES: &[&[Test]] = &[
     assertions::TESTS,
     basics::TESTS,
     clients::TESTS,
+    code_coverage::TESTS,
     code_points::TESTS,
     commands::TESTS,
     crash_states::TESTS,

@@ -3,6 +3,7 @@
 
 use super::SweepSettings;
 use crate::host::console::{Console, create_hang_watchdog};
+use squall_explore::code_coverage::Collector;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{Finding, OutputDir, SweepEnvironment};
 use squall_explore::watchdog::Watchdog;
@@ -17,6 +18,7 @@ pub(super) struct SweepHost<'a> {
     /// The value of `clock` after which no new run starts.
     pub(super) deadline: Option<Duration>,
     pub(super) handler_timeout: Duration,
+    pub(super) coverage: Option<&'a Collector>,
 }
 
 impl<'a> SweepHost<'a> {
@@ -28,7 +30,8 @@ impl<'a> SweepHost<'a> {
     ) -> SweepHost<'a> {
         let (clock, interrupted) = (console.clock, console.interrupted);
         let deadline = settings.time_limit.map(|time_limit| clock() + time_limit);
-        SweepHost { dir, clock, interrupted, deadline, handler_timeout: settings.handler_timeout }
+        let handler_timeout = settings.handler_timeout;
+        SweepHost { dir, clock, interrupted, deadline, handler_timeout, coverage: None }
     }
 }
 
@@ -44,6 +47,10 @@ impl SweepEnvironment for SweepHost<'_> {
 
     fn watchdog(&self, thread: usize) -> Watchdog {
         create_hang_watchdog(self.handler_timeout).with_seed_file(self.dir.seed_file_path(thread))
+    }
+
+    fn code_coverage(&self) -> Option<&Collector> {
+        self.coverage
     }
 
     fn found(&self, finding: &Finding, repro: &Repro) -> Result<(), String> {

@@ -7,7 +7,7 @@ use super::host::SweepHost;
 use super::recheck::{RecheckResults, ShardResult};
 use super::report::{ReportOptions, print_sweep_report};
 use super::shrinking::{Finalizer, ShrinkMode};
-use super::{github, output};
+use super::{code_coverage, github, output};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
@@ -32,6 +32,7 @@ pub(crate) fn merge(
     let mode = options.shrinking.time_limit()?.map_or(ShrinkMode::Disabled, ShrinkMode::Shrink);
     let shard_results = read_shard_results(catalogue, options)?;
     let mut merged = merge_summaries(&shard_results)?;
+    let coverage = code_coverage::read_shards(&shard_results)?;
     let dir = OutputDir::open(Path::new(&options.out))?;
     dir.recover()?;
     let host = SweepHost {
@@ -40,6 +41,7 @@ pub(crate) fn merge(
         interrupted: console.interrupted,
         deadline: None,
         handler_timeout: DEFAULT_TIMEOUT,
+        coverage: None,
     };
     let mut rechecked = RecheckResults::default();
     for shard_result in &shard_results {
@@ -56,6 +58,8 @@ pub(crate) fn merge(
     merged.exit = exit.code();
     merged.state =
         if problems.is_empty() { SweepStatus::Finished } else { SweepStatus::Interrupted };
+    code_coverage::remove_files(&dir)?;
+    let coverage = code_coverage::write_files(&coverage, &dir);
     let paths = output::host_paths(&merged, &options.out, console);
     let failures = super::shrinking::with_variants(&merged.groups, &finished.variants);
     let divergence = copy_recorded_traces(&failures, &rechecked, &dir)
@@ -75,7 +79,7 @@ pub(crate) fn merge(
         faults: finished.faults,
         variants: finished.variants,
     };
-    print_sweep_report(&merged, &report_options, console)?;
+    print_sweep_report(&merged, coverage.as_ref(), &report_options, console)?;
     console.flush()?;
     for remark in problems.iter().chain(&rechecked.warnings) {
         console.eprint_line(&format!("squall: {}", to_single_line(remark)));

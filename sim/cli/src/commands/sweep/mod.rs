@@ -2,6 +2,7 @@
 
 mod args;
 mod baseline;
+mod code_coverage;
 mod crash_points;
 mod exhaustive;
 mod github;
@@ -27,12 +28,14 @@ use crate::ops::limits::job_count;
 use crate::ops::skipping::select_runnable_scenarios;
 use crate::output::formatting::{format_count, shell_quote};
 use args::SweepStrategy;
+use code_coverage::CoverageSummary;
 use host::SweepHost;
 use progress::ProgressReporter;
 use report::{ReportOptions, print_sweep_report};
 use shrinking::{FinalGroups, Finalizer, ShrinkMode};
 use squall_engine::scenario::GridCell;
 use squall_engine::subject::Planner;
+use squall_explore::code_coverage::Collector;
 use squall_explore::sweep::{
     CrashPointResult, ExhaustiveOptions, Findings, KnownFailures, OutputDir, OutputDirError,
     Progress, RunSpace, Shard, Strategy, StrategyKind, Sweep, SweepError, SweepParams, SweepStatus,
@@ -95,7 +98,7 @@ pub(crate) fn sweep(
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
     let summary_builder = output::SummaryBuilder { swept: &swept, shards, variants: &sweep.lanes };
-    let (progress, points) =
+    let (progress, points, coverage) =
         run_with_progress(&sweep, search, &host, &summary_builder, &settings, console)?;
 
     let state = if (host.interrupted)() { SweepStatus::Interrupted } else { SweepStatus::Finished };
@@ -118,7 +121,7 @@ pub(crate) fn sweep(
     let (out, json, limit) = (options.out.as_str(), options.json, Some(&options.limit));
     let report_options =
         ReportOptions { out, json, is_merge: false, command, limit, obstacles, faults, variants };
-    print_sweep_report(&summary, &report_options, console)?;
+    print_sweep_report(&summary, coverage.as_ref(), &report_options, console)?;
     if options.crash_points.is_some() {
         crash_points::report_crash_points(&points, &dir, options.json, console)?;
     }
@@ -195,7 +198,7 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
 }
 
 /// Runs all seeds, displaying progress and periodically saving the summary. Also returns the
-/// results of `--crash-points`.
+/// results of `--crash-points` and the code coverage, whose files it writes.
 fn run_with_progress(
     sweep: &Sweep<'_>,
     search: Search<'_>,
@@ -203,7 +206,10 @@ fn run_with_progress(
     summary_builder: &output::SummaryBuilder<'_>,
     settings: &SweepSettings,
     console: &mut Console<'_>,
-) -> Result<(Progress, Vec<CrashPointResult>), CliError> {
+) -> Result<(Progress, Vec<CrashPointResult>, Option<CoverageSummary>), CliError> {
+    code_coverage::remove_files(host.dir)?;
+    let collector = Collector::default();
+    let host = &SweepHost { coverage: Some(&collector), ..*host };
     let save_summary = |progress: &Progress| {
         let found = FinalGroups {
             groups: progress.findings.sorted_by_severity(),
@@ -246,7 +252,8 @@ fn run_with_progress(
         }
     };
     reporter.finish();
-    Ok(progress?)
+    let (progress, points) = progress?;
+    Ok((progress, points, code_coverage::write_files(&collector.take(), host.dir)))
 }
 
 /// Parsed and validated command-line options of a sweep.

@@ -1,5 +1,6 @@
 //! Prints the final report of a sweep, as text or JSON.
 
+use super::code_coverage::CoverageSummary;
 use super::exhaustive;
 use super::output::{has_unmet_expectations, sweep_exit_code};
 use super::shrinking::Variants;
@@ -51,11 +52,15 @@ impl ReportOptions<'_> {
 
 pub(super) fn print_sweep_report(
     summary: &Summary,
+    coverage: Option<&CoverageSummary>,
     options: &ReportOptions<'_>,
     console: &mut Console<'_>,
 ) -> Result<(), CliError> {
     for warning in baseline_warnings(summary) {
         console.eprint_line(&format!("squall: warning: {warning}"));
+    }
+    for problem in coverage.iter().flat_map(|coverage| &coverage.problems) {
+        console.eprint_line(&format!("squall: warning: incomplete code coverage: {problem}"));
     }
     if options.json {
         for group in &summary.groups {
@@ -63,6 +68,9 @@ pub(super) fn print_sweep_report(
         }
         for line in summary.lanes.iter().filter_map(|variant| exhaustive_json(summary, variant)) {
             console.print_line(&line.to_string())?;
+        }
+        if let Some(coverage) = coverage {
+            console.print_line(&coverage.to_json().to_string())?;
         }
         return console.print_line(&summary_json(summary, options).to_string());
     }
@@ -83,7 +91,15 @@ pub(super) fn print_sweep_report(
         let obstacles = options.obstacles.get(&group.stem).map_or(&[][..], Vec::as_slice);
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
-    lines.extend(match summary.lanes.as_slice() {
+    lines.extend(format_variants(summary, paint));
+    lines.extend(unshrunk_warning(summary));
+    lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
+    lines.extend(format_next_commands(summary, options, console));
+    lines.iter().try_for_each(|line| console.print_line(line))
+}
+
+fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {
+    match summary.lanes.as_slice() {
         [variant] => [
             format_coverage_rows(&variant.tally, paint),
             format_variant_gaps(summary, variant, paint),
@@ -107,10 +123,7 @@ pub(super) fn print_sweep_report(
             };
             variants.iter().flat_map(lines).collect()
         }
-    });
-    lines.extend(unshrunk_warning(summary));
-    lines.extend(format_next_commands(summary, options, console));
-    lines.iter().try_for_each(|line| console.print_line(line))
+    }
 }
 
 fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> String {

@@ -21,6 +21,7 @@ pub use estimate::{estimate_exhaustive_runs, estimate_search_runs};
 use super::{CrashPointResult, Progress, Sweep, SweepEnvironment, SweepError, Task};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
+use crate::results::code_coverage::Collector;
 use crate::{CrashCounts, Executor};
 use choices::Choice;
 use results::{Batch, Results};
@@ -236,6 +237,7 @@ impl Search<'_> {
     ) -> T {
         let subject = self.sweep.lanes[level.lane].planner.subject();
         let (clock, mut watchdog) = (|| self.host.clock(), lock(&self.watchdogs[thread]));
+        let _scope = Collector::enter(self.host.code_coverage());
         action(&mut Executor::new(subject, &clock, &mut *watchdog))
     }
 }
