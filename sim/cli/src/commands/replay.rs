@@ -10,6 +10,7 @@ use crate::ops::what_if::ReplayRunner;
 use crate::options::{LogArgs, SourceArgs, heading};
 use crate::output::formatting::shell_quote_path;
 use crate::output::verdict::format_changed_seed;
+use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
 
@@ -59,11 +60,7 @@ pub(crate) fn replay(
         load_run(catalogue, &options.source, console)?;
     let mut view = View::new(&recording, &format!("{} replay {args}", console.program));
     if let Some(at) = options.at {
-        let at = resolve_event_id(&recording, at)?;
-        if at != view.cursor {
-            // The greeting describes the event at which the replay opens by default.
-            (view.cursor, view.remark) = (at, None);
-        }
+        open_at(&mut view, resolve_event_id(&recording, at)?);
     }
     if options.headless {
         view.remark = None;
@@ -116,6 +113,13 @@ pub(crate) fn replay(
     squall_replay::run_viewer(&mut session, ViewerOptions { look: theme, mouse })
         .map_err(|error| CliError::Usage(format!("cannot use the terminal: {error}")))?;
     Ok(Exit::Fine)
+}
+
+fn open_at(view: &mut View, event: EventId) {
+    if event != view.cursor {
+        // The greeting describes the event at which the replay opens by default.
+        (view.cursor, view.remark) = (event, None);
+    }
 }
 
 /// Returns command-line arguments that rerun the run stored in a trace, or `None` if none are

@@ -12,7 +12,7 @@ use squall_engine::scenario::fault::{Crash, Fault, Target, Unsynced};
 use squall_engine::scenario::tables::Nodes;
 use squall_engine::sim::Injection;
 use squall_engine::subject::Subject;
-use squall_engine::units::{Span, SpanRange};
+use squall_engine::units::SpanRange;
 
 /// Maximum number of crashes that are tried in place of one partition.
 const CANDIDATES_MAX: usize = 24;
@@ -45,12 +45,11 @@ pub(super) fn replace_partitions(
         if plan.faults.get(index)?.partition.is_none() {
             continue;
         }
-        replaced =
-            Some(list_crashes(injection, &nodes, &evidence).into_iter().find_map(|crash| {
-                plan.faults[index] = crash;
-                let run = record(&plan)?;
-                (run.0.symptom() == symptom && locate_evidence(&run)? == evidence).then_some(run)
-            })?);
+        replaced = Some(nodes.iter().take(CANDIDATES_MAX).find_map(|node| {
+            plan.faults[index] = crash_during(injection, node);
+            let run = record(&plan)?;
+            (run.0.symptom() == symptom && locate_evidence(&run)? == evidence).then_some(run)
+        })?);
     }
     replaced
 }
@@ -61,23 +60,13 @@ fn locate_evidence((run, events): &RecordedRun) -> Option<Evidence> {
     violation.witnesses.iter().chain([&violation.event]).map(locate).collect()
 }
 
-/// Lists crashes that end with `partition`. They begin with it or after a witness, because a node
-/// that is cut off still receives the messages in flight.
-fn list_crashes(partition: &Injection, nodes: &[String], evidence: &Evidence) -> Vec<Fault> {
-    let is_active = |at: &Time| partition.at < *at && partition.until.is_none_or(|end| *at < end);
-    let later = evidence.iter().map(|(at, _)| *at + Span::nanos(1)).filter(is_active);
-    let mut crashes = Vec::new();
-    for start in std::iter::once(partition.at).chain(later) {
-        let down = partition.until.map(|end| SpanRange::exactly(end.since(start)));
-        for node in nodes.iter().take(CANDIDATES_MAX - crashes.len()) {
-            crashes.push(Fault {
-                name: partition.fault.clone(),
-                at: Some(SpanRange::exactly(start.since(Time::ZERO))),
-                nodes: Some(Target::One(node.clone())),
-                crash: Some(Crash { down, for_good: false, unsynced: Unsynced::Keep }),
-                ..Fault::default()
-            });
-        }
+fn crash_during(partition: &Injection, node: &str) -> Fault {
+    let down = partition.until.map(|end| SpanRange::exactly(end.since(partition.at)));
+    Fault {
+        name: partition.fault.clone(),
+        at: Some(SpanRange::exactly(partition.at.since(Time::ZERO))),
+        nodes: Some(Target::One(node.to_string())),
+        crash: Some(Crash { down, for_good: false, unsynced: Unsynced::Keep }),
+        ..Fault::default()
     }
-    crashes
 }

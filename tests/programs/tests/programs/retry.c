@@ -21,7 +21,7 @@ static int call(const char *host, char *text) {
 // Serves one request on each connection. The store applies its third addition without a response.
 static void serve(int is_proxy) {
     struct sockaddr_in local = {AF_INET, htons(80)};
-    int listener = socket(AF_INET, SOCK_STREAM, 0), sum = 0, additions = 0, amount;
+    int listener = socket(AF_INET, SOCK_STREAM, 0), sum = 0, additions = 0, hidden = 0, amount;
     if (bind(listener, (struct sockaddr *)&local, sizeof local) || listen(listener, 16)) exit(1);
     puts("a banner");
     for (;;) {
@@ -32,7 +32,9 @@ static void serve(int is_proxy) {
             responds = call("store", text) > 0;
         } else {
             if (sscanf(text, "add %d", &amount) == 1) sum += amount, responds = ++additions != 3;
-            sprintf(text, "sum %d", sum);
+            // With `LAG`, the surplus addition shows only after several more.
+            if (!responds && getenv("LAG")) hidden = amount;
+            sprintf(text, "sum %d", additions < 12 ? sum - hidden : sum);
         }
         if (responds) write(connection, text, strlen(text));
         close(connection);
@@ -62,7 +64,10 @@ int main(int count, char **arguments) {
     while (fgets(line, sizeof line, stdin)) {
         int adds = strstr(line, "\"add\"") != NULL;
         adds ? sprintf(text, "add %d", field(line, "\"value\"")) : sprintf(text, "get");
-        while (call("proxy", text) <= 0) usleep(100000);
+        while (call("proxy", text) <= 0) {
+            usleep(100000);
+            if (getenv("BATCH")) strcat(text, "; ping");
+        }
         printf("{\"id\":%d,\"ok\":%s}\n", field(line, "\"id\""), adds ? "null" : text + 4);
     }
 }

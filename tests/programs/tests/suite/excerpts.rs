@@ -51,6 +51,13 @@ fn retried_operation_is_followed_through_a_proxy() {
         assert!(additions().any(|line| line.trim_start().starts_with(first)), "{text}");
     }
     assert!(!text.contains("a banner"), "{text}");
+
+    // The retry shares its segment with another request, and its operation is no witness.
+    let scenario = scenario.replace("'store'],", "'store'], environment.LAG = 1,");
+    let text = run_failing("retry", &(scenario + "\nprograms.app.environment.BATCH = 1"), &[]);
+    let retry = text.lines().find_map(|it| it.split_once("app1 -> proxy1")?.1.split_once("; ping"));
+    let (request, _) = retry.unwrap_or_else(|| panic!("no retry:\n{text}"));
+    assert!(text.contains(&format!("app1 -> proxy1{request}\n")), "{text}");
 }
 
 /// Returns a scenario whose driver sends its request for `key` twice, long before it fails.

@@ -86,11 +86,11 @@ pub(super) fn content(event: &BufferedEvent) -> Option<Content<'_>> {
 
 /// Like [`content`], but omits the segments that only open or close connections.
 pub(super) fn payload(event: &BufferedEvent) -> Option<Content<'_>> {
-    content(event).filter(|(from, text)| text.split("; ").any(|part| !is_control((*from, part))))
+    content(event).filter(|content| !is_control(*content))
 }
 
 fn is_control((_, text): Content<'_>) -> bool {
-    CONTROL_TEXTS.iter().any(|start| text.starts_with(start)) && !text.contains("; ")
+    text.split("; ").all(|part| CONTROL_TEXTS.iter().any(|start| part.starts_with(start)))
 }
 
 impl<'a> Attribution<'a> {

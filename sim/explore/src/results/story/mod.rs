@@ -15,6 +15,7 @@ mod roles;
 mod select;
 mod stack_trace;
 mod stuck;
+mod surplus;
 
 pub use format::{FirstEvents, Story, WIDTH};
 pub use programs::describe_program_event;

@@ -11,6 +11,7 @@ use super::record::BufferedEvent;
 use super::requests::Requests;
 use super::roles::NodeRole;
 use super::stuck::find_outage;
+use super::surplus::find_surplus_requests;
 use squall_engine::event::EventKind;
 use squall_engine::ids::{EventId, NodeId};
 use squall_engine::logs::{Level, LogRecord};
@@ -290,6 +291,10 @@ impl<'a, 'b> Selector<'a, 'b> {
             let Some(messages) = index.messages.get(&call.invoked) else { continue };
             self.propose(Rank::Required, call.completed.into_iter().chain([call.invoked]));
             self.propose(Rank::Required, choose_messages(index, messages, limit));
+        }
+        if index.has_programs && !index.is_late {
+            let surplus = find_surplus_requests(index, self.focus);
+            self.propose(Rank::Required, surplus.into_iter().take(2).flatten());
         }
     }
 
