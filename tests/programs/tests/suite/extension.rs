@@ -9,6 +9,7 @@ tests![
     run_fails_if_final_reads_never_succeed,
     cluster_returning_only_errors_fails_recovery_check,
     late_recovery_passes_unless_progress_within_is_set,
+    success_early_in_the_calm_does_not_hide_a_later_outage,
     always_failing_writes_are_reported_as_never_served,
     read_only_store_passes_read_only_workload,
     permanently_crashed_server_causes_warning,
@@ -109,6 +110,13 @@ fn cluster_returning_only_errors_fails_recovery_check() {
         let waived = Case { checks: "recovers_within = false\nfinal_reads = false", ..broken };
         assert_eq!(waived.verdict("errors"), "passed", "{flaw}");
     }
+}
+
+fn success_early_in_the_calm_does_not_hide_a_later_outage() {
+    let outcome = Case { flaw: "'relapses', '9999'", ..HEALTHY }.outcome("relapses");
+    assert_eq!(verdict(&outcome), "serves/not-recovered");
+    assert!(outcome["ending"].to_string().contains("no write succeeded any more"), "{outcome}");
+    assert_eq!(Case { flaw: "'relapses', '12'", ..HEALTHY }.verdict("relapses"), "passed");
 }
 
 fn late_recovery_passes_unless_progress_within_is_set() {

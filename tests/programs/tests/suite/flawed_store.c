@@ -39,6 +39,8 @@ int main(int argc, char **argv) {
         else snprintf(name, sizeof name, "%s-%ld", has("forgets") ? "new" : "set", value);
 
         int is_down = has("errors") && time(NULL) - started < seconds;
+        long age = time(NULL) - started;
+        is_down |= has("relapses") && writes && age >= 8 && age < 8 + seconds;
         if (is_down || has(writes ? "read-only" : "write-only")) {
             printf("{\"id\":%ld,\"fail\":\"unavailable\"}\n", id);
             continue;

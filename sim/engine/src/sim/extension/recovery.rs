@@ -2,7 +2,8 @@
 //! writes) must succeed again.
 //!
 //! The workload usually demonstrates recovery during the fault-free final phase. If that phase was
-//! too short or the workload had already ended, probe operations are issued instead.
+//! too short, the workload had already ended or its last operations failed, probe operations are
+//! issued instead.
 
 use super::StepObserver;
 use super::retries::Batch;
@@ -25,6 +26,10 @@ use squall_check::Generate;
 /// chance, regardless of their duration.
 const FAILURES_MIN: usize = 5;
 
+/// Number of failures at the end of the workload from which an earlier success no longer shows that
+/// the cluster serves.
+const RELAPSE_MIN: usize = 3;
+
 /// The first value that probes use. It is larger than any value that a workload generates, and fits
 /// in an `i32`.
 const FIRST_PROBE_VALUE: u64 = 1_000_000_000;
@@ -39,8 +44,8 @@ struct OperationClassSummary {
     /// Whether a workload operation succeeded after the faults ended.
     workload_succeeded: bool,
     final_read_succeeded: bool,
-    /// History indices of the workload operations that were invoked after the faults ended and did
-    /// not succeed.
+    /// History indices of the workload operations that were invoked after the faults ended and
+    /// after the last one that succeeded.
     failures: Vec<usize>,
 }
 
@@ -60,9 +65,14 @@ impl OperationClassSummary {
             self.final_read_succeeded |= succeeded;
         } else if after_faults && succeeded {
             self.workload_succeeded = true;
+            self.failures.clear();
         } else if after_faults {
             self.failures.push(index);
         }
+    }
+
+    fn is_served(&self) -> bool {
+        self.final_read_succeeded || self.workload_succeeded && self.failures.len() < RELAPSE_MIN
     }
 
     /// Returns the first failed operation if the workload kept failing for `limit` and never
@@ -96,7 +106,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let outage = if let (Some(first), false) = (first_failure, any_lost) {
                 let message = format!("all {} failed or timed out", class.failures.len());
                 Some(Outage { message, witness: Some(first.called), is_warning: false })
-            } else if class.workload_succeeded || class.final_read_succeeded {
+            } else if class.is_served() {
                 None
             } else {
                 self.probe_recovery(&probes, class.template, limit, observe)
@@ -190,8 +200,14 @@ impl Core {
         outage: Outage,
         error: Option<String>,
     ) {
+        let (when, since) = match class.failures.first() {
+            Some(first) if class.workload_succeeded => {
+                ("any more", self.clients.calls()[*first].called_at)
+            }
+            _ => ("after the faults", since),
+        };
         let message = format!(
-            "no {name} succeeded after the faults, from {since} ms on: {}{}{}",
+            "no {name} succeeded {when}, from {since} ms on: {}{}{}",
             outage.message,
             error.map(|error| format!("; the last error: {error}")).unwrap_or_default(),
             self.format_lost_nodes()
