@@ -1,7 +1,7 @@
 //! Tracks the ports on which programs should accept connections, and judges their probes.
 
-use super::probes::{self, Probe, VIOLATION_TIMEOUT, WARNING_TIMEOUT};
-use super::{Health, Moment, Timeline, allow_hint};
+use super::probes::{self, Probe, VIOLATION_TIMEOUT};
+use super::{Endpoint, Health, Moment, Timeline, allow_hint};
 use crate::assertions::FirstFailure;
 use crate::client;
 use crate::config::{Config, kind_of};
@@ -115,8 +115,15 @@ pub(super) fn check(
     if outcome.ending != Ending::Passed || probes.is_empty() {
         return Vec::new();
     }
-    for probe in probes.iter_mut().filter(|probe| probe.is_for_clients && is_calm && can_warn) {
-        probe.read = client::for_kind(config.client).zip(health.listeners.last_read);
+    if is_calm && can_warn {
+        for probe in &mut probes {
+            if probe.is_for_clients {
+                probe.read = client::for_kind(config.client).zip(health.listeners.last_read);
+            } else {
+                let endpoint = Endpoint { node: probe.node, port: Some(probe.port) };
+                probe.failed_get = health.traffic.service.request_to_repeat(endpoint);
+            }
+        }
     }
     drop(health);
     probes::run(run, Epilogue::new(run, outcome, tracker), &mut probes);
@@ -137,9 +144,10 @@ pub(super) fn check(
 fn warning(run: &Run, probe: &Probe, end: Moment) -> ProtocolWarning {
     let standby = if probe.is_rejected() { "declare a standby with `roles`, or " } else { "" };
     let sentence = format!(
-        "{} {} in the {WARNING_TIMEOUT} after the run; if that is intended, {standby}{}",
+        "{} {} in the {} after the run; if that is intended, {standby}{}",
         run.roster.name(probe.node),
         probe.describe(),
+        probe.timeout(),
         allow_hint(Waiver::IdleNodes)
     );
     end.warning(Waiver::IdleNodes.name(), sentence, 1)

@@ -141,7 +141,7 @@ pub(crate) fn update_outcome(
         warnings.extend(health.exits.warnings(roster, &timeline, &health.suspects));
     }
     if is_enabled(Waiver::IdleNodes) {
-        let idle = idle_warnings(run, &health, &timeline, &probed, outcome);
+        let idle = idle_warnings(run, &health, &timeline, &probed, outcome, is_unchecked);
         if idle.is_empty() && is_unchecked {
             warnings.extend(health.traffic.unread_warning(roster, load.has_drivers));
         }
@@ -162,13 +162,16 @@ fn idle_warnings(
     timeline: &Timeline,
     probed: &[(NodeId, ProtocolWarning)],
     outcome: &Outcome,
+    is_unchecked: bool,
 ) -> Vec<ProtocolWarning> {
     let (roster, services) = (&run.roster, [&health.clients, &health.traffic.service]);
     // A violation says more than the failed requests before it.
     let has_passed = outcome.ending == Ending::Passed;
     let describe = |node: NodeId| {
         let idle = services.iter().find_map(|it| it.idle_warning(node, roster, timeline));
-        let outage = || services.iter().find_map(|it| it.outage_warning(node, roster, timeline));
+        let outage = || {
+            services.iter().find_map(|it| it.outage_warning(node, roster, timeline, is_unchecked))
+        };
         let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
         idle.or_else(|| has_passed.then(outage).flatten()).or_else(probe)
     };

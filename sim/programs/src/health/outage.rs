@@ -18,6 +18,8 @@ pub(super) struct Outage {
     pub(super) last_error: Option<String>,
     /// The node's role at the latest request or error.
     pub(super) role: &'static str,
+    /// The latest of the requests that is an HTTP `GET`, which a probe can safely repeat.
+    pub(super) last_get: Option<Vec<u8>>,
 }
 
 impl Outage {
@@ -31,15 +33,29 @@ impl Outage {
 
     /// Returns the first and the last failure that no fault explains, if there are enough.
     pub(super) fn unexplained(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
+        self.failures(&|at, due| due <= timeline.end && !timeline.is_disturbed(at, due))
+    }
+
+    /// Like [`Outage::unexplained`], for all failures since the last fault ended.
+    pub(super) fn after_faults(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
+        let since = timeline.quiet_since();
+        self.failures(&|at, due| since <= at && due <= timeline.end)
+    }
+
+    /// Returns the request with which a probe can tell whether the outage has ended.
+    pub(super) fn request_to_repeat(&self) -> Option<Vec<u8>> {
+        self.failures(&|_, _| true)?;
+        self.last_get.clone()
+    }
+
+    /// `counts` selects failures by the time of the request and the time when its response was due.
+    fn failures(&self, counts: &dyn Fn(Time, Time) -> bool) -> Option<(Moment, Moment)> {
         let (wait, needed) = match self.last_error {
             Some(_) => (Span::ZERO, MIN_ERRORS),
             None => (RESPONSE_TIME, MIN_UNANSWERED),
         };
-        let is_unexplained = |moment: &&Moment| {
-            let due = moment.at + wait;
-            due <= timeline.end && !timeline.is_disturbed(moment.at, due)
-        };
-        let failures: Vec<&Moment> = self.moments.iter().filter(is_unexplained).collect();
+        let failures: Vec<&Moment> =
+            self.moments.iter().filter(|it| counts(it.at, it.at + wait)).collect();
         let (first, last) = (**failures.first()?, **failures.last()?);
         (failures.len() >= needed && first.at + MIN_LENGTH <= last.at).then_some((first, last))
     }

@@ -14,7 +14,9 @@ use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
 
 /// How long a server may take before it gets a warning.
-pub(super) const WARNING_TIMEOUT: Span = Span::secs(10);
+const WARNING_TIMEOUT: Span = Span::secs(10);
+/// The same for a request that a fault may have made fail. Circuit breakers stay open for long.
+const RECOVERY_TIMEOUT: Span = Span::secs(60);
 /// How long all servers of the clients may take to accept a connection before that is a violation.
 pub(super) const VIOLATION_TIMEOUT: Span = Span::secs(30);
 const RETRY_INTERVAL: Span = Span::millis(500);
@@ -46,6 +48,8 @@ pub(super) struct Probe {
     /// Whether the program seems to have closed the port on purpose; see [`excuse_closed_ports`].
     is_excused: bool,
     pub(super) read: Option<(&'static dyn BuiltInClient, Operation)>,
+    /// An HTTP request of another program that the port failed last, to send instead of `read`.
+    pub(super) failed_get: Option<Vec<u8>>,
     pub(super) finding: Finding,
     pub(super) was_accepted: bool,
     /// The current connection, and the bytes that it has received.
@@ -63,6 +67,7 @@ impl Probe {
             is_named: false,
             is_excused: false,
             read: None,
+            failed_get: None,
             finding: Finding::NotAccepted,
             was_accepted: false,
             connection: None,
@@ -79,6 +84,10 @@ impl Probe {
         self.finding == Finding::Healthy
             || self.is_excused
             || self.is_rejected() && PASSIVE_ROLES.contains(&self.role)
+    }
+
+    pub(super) fn timeout(&self) -> Span {
+        if self.failed_get.is_some() { RECOVERY_TIMEOUT } else { WARNING_TIMEOUT }
     }
 
     /// Describes the finding as a verb phrase.
@@ -98,7 +107,8 @@ impl Probe {
         let id = probe_id(run.next_job_id());
         let connect = ClientAction::Connect { from: PROBE_ADDRESS, port: self.port };
         epilogue.send(self.node, delay, vec![Input::Client(id, connect)]);
-        let (delay, bytes) = match self.read.and_then(|(client, read)| client.encode(&read)) {
+        let read = self.read.and_then(|(client, read)| client.encode(&read));
+        let (delay, bytes) = match read.or_else(|| self.failed_get.clone()) {
             Some(request) => (delay, request),
             None => (delay + DEFERRAL_WAIT, b"\r\n".to_vec()),
         };
@@ -124,20 +134,30 @@ impl Probe {
         if !std::mem::replace(&mut self.was_accepted, true) {
             self.finding = Finding::Unanswered;
         }
+        if self.failed_get.is_some() {
+            return match received.get("HTTP/1.1 ".len()) {
+                Some(b'5') => Some(classify_error(received)),
+                Some(_) => Some(Finding::Healthy),
+                None => is_closed.then_some(Finding::Closed),
+            };
+        }
         let Some((client, read)) = &self.read else { return Some(Finding::Healthy) };
         let outcome = match client.decode(received, read) {
             Some((_, outcome)) => Some(outcome),
             None if is_closed => client.decode_at_close(received, read),
             None => return None,
         };
-        let text = preview::describe(received).replace(['\r', '\n'], " ");
         Some(match outcome {
             None => Finding::Closed,
             Some(Outcome::Done(_)) => Finding::Healthy,
-            Some(_) if is_redirect(&text) => Finding::Healthy,
-            Some(_) => Finding::Error(text),
+            Some(_) => classify_error(received),
         })
     }
+}
+
+fn classify_error(response: &[u8]) -> Finding {
+    let text = preview::describe(response).replace(['\r', '\n'], " ");
+    if is_redirect(&text) { Finding::Healthy } else { Finding::Error(text) }
 }
 
 /// Returns true if there are servers for the built-in clients, and none has accepted a connection.
@@ -170,12 +190,13 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
         probe.connect(run, &mut epilogue, Span::ZERO);
     }
     loop {
+        let timeout = probes.iter().filter(|it| !it.is_satisfied()).map(Probe::timeout).max();
         let limit = if is_unreachable(probes) {
             VIOLATION_TIMEOUT
-        } else if probes.iter().all(Probe::is_satisfied) {
-            return;
+        } else if let Some(timeout) = timeout {
+            timeout
         } else {
-            WARNING_TIMEOUT
+            return;
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
         for probe in probes.iter_mut().filter(|probe| probe.node == node) {

@@ -114,6 +114,16 @@ impl Service {
         self.0.entry(endpoint).or_default().outage.record(role);
     }
 
+    pub(super) fn record_get(&mut self, endpoint: Endpoint, request: &[u8]) {
+        self.0.entry(endpoint).or_default().outage.last_get = Some(request.to_vec());
+    }
+
+    /// Returns a `GET` from among the last requests of an endpoint, if those have all failed.
+    pub(super) fn request_to_repeat(&self, endpoint: Endpoint) -> Option<Vec<u8>> {
+        let outage = &self.0.get(&endpoint)?.outage;
+        if PASSIVE_ROLES.contains(&outage.role) { None } else { outage.request_to_repeat() }
+    }
+
     pub(crate) fn record_request(
         &mut self,
         endpoint: Endpoint,
@@ -213,15 +223,24 @@ impl Service {
     }
 
     /// Returns a warning if `node` kept failing requests without a fault, and served none later.
+    /// If no check and no probe can show a recovery, failures shortly after a fault count too.
     pub(super) fn outage_warning(
         &self,
         node: NodeId,
         roster: &Roster,
         timeline: &Timeline,
+        is_unchecked: bool,
     ) -> Option<ProtocolWarning> {
         let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
         own.find_map(|(endpoint, Record { outage, failures, .. })| {
-            let (first, last) = outage.unexplained(timeline)?;
+            let ((first, last), advice) = match outage.unexplained(timeline) {
+                Some(period) => (period, "declare a standby with `roles`"),
+                None if is_unchecked && outage.last_get.is_none() => (
+                    outage.after_faults(timeline)?,
+                    "nothing checks that it recovers from the last fault, so add a final check",
+                ),
+                None => return None,
+            };
             let is_standby =
                 |error: &String| is_redirect(error) || self.is_standby(node, outage.role, roster);
             if failures.is_passive
@@ -237,7 +256,7 @@ impl Service {
             };
             let sentence = format!(
                 "{} served nothing{place} from {} ms on, although requests came for {}; {answer}; \
-                 declare a standby with `roles`, or {}",
+                 {advice}, or {}",
                 roster.name(node),
                 first.at,
                 Span::millis(last.at.since(first.at).as_nanos() / 1_000_000),

@@ -60,6 +60,15 @@ fn is_error(payload: &[u8]) -> bool {
         && !REDIS_CLIENT_ERRORS.iter().any(|error| payload.starts_with(error))
 }
 
+/// Returns true for a complete HTTP `GET` without a body.
+fn is_plain_get(payload: &[u8]) -> bool {
+    let has = |name: &[u8]| payload.windows(name.len()).any(|it| it.eq_ignore_ascii_case(name));
+    payload.starts_with(b"GET /")
+        && payload.ends_with(b"\r\n\r\n")
+        && !has(b"\ncontent-length:")
+        && !has(b"\ntransfer-encoding:")
+}
+
 impl Traffic {
     /// Records the ports that `node` has opened.
     pub(crate) fn observe(&mut self, node: NodeId, response: &Response) {
@@ -118,6 +127,9 @@ impl Traffic {
             let is_http = HTTP_METHODS.iter().any(|method| packet.payload().starts_with(method));
             if is_open && (is_http || is_first && self.service.has_served(endpoint)) {
                 self.service.expect_response(endpoint, process.role());
+                if is_plain_get(packet.payload()) {
+                    self.service.record_get(endpoint, packet.payload());
+                }
             }
             if self.service.is_serving(endpoint) {
                 continue;

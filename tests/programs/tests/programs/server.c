@@ -87,12 +87,12 @@ static void grpc(const char *status) {
     serve_bytes(frames, sizeof frames - 1);
 }
 
-static void get(const char *address) {
+static void request(const char *method, const char *address) {
     struct sockaddr_in peer = {AF_INET, htons(80), {inet_addr(address)}};
     char response[1000];
     int connection = socket(AF_INET, SOCK_STREAM, 0);
     if (!connect(connection, (struct sockaddr *)&peer, sizeof peer)) {
-        dprintf(connection, "GET / HTTP/1.1\r\n\r\n");
+        dprintf(connection, "%s / HTTP/1.1\r\n\r\n", method);
         read(connection, response, sizeof response);
     }
     close(connection);
@@ -117,7 +117,8 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "print")) dprintf(1, "%s\n", *++steps);
         else if (!strcmp(step, "warn")) dprintf(2, "%s\n", *++steps);
         else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
-        else if (!strcmp(step, "get")) get(*++steps);
+        else if (!strcmp(step, "get")) request("GET", *++steps);
+        else if (!strcmp(step, "post")) request("POST", *++steps);
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));
         else if (!strcmp(step, "abort")) abort();

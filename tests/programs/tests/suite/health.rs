@@ -33,6 +33,7 @@ tests![
     line_that_repeated_before_the_faults_can_be_stuck,
     server_that_no_client_asks_is_probed,
     server_that_fails_after_serving_is_named,
+    recent_fault_does_not_excuse_a_lasting_outage,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
 ];
@@ -528,6 +529,26 @@ fn server_that_fails_after_serving_is_named() {
     run("serve 200").assert_passes(&[]);
     let script = "test {index} = 1 && exec $S listen serve 200; exec $S listen then 500 serve 200";
     WITH_CLIENTS.run("relapse", script).assert_passes(&["idle-nodes: n2 served nothing from"]);
+}
+
+fn recent_fault_does_not_excuse_a_lasting_outage() {
+    let rest = "[checks]\nallow = ['unexpected-exit']
+        [[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let run = |method: &str, restarted: &str| {
+        let script = format!(
+            "if test {{index}} = 2; then
+                sleep 3; for i in 1 2 3 4 5 6; do $S {method} {{ip.n1}} & sleep 0.5; done; exec $S
+            fi
+            test -e up || {{ touch up; exec $S listen serve 200; }}; {restarted}"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest }.run("lasting", &script)
+    };
+    let (fails, hangs) = ("exec $S listen serve 500", "exec $S listen");
+    run("get", fails).assert_passes(&["idle-nodes: n1 answered reads on port 80 with `500"]);
+    run("get", hangs).assert_passes(&["idle-nodes: n1 did not answer a read on port 80"]);
+    run("get", "exec $S listen sleep 9 serve 404").assert_passes(&[]);
+    run("post", fails).assert_passes(&["idle-nodes: n1 served nothing on port 80 from 3"]);
+    run("post", "exec $S listen serve 200").assert_passes(&[]);
 }
 
 fn malformed_response_violates_runs_unless_the_client_is_wrong() {
