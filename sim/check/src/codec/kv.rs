@@ -75,6 +75,42 @@ pub(crate) fn is_delete(call: &Call) -> bool {
     matches!(call.function.as_str(), "delete" | "del" | "remove")
 }
 
+fn is_read(call: &Call) -> bool {
+    matches!(call.function.as_str(), "read" | "get" | "r")
+}
+
+/// Makes the empty string a value of its own if a history writes it and also reads nil. Other
+/// histories, such as Porcupine's, read a missing key as the empty string, and append to that.
+pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) {
+    let is_empty = |datum: &Datum| matches!(datum, Datum::Text(text) if text.is_empty());
+    let writes_empty = |call: &Call| match (call.function.as_str(), call.value.list()) {
+        ("cas", Some([_, new])) => is_empty(new),
+        _ => !is_read(call) && !is_delete(call) && is_empty(&call.value),
+    };
+    let reads_nil = |call: &Call| {
+        is_read(call) && matches!(call.outcome, Outcome::Ok { value: Datum::Nil, .. })
+    };
+    let appends = |call: &Call| call.function == "append";
+    if !calls.iter().any(writes_empty) || !calls.iter().any(reads_nil) || calls.iter().any(appends)
+    {
+        return;
+    }
+    let quote = |datum: &mut Datum| {
+        if is_empty(datum) {
+            *datum = Datum::Word("\"\"".to_string());
+        }
+    };
+    for call in setup.iter_mut().chain(calls) {
+        match &mut call.value {
+            Datum::List(items) if call.function == "cas" => items.iter_mut().for_each(quote),
+            value => quote(value),
+        }
+        if let Outcome::Ok { value, .. } = &mut call.outcome {
+            quote(value);
+        }
+    }
+}
+
 /// Decodes a register value. Nil and the empty string both mean that the key was never written.
 fn decode_value(datum: &Datum) -> Option<Arc<str>> {
     datum.to_register_value().filter(|text| !text.is_empty()).map(Arc::from)
@@ -104,7 +140,6 @@ pub(crate) fn remove_unknown_reads(transcript: &mut Transcript) -> usize {
 
 /// Returns, for each call, whether it read nil after a possible write to its key.
 fn find_unknown_reads(recording: &Recording) -> Vec<bool> {
-    let is_read = |call: &Call| matches!(call.function.as_str(), "read" | "get" | "r");
     let mut first_writes: FixedMap<Option<&Datum>, u64> = FixedMap::default();
     for call in recording.calls.iter().filter(|call| !is_read(call)) {
         first_writes.entry(call.key.as_ref()).or_insert(call.invoked);

@@ -11,7 +11,7 @@ mod numeric;
 pub(crate) mod value_names;
 
 pub use json::{Encoded, encode_json};
-pub(crate) use kv::{is_delete, remove_unknown_reads};
+pub(crate) use kv::{distinguish_empty_strings, is_delete, remove_unknown_reads};
 
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
 use crate::{Completion, History, Model, Operation};

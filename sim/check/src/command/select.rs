@@ -9,7 +9,7 @@ use super::{
     format_count, format_thousands, initial, transactions,
 };
 use crate::Budget;
-use crate::codec::is_delete;
+use crate::codec::{distinguish_empty_strings, is_delete};
 use crate::format::{Call, CheckSettings, Entry, Format, FormatError, read};
 use crate::internal::{ClientNames, PairingMode, Transcript};
 use crate::txn::Level;
@@ -154,7 +154,10 @@ fn check_operations(
         return Err(CheckError::Option(problem));
     }
     let mut prepared = model.prepare_transcript(transcript, nil_is_unknown)?;
-    let setup = apply_initial(model, is_weaker, options, &mut prepared)?;
+    let mut setup = apply_initial(model, is_weaker, options, &mut prepared)?;
+    if model.has_keys() {
+        distinguish_empty_strings(&mut setup, &mut prepared.transcript.recording.calls);
+    }
     for note in &prepared.notes {
         reporter.read_as += &format!("\n{note}");
     }

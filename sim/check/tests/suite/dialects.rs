@@ -153,6 +153,19 @@ fn delete_removes_value() {
 }
 
 #[test]
+fn written_empty_string_differs_from_nil() {
+    let options = CheckOptions { nil: Some(NilMeans::Absent), ..CheckOptions::default() };
+    let check = |operations: &[&str], verdict| {
+        assert_verdict(&edn_history(operations), &options, verdict, "linearizable as kv");
+    };
+    let (write, cas) = (r#"0 | write | "" | """#, r#"0 | cas | ["" 1] | ["" 1]"#);
+    let (read_nil, read_empty) = ("1 | read | nil | nil", r#"1 | read | nil | """#);
+    check(&[write, read_nil], CheckVerdict::Violated);
+    check(&[read_nil, write, read_empty, cas], CheckVerdict::Ok);
+    check(&[read_empty, write, read_empty], CheckVerdict::Ok);
+}
+
+#[test]
 fn jepsen_set_model_checks_only_final_read() {
     let check = |reads: &[&str], verdict, expected| {
         let adds = ["0 | add | 1 | 1", "0 | add | 2 | info", "1 | add | 3 | fail"];
