@@ -187,6 +187,22 @@ fn pending_operation_may_take_effect_late_or_never() {
 }
 
 #[test]
+fn unread_pending_writes_are_tried_only_before_a_failed_swap() {
+    let mut history = History::default();
+    for client in 1..=40 {
+        history.add_pending(client, KvOp::Write { key: X, value: 100 + u64::from(client) }, 0);
+    }
+    for value in 1..=10 {
+        record_write(&mut history, 0, value, 2 * value, 2 * value + 1);
+    }
+    let swap = KvOp::Cas { key: X, expected: 10, new: 11 };
+    history.complete(0, swap, KvAnswer::Swapped(false), 30, 31);
+    assert_eq!(is_linearizable::<Kv>(&history, Budget(100_000)), Some(true));
+    record_read(&mut history, 0, 10, 32, 33);
+    assert_eq!(is_linearizable::<Kv>(&history, Budget(100_000)), Some(false));
+}
+
+#[test]
 fn pending_operation_takes_effect_at_most_once() {
     let mut history = History::default();
     history.add_pending(1, KvOp::Write { key: X, value: 5 }, 1);
