@@ -173,7 +173,13 @@ fn idle_warnings(
             services.iter().find_map(|it| it.outage_warning(node, roster, timeline, is_unchecked))
         };
         let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
-        idle.or_else(|| has_passed.then(outage).flatten()).or_else(probe)
+        let partial =
+            || health.traffic.partial_outage_warning(node, roster, timeline, is_unchecked);
+        if has_passed {
+            idle.or_else(outage).or_else(probe).or_else(partial)
+        } else {
+            idle.or_else(probe)
+        }
     };
     roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
 }

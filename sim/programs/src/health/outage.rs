@@ -36,10 +36,10 @@ impl Outage {
         self.failures(&|at, due| due <= timeline.end && !timeline.is_disturbed(at, due))
     }
 
-    /// Like [`Outage::unexplained`], for all failures since the last fault ended.
-    pub(super) fn after_faults(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
-        let since = timeline.quiet_since();
-        self.failures(&|at, due| since <= at && due <= timeline.end)
+    /// Like [`Outage::unexplained`], for the failures under faults too, if those faults have ended.
+    pub(super) fn without_recovery(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
+        let has_calm = timeline.quiet_since() < timeline.end;
+        self.failures(&|_, due| has_calm && due <= timeline.end)
     }
 
     /// Returns the request with which a probe can tell whether the outage has ended.

@@ -223,7 +223,8 @@ impl Service {
     }
 
     /// Returns a warning if `node` kept failing requests without a fault, and served none later.
-    /// If no check and no probe can show a recovery, failures shortly after a fault count too.
+    /// If no probe can show a recovery, failures under a fault count too. Requests that were only
+    /// unanswered may be one-way messages, and count so only in a run without checks.
     pub(super) fn outage_warning(
         &self,
         node: NodeId,
@@ -235,9 +236,9 @@ impl Service {
         own.find_map(|(endpoint, Record { outage, failures, .. })| {
             let ((first, last), advice) = match outage.unexplained(timeline) {
                 Some(period) => (period, "declare a standby with `roles`"),
-                None if is_unchecked && outage.last_get.is_none() => (
-                    outage.after_faults(timeline)?,
-                    "nothing checks that it recovers from the last fault, so add a final check",
+                None if (is_unchecked || outage.last_error.is_some()) && endpoint.port.is_some() && outage.last_get.is_none() => (
+                    outage.without_recovery(timeline)?,
+                    "nothing checks that it recovers from the last fault, so add a final check that asks it",
                 ),
                 None => return None,
             };

@@ -4,13 +4,14 @@
 //! under TLS, every response counts as a success unless it begins with a word for an error.
 //! A run that checks nothing else gets a warning about that.
 
-use super::service::{Endpoint, Reply, Service};
-use super::{Moment, allow_hint};
+use super::outage::Outage;
+use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
+use super::{Moment, Timeline, allow_hint};
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
-use squall::prelude::NodeId;
+use squall::prelude::{NodeId, Time};
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Packet, ProcessEvent, Response, SegmentKind};
 use std::net::SocketAddrV4;
@@ -33,6 +34,9 @@ struct Port {
     has_decoded_response: bool,
     /// Whether the port has answered a participant of another kind than its node.
     has_outside_client: bool,
+    /// The errors of the whole run, other than refusals, even if successes came in between.
+    errors: Outage,
+    last_response: Time,
 }
 
 impl Port {
@@ -104,6 +108,37 @@ impl Traffic {
             allow_hint(Waiver::IdleNodes)
         );
         Some(Moment::START.warning(Waiver::IdleNodes.name(), sentence, 1))
+    }
+
+    /// Returns a warning if `node` answered some requests with errors to the end, without a fault.
+    /// Outside HTTP, an error can be an ordinary result, which the run's checks must judge.
+    pub(super) fn partial_outage_warning(
+        &self,
+        node: NodeId,
+        roster: &Roster,
+        timeline: &Timeline,
+        is_unchecked: bool,
+    ) -> Option<ProtocolWarning> {
+        let mut own = self.ports.iter().filter(|((other, _), _)| *other == node);
+        own.find_map(|((_, number), port)| {
+            let ((first, last), error) =
+                port.errors.unexplained(timeline).zip(port.errors.last_error.as_ref())?;
+            let has_ended = last.at + RESPONSE_TIME < port.last_response.min(timeline.end);
+            let is_standby = is_redirect(error)
+                || PASSIVE_ROLES.contains(&port.errors.role)
+                || self.service.is_standby(node, port.errors.role, roster);
+            if has_ended || is_standby || !(port.is_http || is_unchecked) {
+                return None;
+            }
+            let sentence = format!(
+                "{} kept failing some requests on port {number} without a fault, from {} ms on; it \
+                 answered `{error}`; if that is intended, {}",
+                roster.name(node),
+                first.at,
+                allow_hint(Waiver::IdleNodes)
+            );
+            Some(first.warning(Waiver::IdleNodes.name(), sentence, 1))
+        })
     }
 
     /// Records the packets that a node receives.
@@ -192,6 +227,7 @@ impl Traffic {
                     is_error(payload)
                 }
             };
+            state.last_response = Moment::now().at;
             if !has_failed {
                 if !self.service.is_serving(endpoint) {
                     self.waiting.retain(|(other, _)| *other != endpoint);
@@ -199,6 +235,11 @@ impl Traffic {
                 self.service.record_reply(endpoint, process.role(), Reply::Success);
             } else if process.is_ready() {
                 let describe = || labels.describe(index, packet);
+                // A standby or a server that sheds load answers 503 on purpose.
+                if status.is_none() || payload.get(9..12) != Some(b"503") {
+                    state.errors.record(process.role());
+                    state.errors.last_error = Some(describe().replace(['\r', '\n'], " "));
+                }
                 self.service.record_reply(endpoint, process.role(), Reply::Error(&describe));
             }
         }

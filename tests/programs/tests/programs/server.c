@@ -50,7 +50,8 @@ static void serve_bytes(const char *response, int size) {
         if (!fork()) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
-                if (has_changed("500")) dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
+                if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
+                    dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
                 else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
                 else if (!has_changed("mute")) write(connection, response, size);
             }

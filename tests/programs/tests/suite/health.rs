@@ -34,6 +34,7 @@ tests![
     server_that_no_client_asks_is_probed,
     server_that_fails_after_serving_is_named,
     recent_fault_does_not_excuse_a_lasting_outage,
+    working_requests_and_other_checks_do_not_hide_errors,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
 ];
@@ -549,6 +550,21 @@ fn recent_fault_does_not_excuse_a_lasting_outage() {
     run("get", "exec $S listen sleep 9 serve 404").assert_passes(&[]);
     run("post", fails).assert_passes(&["idle-nodes: n1 served nothing on port 80 from 3"]);
     run("post", "exec $S listen serve 200").assert_passes(&[]);
+}
+
+fn working_requests_and_other_checks_do_not_hide_errors() {
+    let run = |rest: &str, requests: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then read-only serve 200
+            for i in $(seq 16); do sleep 0.5; $S {requests} exit 0; done; exec $S"
+        );
+        let rest = &format!("fail_on = ['unrelated']\n{rest}");
+        Case { cluster: "nodes = 2, clients = 0", rest }.run("partial", &script)
+    };
+    run("", "get {ip.n1}").assert_passes(&[]);
+    run("", "post {ip.n1} get {ip.n1}").assert_passes(&["idle-nodes: n1 kept failing some"]);
+    let until_calm = "[[faults]]\nat = '1s'\nnodes = 'n1'\nlag.by = '1ms'";
+    run(until_calm, "post {ip.n1}").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
 }
 
 fn malformed_response_violates_runs_unless_the_client_is_wrong() {
