@@ -7,6 +7,11 @@
 
 static int file;
 
+static void report(const char *action, long value) {
+    char line[40];
+    write(1, line, sprintf(line, "%s %ld\n", action, value));
+}
+
 __attribute__((noinline)) static void save(long value) {
     if (pwrite(file, &value, sizeof value, 0) != sizeof value) _exit(2);
 }
@@ -14,7 +19,7 @@ __attribute__((noinline)) static void save(long value) {
 __attribute__((noinline)) static void rewrite(long value, int is_unsafe) {
     save(is_unsafe ? -1 : value);
     save(value);
-    dprintf(1, "rewrote %ld\n", value);
+    report("rewrote", value);
 }
 
 int main(int count, char **arguments) {
@@ -28,7 +33,7 @@ int main(int count, char **arguments) {
     for (;;) {
         usleep(2000);
         save(++value);
-        if (value % 10 == 0) dprintf(1, "saved %ld\n", value);
+        if (value % 10 == 0) report("saved", value);
         if (value % 500 == 0) rewrite(value, strcmp(arguments[1], "unsafe") == 0);
     }
 }

@@ -61,7 +61,7 @@ fn guided_search_crashes_between_two_rare_writes() {
         fs::write(dir.join("counter.toml"), scenario).expect("the directory is writable");
         let mut command = Command::new(TRIAL);
         command.args(["sweep", "counter.toml", "--stop-after", "1", "--strategy", strategy]);
-        let output = command.args(["--seeds", seeds]).current_dir(&dir).output();
+        let output = command.args(["--seeds", seeds, "--json"]).current_dir(&dir).output();
         let output = output.expect("squall-trial starts");
         (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
     };

@@ -146,6 +146,7 @@ fn every_common_fault_key_is_documented() {
           after: a string
           after_step: an integer, at least 1
           at: a duration or a range such as "150ms..300ms"
+          at_site: a table
           before_sync: a table
           bind: a string
           delay: a duration or a range such as "150ms..300ms"
@@ -201,8 +202,9 @@ const TABLES: Expect = expect![[r#"
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: address after after_step at before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of outcome partition past pause restart revision slow stall step through_calm when wipe within
+    faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of outcome partition past pause restart revision slow stall step through_calm when wipe within
     faults.address: dns_delay down
+    faults.at_site: nth within
     faults.before_sync: across_blocks nth within
     faults.chance: enabled points taken
     faults.clock: drift jump offset strobe
