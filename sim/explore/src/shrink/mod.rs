@@ -504,7 +504,12 @@ impl<'a, 'b> Shrinker<'a, 'b> {
             if let Some(length) = injected.length() {
                 fault.set_length(Some(length));
             }
-            fault.at = at.filter(|_| fault.within.is_none()).or(fault.at);
+            // A fault that waits would begin its wait again at the later time.
+            let keys = fault.added_keys();
+            let skips_syncs = keys.before_sync.is_some_and(|wait| wait.nth > Some(1));
+            if fault.within.is_none() && keys.at_site.is_none() && !skips_syncs {
+                fault.at = at.or(fault.at);
+            }
         }
         candidate
     }

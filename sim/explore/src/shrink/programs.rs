@@ -35,6 +35,7 @@ impl Shrinker<'_, '_> {
             return self.shrink_faults_only();
         }
         self.remove_load_bounds();
+        self.try_last_site_fault_alone();
         if self.class == ViolationClass::Safety && self.is_violated_in_calm() {
             self.class = ViolationClass::Liveness;
         }
@@ -188,6 +189,21 @@ impl Shrinker<'_, '_> {
         self.report.faults.iter().filter_map(at_fixed_time).collect()
     }
 
+    /// Tries the last fault alone and without a deadline, if it waits for a site. Removing other
+    /// faults moves the site, which would otherwise leave the fault's short window.
+    fn try_last_site_fault_alone(&mut self) {
+        self.current_pass = "faults";
+        let Some(last) = self.report.faults.last() else { return };
+        let Some(mut fault) = self.best.faults.iter().find(|it| it.name == last.name).cloned()
+        else {
+            return;
+        };
+        let Some(mut wait) = fault.added_keys().at_site else { return };
+        wait.within = storm_end(&self.best);
+        fault.edit_added_keys(&mut |keys| keys.at_site = Some(wait));
+        self.try_without_reseeding(self.best.pinned(vec![fault]));
+    }
+
     /// Tries firing each remaining trigger at its first opportunity.
     fn trigger_faults_earlier(&mut self) {
         self.current_pass = "faults";
@@ -228,6 +244,7 @@ impl Shrinker<'_, '_> {
 /// Returns true if the fault's start depends on how many events or steps precede it.
 fn counts_events(fault: &Fault) -> bool {
     fault.when.is_some()
+        || fault.added_keys().at_site.is_some()
         || [fault.handler, fault.past, fault.step, fault.after_step].iter().any(Option::is_some)
 }
 
