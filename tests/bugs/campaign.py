@@ -44,7 +44,8 @@ class Campaign:
     def bugs(self) -> list[Bug]:
         """Returns the bugs that this variant has or is the control of, or else the system's."""
         bugs = [bug for bug in BUGS.values() if bug.system.name == self.system]
-        return [bug for bug in bugs if self.variant in map(str, (bug.affected, bug.control))] or bugs
+        own = [bug for bug in bugs if self.variant in map(str, (bug.affected, bug.control))]
+        return own or bugs
 
 
 @dataclass(frozen=True)

@@ -62,8 +62,8 @@ impl Display for CodePoint {
     }
 }
 
-/// Makes threads stall at the sites that their process has not reached recently. A site is a syscall
-/// with its call stack, or the template of a line of output.
+/// Makes threads stall at the sites that their process has not reached recently. A site is a
+/// syscall with its call stack, or the template of a line of output.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct RareSites {

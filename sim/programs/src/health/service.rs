@@ -234,11 +234,13 @@ impl Service {
     ) -> Option<ProtocolWarning> {
         let mut own = self.0.iter().filter(|(endpoint, _)| endpoint.node == node);
         own.find_map(|(endpoint, Record { outage, failures, .. })| {
+            // The property `serves` checks the recovery for the scenario's own clients.
+            let has_errors = outage.last_error.is_some() && endpoint.port.is_some();
             let ((first, last), advice) = match outage.unexplained(timeline) {
                 Some(period) => (period, "declare a standby with `roles`"),
-                None if (is_unchecked || outage.last_error.is_some()) && endpoint.port.is_some() && outage.last_get.is_none() => (
+                None if (is_unchecked || has_errors) && outage.last_get.is_none() => (
                     outage.without_recovery(timeline)?,
-                    "nothing checks that it recovers from the last fault, so add a final check that asks it",
+                    "no later request shows that it recovers, so add a final check that asks it",
                 ),
                 None => return None,
             };

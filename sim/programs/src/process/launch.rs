@@ -12,7 +12,7 @@ use std::path::Path;
 use std::{fs, io};
 
 const DEFAULT_MAX_STALL: Span = Span::millis(2);
-/// All sites are rare while a program starts, and their stalls must not make it miss `ready.within`.
+/// All sites of a starting program are rare, and their stalls must not use up `ready.within`.
 const STARTUP_MAX_STALL: Span = Span::micros(1);
 
 /// Builds a tracer command from `words` and the environment of `program`, with placeholders

@@ -146,7 +146,7 @@ fn collect_variations(
 }
 
 impl Variation {
-    /// Samples the value for `seed`. On a log scale, each doubling within a range is equally likely.
+    /// Samples the value for `seed`. On a log scale, each doubling in a range is equally likely.
     ///
     /// # Errors
     /// Returns an error if the entry is neither a list nor a range.

@@ -1,5 +1,5 @@
-//! The keys `before_sync` and `at_site`, which delay a fault until one of its nodes is about to sync,
-//! or stalls at a rare site.
+//! The keys `before_sync` and `at_site`, which delay a fault until one of its nodes is about to
+//! sync, or stalls at a rare site.
 
 use super::pin::StartPoint;
 use super::trigger::ArmedTrigger;
@@ -62,7 +62,7 @@ impl Storm {
         self.wait_for(system, index, trigger, wait.within)
     }
 
-    /// Lets a fault begin at `trigger`, or after `within`. Returns false if no time is left to wait.
+    /// Lets a fault begin at `trigger`, or after `within`. Returns false if no time is left.
     fn wait_for(
         &mut self,
         system: &mut dyn System,
