@@ -177,7 +177,7 @@ pub(crate) fn health_check_decides_readiness() {
     assert!(report.contains("main on n1 was unhealthy after the faults"), "{report}");
     let lost = "[[faults]]\nat = '4s'\nnodes = 'n2'\ncrash.for_good = true";
     project.configure(&format!("{}\n{lost}", keys(60)));
-    let report = project.squall("run it.toml --seed 1 --set cluster.nodes=2", 0);
+    let report = project.squall("run it.toml --seed 1 --set cluster.nodes=3", 0);
     assert!(report.contains("while a node was missing, n1 was unhealthy"), "{report}");
     let job = "image = 'image'\ncommand = ['ls']\nhealthcheck = false\nready.completes = true";
     let warns = |keys: &str| project.run(keys, 0).squall.contains("counts as a one-shot job");

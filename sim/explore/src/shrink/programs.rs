@@ -200,8 +200,15 @@ impl Shrinker<'_, '_> {
         };
         let Some(mut wait) = fault.added_keys().at_site else { return };
         wait.within = storm_end(&self.best);
-        fault.edit_added_keys(&mut |keys| keys.at_site = Some(wait));
-        self.try_without_reseeding(self.best.pinned(vec![fault]));
+        // The recovery from an earlier fault may have added rare sites to the count.
+        let nth = wait.nth.unwrap_or(1);
+        for nth in [nth].into_iter().chain(1..nth.min(5)) {
+            wait.nth = Some(nth);
+            fault.edit_added_keys(&mut |keys| keys.at_site = Some(wait));
+            if self.try_without_reseeding(self.best.pinned(vec![fault.clone()])) {
+                return;
+            }
+        }
     }
 
     /// Tries firing each remaining trigger at its first opportunity.

@@ -1,4 +1,4 @@
-// A counter that is saved every 2 ms, and rewritten once a second through the same syscall. With the
+// A counter that is saved every 20 ms, and rewritten once a second through the same syscall. With the
 // argument "unsafe", that rewrite leaves the file invalid between two writes.
 #include <fcntl.h>
 #include <stdio.h>
@@ -31,9 +31,9 @@ int main(int count, char **arguments) {
         return 1;
     }
     for (;;) {
-        usleep(2000);
+        usleep(20000);
         save(++value);
-        if (value % 10 == 0) report("saved", value);
-        if (value % 500 == 0) rewrite(value, strcmp(arguments[1], "unsafe") == 0);
+        report("saved", value);
+        if (value % 50 == 0) rewrite(value, strcmp(arguments[1], "unsafe") == 0);
     }
 }

@@ -28,11 +28,11 @@ fn fault(nth: u32, kind: &str) -> String {
 fn fault_begins_at_the_nth_rare_stack_or_line() {
     // The rare sites are two writes and a line. Without a fourth, the fault begins after `within`.
     for (nth, expected) in
-        [(1, "saved 510"), (2, "the counter is invalid"), (3, "saved 510"), (4, "rewrote 500")]
+        [(1, "saved 51"), (2, "the counter is invalid"), (3, "saved 51"), (4, "rewrote 50")]
     {
         let run = Probe { faults: &fault(nth, KILL), ..SITES }.run("sites", &[&PROGRAM, "unsafe"]);
         let output = run.raw_output("n1");
-        assert!(output.contains(&format!("saved 500\n{expected}\n")), "{nth}: {output}");
+        assert!(output.contains(&format!("saved 50\n{expected}\n")), "{nth}: {output}");
         assert_eq!(run.outcome["strikes"][0]["at"] == 1_300_000_000, nth == 4, "{}", run.outcome);
     }
 }
