@@ -35,7 +35,6 @@ impl Shrinker<'_, '_> {
             return self.shrink_faults_only();
         }
         self.remove_load_bounds();
-        self.try_last_site_fault_alone();
         if self.class == ViolationClass::Safety && self.is_violated_in_calm() {
             self.class = ViolationClass::Liveness;
         }
@@ -187,28 +186,6 @@ impl Shrinker<'_, '_> {
             Some(fault)
         };
         self.report.faults.iter().filter_map(at_fixed_time).collect()
-    }
-
-    /// Tries the last fault alone and without a deadline, if it waits for a site. Removing other
-    /// faults moves the site, which would otherwise leave the fault's short window.
-    fn try_last_site_fault_alone(&mut self) {
-        self.current_pass = "faults";
-        let Some(last) = self.report.faults.last() else { return };
-        let Some(mut fault) = self.best.faults.iter().find(|it| it.name == last.name).cloned()
-        else {
-            return;
-        };
-        let Some(mut wait) = fault.added_keys().at_site else { return };
-        wait.within = storm_end(&self.best);
-        // The recovery from an earlier fault may have added rare sites to the count.
-        let nth = wait.nth.unwrap_or(1);
-        for nth in [nth].into_iter().chain(1..nth.min(5)) {
-            wait.nth = Some(nth);
-            fault.edit_added_keys(&mut |keys| keys.at_site = Some(wait));
-            if self.try_without_reseeding(self.best.pinned(vec![fault.clone()])) {
-                return;
-            }
-        }
     }
 
     /// Tries firing each remaining trigger at its first opportunity.

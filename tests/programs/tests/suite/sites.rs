@@ -3,7 +3,6 @@
 
 use crate::harness::{TRIAL, compiled, create_empty_dir};
 use crate::probe::{PROBE, Probe};
-use serde_json::Value;
 use std::fs;
 use std::process::Command;
 use std::sync::LazyLock;
@@ -70,9 +69,4 @@ fn guided_search_crashes_between_two_rare_writes() {
     assert_eq!(sweep("safe", "guided", "8").0, Some(0));
     let (code, text) = sweep("unsafe", "guided", "200");
     assert!(code == Some(1) && text.contains("the counter is invalid"), "{text}");
-    let files = fs::read_dir(dir.join("squall-out")).expect("the sweep has written it");
-    let texts = files.flatten().filter_map(|file| fs::read_to_string(file.path()).ok());
-    let repros = texts.filter_map(|text| serde_json::from_str::<Value>(&text).ok());
-    let faults = repros.filter_map(|repro| Some(repro["plan"]["faults"].as_array()?.len()));
-    assert_eq!(faults.min(), Some(1), "{text}");
 }
