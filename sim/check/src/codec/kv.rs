@@ -81,7 +81,8 @@ fn is_read(call: &Call) -> bool {
 
 /// Makes the empty string a value of its own if a history writes it and also reads nil. Other
 /// histories, such as Porcupine's, read a missing key as the empty string, and append to that.
-pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) {
+/// Returns true if the history was changed.
+pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) -> bool {
     let is_empty = |datum: &Datum| matches!(datum, Datum::Text(text) if text.is_empty());
     let writes_empty = |call: &Call| match (call.function.as_str(), call.value.list()) {
         ("cas", Some([_, new])) => is_empty(new),
@@ -93,7 +94,7 @@ pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) 
     let appends = |call: &Call| call.function == "append";
     if !calls.iter().any(writes_empty) || !calls.iter().any(reads_nil) || calls.iter().any(appends)
     {
-        return;
+        return false;
     }
     let quote = |datum: &mut Datum| {
         if is_empty(datum) {
@@ -109,6 +110,7 @@ pub(crate) fn distinguish_empty_strings(setup: &mut [Call], calls: &mut [Call]) 
             quote(value);
         }
     }
+    true
 }
 
 /// Decodes a register value. Nil and the empty string both mean that the key was never written.

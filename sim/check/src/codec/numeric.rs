@@ -474,8 +474,12 @@ impl Codec for MultiRegister {
             "read" => {
                 let keys: Result<Vec<Key>, CodecError> = list.iter().map(key).collect();
                 let values = |value: &Datum| {
-                    let values = value.list().unwrap_or_default().iter();
-                    Ok(MultiRegisterAnswer::Values(values.map(Datum::number).collect()))
+                    let mut values = Vec::new();
+                    for item in value.list().unwrap_or_default() {
+                        values
+                            .push((*item != Datum::Nil).then(|| decode_number(item)).transpose()?);
+                    }
+                    Ok(MultiRegisterAnswer::Values(values))
                 };
                 (MultiRegisterOp::Read(keys?), decode_completion(call, fail, None, values)?)
             }

@@ -13,7 +13,7 @@ use super::{CheckError, ConsistencyModel, completions, drain};
 use crate::codec::value_names::{InternMode, ValueNames};
 use crate::codec::{Codec, independent, remove_unknown_reads};
 use crate::format::{Call, Datum, FormatError, Outcome, Recording};
-use crate::internal::Transcript;
+use crate::internal::{FixedMap, Transcript};
 use crate::{
     Bank, Container, Counter, Fifo, Greatest, GrowingList, GrowingSet, Kafka, Lease, Lifo, Lock,
     Log, MultiRegister, Semaphore, Set, TextKv, UniqueIds, Whole,
@@ -351,6 +351,18 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
     }
 }
 
+/// Returns a note if a call read the same element of a set twice, which Jepsen accepts too.
+fn describe_repeated_element(call: &Call) -> Option<String> {
+    let Outcome::Ok { value: Datum::List(elements), .. } = &call.outcome else { return None };
+    let mut seen: FixedMap<&Datum, ()> = FixedMap::default();
+    let is_repeated = call.function == "read"
+        && !elements.is_sorted_by(|first, second| first < second)
+        && elements.iter().any(|element| seen.insert(element, ()).is_some());
+    is_repeated.then(|| {
+        format!("the read in line {} has an element twice, which counts as once", call.line)
+    })
+}
+
 /// A transcript that has been normalised for a model.
 pub(super) struct PreparedTranscript {
     pub(super) transcript: Transcript,
@@ -441,6 +453,9 @@ impl FileModel {
             for call in &mut transcript.recording.calls {
                 *call = independent::extract_key(call)?;
             }
+        }
+        if self.kind == ModelKind::DurableSet || self.name == "growing-set" {
+            notes.extend(transcript.recording.calls.iter().find_map(describe_repeated_element));
         }
         let mode = match self.kind {
             ModelKind::Registers => {

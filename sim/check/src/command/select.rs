@@ -155,8 +155,9 @@ fn check_operations(
     }
     let mut prepared = model.prepare_transcript(transcript, nil_is_unknown)?;
     let mut setup = apply_initial(model, is_weaker, options, &mut prepared)?;
-    if model.has_keys() {
-        distinguish_empty_strings(&mut setup, &mut prepared.transcript.recording.calls);
+    let calls = &mut prepared.transcript.recording.calls;
+    if model.has_keys() && distinguish_empty_strings(&mut setup, calls) {
+        reporter.read_as += "\n\"\" is a value of its own; record a write that deletes as `delete`";
     }
     for note in &prepared.notes {
         reporter.read_as += &format!("\n{note}");

@@ -166,6 +166,24 @@ fn written_empty_string_differs_from_nil() {
 }
 
 #[test]
+fn repeated_element_of_a_set_is_reported() {
+    for model in ["set", "set-full", "growing-set"] {
+        for (read, is_noted) in [("[2 1]", false), ("[1 2 1]", true)] {
+            let read = format!("1 | read | nil | {read}");
+            let history = edn_history(&["0 | add | 1 | 1", "0 | add | 2 | 2", &read]);
+            let result = check_file(history.as_bytes(), &check_options(model, "")).unwrap();
+            assert_eq!(result.read_as.contains("has an element twice"), is_noted, "{model}");
+        }
+    }
+}
+
+#[test]
+fn multi_register_does_not_read_text_as_nil() {
+    let history = edn_history(&["0 | read | [1] | [garbage]"]);
+    assert_rejected(&history, &check_options("multi-register", ""), "expected an integer");
+}
+
+#[test]
 fn jepsen_set_model_checks_only_final_read() {
     let check = |reads: &[&str], verdict, expected| {
         let adds = ["0 | add | 1 | 1", "0 | add | 2 | info", "1 | add | 3 | fail"];
