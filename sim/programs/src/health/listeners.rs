@@ -131,7 +131,13 @@ pub(super) fn check(
         record_violation(run, &probes, outcome);
         return Vec::new();
     }
-    let health = run.health();
+    let mut health = run.health();
+    for probe in probes.iter().filter(|probe| probe.failed_get.is_some()) {
+        if probe.finding == probes::Finding::Healthy {
+            let endpoint = Endpoint { node: probe.node, port: Some(probe.port) };
+            health.traffic.service.record_late_response(endpoint);
+        }
+    }
     let is_standby = |probe: &Probe| {
         let services = [&health.clients, &health.traffic.service];
         services.iter().any(|service| service.is_standby(probe.node, probe.role, roster))

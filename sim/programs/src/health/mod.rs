@@ -173,8 +173,7 @@ fn idle_warnings(
             services.iter().find_map(|it| it.outage_warning(node, roster, timeline, is_unchecked))
         };
         let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
-        let partial =
-            || health.traffic.partial_outage_warning(node, roster, timeline, is_unchecked);
+        let partial = || health.traffic.partial_outage_warning(node, roster, timeline);
         if has_passed {
             idle.or_else(outage).or_else(probe).or_else(partial)
         } else {

@@ -124,6 +124,14 @@ impl Service {
         if PASSIVE_ROLES.contains(&outage.role) { None } else { outage.request_to_repeat() }
     }
 
+    /// Records that a repeated `GET` was served, so the unanswered ones were slow or long polls.
+    pub(super) fn record_late_response(&mut self, endpoint: Endpoint) {
+        let record = self.0.entry(endpoint).or_default();
+        if record.outage.last_error.is_none() {
+            (record.outage, record.failures) = Default::default();
+        }
+    }
+
     pub(crate) fn record_request(
         &mut self,
         endpoint: Endpoint,

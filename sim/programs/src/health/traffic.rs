@@ -111,13 +111,11 @@ impl Traffic {
     }
 
     /// Returns a warning if `node` answered some requests with errors to the end, without a fault.
-    /// Outside HTTP, an error can be an ordinary result, which the run's checks must judge.
     pub(super) fn partial_outage_warning(
         &self,
         node: NodeId,
         roster: &Roster,
         timeline: &Timeline,
-        is_unchecked: bool,
     ) -> Option<ProtocolWarning> {
         let mut own = self.ports.iter().filter(|((other, _), _)| *other == node);
         own.find_map(|((_, number), port)| {
@@ -127,7 +125,7 @@ impl Traffic {
             let is_standby = is_redirect(error)
                 || PASSIVE_ROLES.contains(&port.errors.role)
                 || self.service.is_standby(node, port.errors.role, roster);
-            if has_ended || is_standby || !(port.is_http || is_unchecked) {
+            if has_ended || is_standby {
                 return None;
             }
             let sentence = format!(

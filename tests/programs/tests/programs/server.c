@@ -50,7 +50,10 @@ static void serve_bytes(const char *response, int size) {
         if (!fork()) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
-                if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
+                if (has_changed("long-poll")) sleep(30);
+                if (has_changed("read-only") && request[0] == 'P' && response[0] == '+')
+                    dprintf(connection, "-MISCONF\r\n");
+                else if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
                     dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
                 else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
                 else if (!has_changed("mute")) write(connection, response, size);

@@ -116,6 +116,10 @@ fn success_early_in_the_calm_does_not_hide_a_later_outage() {
     let outcome = Case { flaw: "'relapses', '9999'", ..HEALTHY }.outcome("relapses");
     assert_eq!(verdict(&outcome), "serves/not-recovered");
     assert!(outcome["ending"].to_string().contains("no write succeeded any more"), "{outcome}");
+    // The relapse begins at about 14 s, so only the last one or two of these writes fail.
+    let workload = "mix = { write = 1 }\noperations = 72";
+    let brief = Case { flaw: "'relapses', '9999'", workload, ..HEALTHY };
+    assert_eq!(brief.verdict("relapses"), "serves/not-recovered");
     assert_eq!(Case { flaw: "'relapses', '12'", ..HEALTHY }.verdict("relapses"), "passed");
 }
 

@@ -35,6 +35,7 @@ tests![
     server_that_fails_after_serving_is_named,
     recent_fault_does_not_excuse_a_lasting_outage,
     working_requests_and_other_checks_do_not_hide_errors,
+    long_poll_is_not_an_outage,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
 ];
@@ -553,18 +554,33 @@ fn recent_fault_does_not_excuse_a_lasting_outage() {
 }
 
 fn working_requests_and_other_checks_do_not_hide_errors() {
-    let run = |rest: &str, requests: &str| {
+    let run_with = |server: &str, rest: &str, requests: &str| {
         let script = format!(
-            "test {{index}} = 2 || exec $S listen then read-only serve 200
+            "test {{index}} = 2 || exec $S listen then read-only {server}
             for i in $(seq 16); do sleep 0.5; $S {requests} exit 0; done; exec $S"
         );
         let rest = &format!("fail_on = ['unrelated']\n{rest}");
         Case { cluster: "nodes = 2, clients = 0", rest }.run("partial", &script)
     };
+    let redis = run_with("reply +OK", "", "post {ip.n1} get {ip.n1}");
+    redis.assert_passes(&["idle-nodes: n1 kept failing some"]);
+    let run = |rest: &str, requests: &str| run_with("serve 200", rest, requests);
     run("", "get {ip.n1}").assert_passes(&[]);
     run("", "post {ip.n1} get {ip.n1}").assert_passes(&["idle-nodes: n1 kept failing some"]);
     let until_calm = "[[faults]]\nat = '1s'\nnodes = 'n1'\nlag.by = '1ms'";
     run(until_calm, "post {ip.n1}").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
+}
+
+fn long_poll_is_not_an_outage() {
+    let run = |change: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then {change} serve 200
+            for i in $(seq 16); do sleep 0.5; $S get {{ip.n1}} & done; exec $S"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("long-poll", &script)
+    };
+    run("long-poll").assert_passes(&[]);
+    run("mute").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
 }
 
 fn malformed_response_violates_runs_unless_the_client_is_wrong() {

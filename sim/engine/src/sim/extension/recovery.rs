@@ -26,8 +26,8 @@ use squall_check::Generate;
 /// chance, regardless of their duration.
 const FAILURES_MIN: usize = 5;
 
-/// Number of failures at the end of the workload from which an earlier success no longer shows that
-/// the cluster serves.
+/// Number of pending operations at the end of the workload from which an earlier success no longer
+/// shows that the cluster serves. One failed operation has the same effect.
 const RELAPSE_MIN: usize = 3;
 
 /// The first value that probes use. It is larger than any value that a workload generates, and fits
@@ -71,8 +71,11 @@ impl OperationClassSummary {
         }
     }
 
-    fn is_served(&self) -> bool {
-        self.final_read_succeeded || self.workload_succeeded && self.failures.len() < RELAPSE_MIN
+    fn is_served(&self, calls: &[CallRecord]) -> bool {
+        let has_ended = |index: &usize| calls[*index].ended_at > calls[*index].called_at;
+        let has_relapsed =
+            self.failures.len() >= RELAPSE_MIN || self.failures.iter().any(has_ended);
+        self.final_read_succeeded || self.workload_succeeded && !has_relapsed
     }
 
     /// Returns the first failed operation if the workload kept failing for `limit` and never
@@ -106,7 +109,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
             let outage = if let (Some(first), false) = (first_failure, any_lost) {
                 let message = format!("all {} failed or timed out", class.failures.len());
                 Some(Outage { message, witness: Some(first.called), is_warning: false })
-            } else if class.is_served() {
+            } else if class.is_served(self.core.clients.calls()) {
                 None
             } else {
                 self.probe_recovery(&probes, class.template, limit, observe)
