@@ -3,7 +3,7 @@
 
 A line with the prompt `$` is a shell command, and one with `(gdb)` or `(dlv)` is its input. Every
 other line must be printed, in order; `…` stands for any text. DIRECTORY is replaced. Needs cc,
-curl, dlv, gdb, Go, a JDK, py-spy, Redis and rustc.
+curl, dlv, gdb, Go, a JDK, PostgreSQL, py-spy, Redis and rustc.
 """
 
 import json
@@ -46,6 +46,8 @@ $ squall inspect orders.toml --seed 1 --at 2s
 $ squall inspect mailer.toml --seed 1 --at 2s
       …clock_nanosleep…, in the runtime
     $ py-spy dump --locals --core squall-inspect/n1/core.2
+$ squall inspect postgres.toml --seed 1 --at 5s --node postgres1 -- psql -h localhost -Atc '\\dt'
+public|registers|table|postgres
 $ squall run index.toml --seed 1 --json
 … in index::look_up at index.rs:6, called by index::main at index.rs:12"…
 $ gdb index squall-cores/n1/exit-1/core.2
@@ -83,6 +85,7 @@ def prepare(squall: Path, directory: Path) -> None:
     shutil.rmtree(directory, ignore_errors=True)
     shutil.copytree(HERE, directory)
     shutil.copy(ROOT / "tests/programs/tests/programs/inspected.c", directory)
+    shutil.copy(ROOT / "tests/programs/scenarios/postgres.toml", directory)
     (directory / "squall").symlink_to(squall)
     for build in BUILDS:
         subprocess.run(build, shell=True, cwd=directory, check=True)
