@@ -147,18 +147,20 @@ impl Disk {
     /// Whether a write is waiting for delayed allocation.
     fn is_delayed(&self, id: InodeId, write: &Write) -> bool {
         let page = write.page();
-        let mut has_block = self.image.get(id).is_some_and(|inode| inode.has_block(page));
-        for Change { sequence, metadata, .. } in self.changes_involving(id, self.next) {
+        let mut has_block = false;
+        // A file that is rewritten in a loop has many changes, but none before the last truncation
+        // matters.
+        for Change { sequence, metadata, .. } in self.changes_involving(id, self.next).rev() {
             match metadata {
                 Metadata::Extend { reserved, .. } => has_block |= reserved.contains(&page),
                 Metadata::Writeback(it) if it.pages.contains(&page) => {
                     has_block |= self.dirty[&id].unsynced(page)[0].sequence < it.before;
                 }
                 _ if !metadata.freed_pages().contains(&page) => {}
-                _ if *sequence > write.sequence => return false,
-                _ => has_block = false,
+                _ => return *sequence <= write.sequence && write.has_data() && !has_block,
             }
         }
+        has_block |= self.image.get(id).is_some_and(|inode| inode.has_block(page));
         write.has_data() && !has_block
     }
 
