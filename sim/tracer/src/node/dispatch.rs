@@ -12,9 +12,7 @@ use super::watch::WatchToken;
 use super::yielding::Passes;
 use crate::arch::Call;
 use crate::ptrace::{Failure, interrupts};
-use crate::syscall::{
-    Action, Context, Progress, close_unmapped, log, occupies_go_processor, table,
-};
+use crate::syscall::{Action, Context, Progress, close_unmapped, log, table};
 use std::fmt;
 
 /// The overwork limit: the number of syscalls that a node may make at one virtual instant. Beyond
@@ -24,6 +22,9 @@ use std::fmt;
 const WORK_MAX: u64 = 20_000;
 const OVERWORK: u64 = 1_000;
 const OVERWORK_SLEEP: u64 = 5_000_000;
+/// After this many such sleeps in a row, the lower limit applies to all threads of the node. A loop
+/// that moves between threads would otherwise make four million syscalls in each virtual second.
+const OVERLOAD_SLEEPS: u32 = 4;
 /// With `shuffle_threads`, a thread is preempted before a syscall with probability
 /// `1 / PREEMPTION_ODDS`.
 const PREEMPTION_ODDS: u64 = 4;
@@ -49,6 +50,14 @@ fn interruption_code(call: Call, interruption: Interruption) -> i64 {
     }
 }
 
+/// The consecutive sleeps for overwork on a node.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Overload {
+    sleeps: u32,
+    /// The monotonic time after which a sleep no longer continues the sequence.
+    until: u64,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Flow {
     Continue,
@@ -65,7 +74,8 @@ impl Node {
         }
         // Pass-through syscalls are trapped only for breakpoints, for the syscall log and in case a
         // fault makes them fail. That must not change the run otherwise.
-        let passes_through = || table::passes_through(call) && !self.lacks_ids_for(call.number);
+        let passes_through =
+            || table::passes_through(call) && !self.intercepts_pass_through(call.number);
         if self.maps_code_with_points(call) && passes_through() {
             return self.map_code(tid, call);
         }
@@ -115,9 +125,14 @@ impl Node {
     /// Counts a syscall or a breakpoint as work. Returns true if that has put the thread to sleep.
     pub(super) fn sleep_if_overworked(&mut self, tid: Tid) -> bool {
         self.work += 1;
-        if self.work <= if self.threads[&tid].is_overworked { OVERWORK } else { WORK_MAX } {
+        let now = self.clock.monotonic;
+        let sleeps = if now <= self.overload.until { self.overload.sleeps } else { 0 };
+        let is_overworked = sleeps >= OVERLOAD_SLEEPS || self.threads[&tid].is_overworked;
+        if self.work <= if is_overworked { OVERWORK } else { WORK_MAX } {
             return false;
         }
+        let (sleeps, until) = (sleeps + u32::from(!is_overworked), now + 2 * OVERWORK_SLEEP);
+        self.overload = Overload { sleeps, until };
         self.work = 0;
         self.thread_mut(tid).is_overworked = true;
         self.charge_cpu_time(self.threads[&tid].pid, OVERWORK_SLEEP);
@@ -151,9 +166,6 @@ impl Node {
             }
             Some(Delay::Stall(nanos)) => {
                 self.log(tid, format_args!("--- stalled for {nanos} ns ---"));
-                if self.threads[&tid].call.is_some_and(occupies_go_processor) {
-                    self.scheduler.wake(WaitKey::Blocking(self.threads[&tid].pid));
-                }
                 self.sleep(tid, nanos, Wait::new(Interruption::Never));
             }
         }
@@ -290,9 +302,6 @@ impl Node {
         thread.progress = Progress { has_blocked: true, ..progress };
         if let Some(text) = self.threads[&tid].pending_log_entry.as_ref().filter(|_| is_first) {
             self.log(tid, format_args!("{text} blocks"));
-        }
-        if occupies_go_processor(call) {
-            self.scheduler.wake(WaitKey::Blocking(self.threads[&tid].pid));
         }
         for (copy, events) in &wait.descriptors {
             self.watch.add(copy, WatchToken::Thread(tid), *events)?;

@@ -3,14 +3,14 @@
 use super::Node;
 use super::descriptors::{File, Object};
 use super::process::Tid;
-use super::scheduler::{Interruption, Wait, WaitKey};
+use super::scheduler::{Interruption, Wait};
 use crate::arch::Call;
 use crate::error::{During, Error};
 use crate::ipc::{Damage, SyscallClass, SyscallFault};
 use crate::ptrace::Failure;
 use crate::random::Random;
 use crate::storage::OpenFile;
-use crate::syscall::{Context, Fd, Handled, fail, occupies_go_processor, table};
+use crate::syscall::{Context, Fd, Handled, fail, table};
 use rustix::io::Errno;
 
 const MILLION: u64 = 1_000_000;
@@ -152,9 +152,6 @@ impl Node {
             self.faults[index].stalled = Some(StalledThread { tid, since, description });
             self.thread_mut(tid).stalled_by = Some(id);
             self.report_stall_fault(tid, call.number, id);
-            if occupies_go_processor(call) {
-                self.scheduler.wake(WaitKey::Blocking(pid));
-            }
             return self.continue_stall(tid);
         }
         false

@@ -98,6 +98,7 @@ impl Node {
         let (pid, space) = (self.threads[&tid].pid, self.new_address_space());
         let affinity = self.affinity(tid);
         self.process_mut(pid).has_mapped_file = false;
+        self.process_mut(pid).go_monitor = None;
         std::mem::take(&mut self.thread_mut(tid).closing).apply(self, pid);
         for old in std::mem::take(&mut self.process_mut(pid).threads) {
             self.remove_thread(old);

@@ -134,6 +134,7 @@ pub(crate) struct Node {
     /// reset when the clock advances, or when it exceeds its limit and the running thread is put to
     /// sleep.
     pub(crate) work: u64,
+    overload: dispatch::Overload,
     /// The value of [`Request::stops_before_changes`].
     stops_before_changes: bool,
     /// The number of syscalls that were performed after a request had ended before them.
@@ -200,6 +201,7 @@ impl Node {
             has_signal_driven_io: false,
             must_poll_kernel: false,
             work: 0,
+            overload: dispatch::Overload::default(),
             stops_before_changes: false,
             announced_changes: 0,
             response: Response::default(),
@@ -251,7 +253,10 @@ impl Node {
             Input::Boot(boot) => self.start(*boot)?,
             Input::Spawn(job, command) => self.spawn(job, &command)?,
             Input::Stdin(job, bytes) => self.write_stdin(job, &bytes),
-            Input::Terminate(job) => self.terminate(job)?,
+            Input::Terminate(job) => {
+                self.excuse_starting_sdks();
+                self.terminate(job)?;
+            }
             Input::Kill => self.kill(),
             Input::PowerLoss { survival, seed } => {
                 self.power_off()?;
@@ -354,11 +359,12 @@ impl Node {
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
         let (is_logged, has_points) = (shared.log.is_some(), code_points::has_points(&boot));
-        let lacks_ids = boot.container.is_some() && shared.host.has_single_id();
-        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points, lacks_ids);
-        let sandbox = Sandbox::start(&shared.host, &self.volumes, &boot, &filter)?;
+        self.boot = boot;
+        let traps = |number| self.intercepts_pass_through(number);
+        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points, &traps);
+        let sandbox = Sandbox::start(&shared.host, &self.volumes, &self.boot, &filter)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
-        (self.sandbox, self.boot) = (Some(sandbox), boot);
+        self.sandbox = Some(sandbox);
         Ok(())
     }
 
@@ -388,6 +394,13 @@ impl Node {
         self.boot.container.is_some()
             && self.shared.host.has_single_id()
             && crate::syscall::changes_ids(number)
+    }
+
+    /// Returns true if this node intercepts a syscall that others pass through. A real `munmap`
+    /// waits for the other CPUs, which makes it a likely place for a thread to fall behind.
+    fn intercepts_pass_through(&self, number: i64) -> bool {
+        self.lacks_ids_for(number)
+            || number == libc::SYS_munmap && self.boot.preemption.stall_ppm > 0
     }
 
     pub(crate) fn cpus(&self) -> CpuSet {

@@ -116,6 +116,7 @@ pub(crate) struct Process {
     pub(crate) closing: Closing,
     /// Whether the process may have a shared writable mapping of a file on the node's disk.
     pub(crate) has_mapped_file: bool,
+    pub(crate) go_monitor: Option<crate::syscall::GoMonitor>,
     /// Whether the run measures coverage and the executable has counters.
     pub(super) has_counters: bool,
     /// The ids of the faults that leave the process without a free descriptor.
@@ -155,6 +156,7 @@ impl Process {
             files: BTreeMap::new(),
             closing: Closing::default(),
             has_mapped_file: false,
+            go_monitor: None,
             has_counters: false,
             exhausted_by: Vec::new(),
             started,

@@ -101,6 +101,7 @@ impl Node {
             Err(Failure::Fatal(error)) => return Err(error),
         }
         self.debug_assert_not_running(tid);
+        self.notify_go_monitor(pid, tid);
         if turn.has_seen_signals {
             self.check_all_signals()?;
         }

@@ -30,9 +30,8 @@
 //!   covers loops that make progress, and threads that keep waking each other.
 //! * **Short futex waits** ([`ShortWaits`]). After 4 consecutive timeouts of at most 150 µs, each
 //!   further one expires late, by up to 1 ms.
-//! * **Go's monitor thread** (`sysmon`; `syscall/time.rs`) sleeps for 20 µs in a loop. Its sleep is
-//!   extended to 10 ms. While another thread is blocked in a syscall, the monitor has to retake
-//!   that thread's processor, so it sleeps for only 1 ms, and for the 20 µs during a disk sync.
+//! * **Go's monitor thread** (`sysmon`; `syscall/go_runtime.rs`) sleeps for 20 µs in a loop. Its
+//!   sleep is extended, by less the more the other threads depend on it.
 //! * **Yield points** (`code_points.rs`) are breakpoints in loops without any syscall, and count as
 //!   polls or as work. The scenario lists them, except for the one in Go's background sweeper.
 //!
@@ -97,8 +96,8 @@ pub(crate) enum WaitKey {
     Child,
     /// A signal was sent to the process with this id.
     Signal(Tid),
-    /// A thread of this process has blocked in a syscall while holding a processor (P) of the Go
-    /// runtime. Go's monitor thread (`sysmon`) waits for this event.
+    /// A thread of this process is held up, and may have a processor (P) of the Go runtime. Go's
+    /// monitor thread (`sysmon`) waits for this event.
     Blocking(Tid),
     Sync(SyncId),
     /// An asynchronous I/O request was submitted or has completed.

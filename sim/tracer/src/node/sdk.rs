@@ -228,11 +228,14 @@ impl Node {
         }
     }
 
-    /// Forgets the SDKs that a kill interrupts before they have had time to open their file.
+    /// Forgets the SDKs that are stopped before they have had time to open their file. A stall or a
+    /// pause can hold up a start for any time.
     pub(super) fn excuse_starting_sdks(&mut self) {
-        let (now, processes) = (self.clock.monotonic, &self.processes);
+        let (now, processes, threads) = (self.clock.monotonic, &self.processes, &self.threads);
+        let is_held_up = |tid| !threads[tid].progress.has_blocked;
         self.sdk_files.silent.retain(|program, sdk| {
-            sdk.since + SECOND <= now || processes.values().all(|it| it.address_space != *program)
+            let process = processes.values().find(|it| it.address_space == *program);
+            process.is_none_or(|it| sdk.since + SECOND <= now && !it.threads.iter().any(is_held_up))
         });
     }
 

@@ -5,6 +5,7 @@ use super::sdk::selected_path;
 use crate::ptrace::{Address, Tracee};
 use crate::sandbox::SDK_VARIABLES;
 use crate::sections::Sections;
+pub(crate) use memchr::memmem::find;
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -33,10 +34,6 @@ fn parse_mapping(line: &str) -> Option<Mapping> {
     let (start, end) = range.split_once('-')?;
     let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
     Some(Mapping { range, is_writable: permissions.contains('w'), path: path.trim().to_string() })
-}
-
-pub(crate) fn find(haystack: &[u8], needle: &[u8]) -> Option<usize> {
-    haystack.windows(needle.len()).position(|window| window[0] == needle[0] && window == needle)
 }
 
 impl ProcessImage<'_> {

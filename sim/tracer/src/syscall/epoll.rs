@@ -143,6 +143,7 @@ pub(super) fn epoll_pwait(
     mask_size: usize,
 ) -> Handled {
     let mask = wait_mask(cx, mask, mask_size)?;
+    let timeout = super::go_runtime::poller_timeout(cx, timeout);
     wait(cx, fd, into, limit, milliseconds(timeout), mask)
 }
 

@@ -13,6 +13,7 @@ mod epoll;
 mod fifo;
 mod fs;
 mod futex;
+mod go_runtime;
 mod inotify;
 mod io;
 mod lock;
@@ -36,7 +37,7 @@ pub(crate) use credentials::changes_ids;
 pub(crate) use diagnostics::ReportFiles;
 pub(crate) use fs::{Closing, HeldFile, OpenMapping, close_after_exit, close_unmapped};
 pub(crate) use futex::wake_after_exit;
-pub(crate) use time::occupies_go_processor;
+pub(crate) use go_runtime::GoMonitor;
 
 use crate::arch::Call;
 use crate::ipc::Warning;

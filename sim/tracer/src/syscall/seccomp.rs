@@ -11,12 +11,12 @@ use std::collections::BTreeMap;
 
 /// Builds the seccomp filter. With `traps_all`, which the syscall log needs, even pass-through
 /// syscalls are trapped. With `can_exhaust`, those that can create a descriptor are. With
-/// `traps_code`, every `mmap` with `PROT_EXEC` is. With `traps_ids`, changes of user and group are.
+/// `traps_code`, every `mmap` with `PROT_EXEC` is. So is each syscall for which `traps` is true.
 pub(crate) fn filter(
     traps_all: bool,
     can_exhaust: bool,
     traps_code: bool,
-    traps_ids: bool,
+    traps: &dyn Fn(i64) -> bool,
 ) -> BpfProgram {
     let condition = |argument, mask, value| {
         let (width, operator) = (SeccompCmpArgLen::Dword, SeccompCmpOp::MaskedEq(mask));
@@ -43,9 +43,7 @@ pub(crate) fn filter(
         let creators = table::DESCRIPTOR_CREATORS;
         allowed.retain(|number, _| *number != libc::SYS_fcntl && !creators.contains(number));
     }
-    if traps_ids {
-        allowed.retain(|number, _| !super::changes_ids(*number));
-    }
+    allowed.retain(|number, _| !traps(*number));
     let filter =
         SeccompFilter::new(allowed, SeccompAction::Trace(0), SeccompAction::Allow, SECCOMP_ARCH);
     filter.expect("the two actions differ").try_into().expect("the filter is short enough")

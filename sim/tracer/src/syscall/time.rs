@@ -1,22 +1,13 @@
 //! Syscalls that read clocks or sleep.
 
-use super::{Action, Context, Handled, Timespec, Timeval, fail, ok};
-use crate::arch::Call;
-use crate::node::{Deadline, Interruption, TimerClock, Wait, WaitKey};
+use super::{Action, Context, Handled, Timespec, Timeval, fail, go_runtime, ok};
+use crate::node::{Deadline, Interruption, TimerClock, Wait};
 use crate::ptrace::Ptr;
 use rustix::io::Errno;
 
 const SECOND: u64 = 1_000_000_000;
 /// The clock tick in which the `times` syscall reports, in nanoseconds.
 const TICK: u64 = 10_000_000;
-/// The sleep times of Go's monitor thread (`sysmon`), in nanoseconds. The thread requests
-/// `GO_MONITOR_SLEEP` in a loop, which would take most of a run's CPU time, so it gets
-/// `GO_MONITOR_IDLE` instead. While another thread is in a syscall, the monitor must retake that
-/// thread's processor, and gets `GO_MONITOR_BUSY`. Retaking needs two wake-ups during the same
-/// syscall, so during a disk sync, which may be short, the sleep is not extended.
-const GO_MONITOR_SLEEP: u64 = 20_000;
-const GO_MONITOR_IDLE: u64 = 10_000_000;
-const GO_MONITOR_BUSY: u64 = 1_000_000;
 /// A node may read its clocks only so often at one virtual instant (`READ_BUDGET`). One read by
 /// syscall counts as this many reads through the vDSO.
 const READS_PER_SYSCALL: i64 = 100;
@@ -156,32 +147,12 @@ pub(super) fn nanosleep(
     let is_go_monitor = cx.progress.state.is_some()
         || !cx.progress.has_blocked
             && left.is_null()
-            && cx.tracee.read(duration)?.to_nanos()? == GO_MONITOR_SLEEP;
-    if !is_go_monitor {
-        return clock_nanosleep(cx, libc::CLOCK_MONOTONIC, 0, duration, left);
-    }
-    cx.progress.state = Some(Box::new(GoMonitor));
-    let threads = || cx.node.processes[&cx.pid].threads.iter().map(|tid| &cx.node.threads[tid]);
-    let sleep = if threads().any(|thread| super::fs::is_syncing(&thread.progress)) {
-        GO_MONITOR_SLEEP
-    } else if threads().any(|thread| thread.call.is_some_and(occupies_go_processor)) {
-        GO_MONITOR_BUSY
+            && cx.tracee.read(duration)?.to_nanos()? == go_runtime::MONITOR_SLEEP;
+    if is_go_monitor {
+        go_runtime::sleep_as_monitor(cx)
     } else {
-        GO_MONITOR_IDLE
-    };
-    let deadline = Deadline::Monotonic(cx.node.clock.monotonic + sleep);
-    let deadline = cx.progress.deadline.flatten().map_or(deadline, |old| old.min(deadline));
-    cx.progress.deadline = Some(Some(deadline));
-    let wait = Wait::new(Interruption::Fails).on(WaitKey::Blocking(cx.pid));
-    cx.block_unless_expired(wait.until(Some(deadline)))
-}
-
-struct GoMonitor;
-
-/// Returns true if a Go thread that blocks in this syscall keeps its processor (P) until the
-/// monitor thread retakes it. That excludes the syscalls in which the runtime waits for work.
-pub(crate) fn occupies_go_processor(call: Call) -> bool {
-    !matches!(call.number, libc::SYS_futex | libc::SYS_epoll_pwait | libc::SYS_nanosleep)
+        clock_nanosleep(cx, libc::CLOCK_MONOTONIC, 0, duration, left)
+    }
 }
 
 pub(super) fn clock_nanosleep(

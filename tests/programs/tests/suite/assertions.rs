@@ -10,6 +10,7 @@ tests![
     records_are_read_wherever_a_program_sends_them,
     other_output_is_not_read_as_records,
     unread_records_cause_a_warning,
+    sdk_that_is_stopped_during_its_start_causes_no_warning,
     fixture_is_no_assertion,
     buffered_records_arrive_at_once,
     coverage_instrumentation_is_no_sdk,
@@ -136,6 +137,21 @@ fn unread_records_cause_a_warning() {
     }
     let outcome = outcome("unread", &format!("{start}; record fine always true true >>$sdk"), "");
     assert!(!has_warning(&outcome, "unread-assertions"), "{outcome}");
+}
+
+fn sdk_that_is_stopped_during_its_start_causes_no_warning() {
+    let script = "true 2>/dev/null </usr/lib/libvoidstar.so; sleep 0.5
+        record fine always true true >>$sdk";
+    let fault = |at, kind| format!("[[faults]]\nat = '{at}'\nnodes = 'n1'\n{kind}\n");
+    let stall = fault("100ms", "for = '5s'\nstall.syscall = 'disk'");
+    for faults in [
+        fault("100ms", "restart.down = '1s'"),
+        stall + &fault("3s", "crash = { down = '3s', unsynced = 'keep' }"),
+    ] {
+        let outcome = outcome("starting", script, &faults);
+        assert_eq!(outcome["ending"], "passed", "{outcome}");
+        assert!(!has_warning(&outcome, "unread-assertions"), "{faults}: {outcome}");
+    }
 }
 
 fn fixture_is_no_assertion() {

@@ -36,6 +36,7 @@ mod local_faults;
 mod maelstrom;
 mod network;
 mod network_faults;
+mod pacing;
 mod probe;
 mod races;
 mod separate;
@@ -74,6 +75,7 @@ const MODULES: &[&[Test]] = &[
     maelstrom::TESTS,
     network::TESTS,
     network_faults::TESTS,
+    pacing::TESTS,
     races::TESTS,
     separate::TESTS,
     sites::TESTS,

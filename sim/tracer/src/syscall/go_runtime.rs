@@ -1,0 +1,106 @@
+//! Lengthens the waits of Go's runtime that would wake a thread with nothing to do. Such wake-ups
+//! would take most of a run's CPU time.
+
+use super::{Context, Handled};
+use crate::arch::Call;
+use crate::node::{Deadline, Interruption, Node, Tid, Wait, WaitKey};
+
+const MILLISECOND: u64 = 1_000_000;
+/// The nanoseconds for which the monitor thread (`sysmon`) asks to sleep, in a loop. It gets them
+/// only at the start of a disk sync, which may be short.
+pub(super) const MONITOR_SLEEP: u64 = 20_000;
+/// The number of such short sleeps in a row. Retaking a processor needs two wake-ups within one
+/// syscall. After those, the monitor waits for 10 ms if another processor is idle.
+const SHORT_SLEEPS: u32 = 2;
+/// The monitor's sleep while a thread may hold a processor in a syscall.
+const MONITOR_BUSY: u64 = MILLISECOND;
+/// The monitor's sleep while it may have to preempt a goroutine, or to poll the network.
+const MONITOR_IDLE: u64 = 10 * MILLISECOND;
+/// The monitor's sleep while the other threads wait for work, and one of them polls the network.
+const MONITOR_PARKED: u64 = 1_000 * MILLISECOND;
+/// The `maxevents` of the network poller.
+const POLLER_EVENTS: u64 = 128;
+
+/// A thread that has slept as the monitor does.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct GoMonitor {
+    tid: Tid,
+    /// The sleeps that have ended since another thread was last held up.
+    sleeps: u32,
+}
+
+/// Returns true if a Go thread that blocks in this syscall keeps its processor (P) until the
+/// monitor thread retakes it. That excludes the syscalls in which the runtime waits for work.
+fn occupies_processor(call: Call) -> bool {
+    !matches!(call.number, libc::SYS_futex | libc::SYS_epoll_pwait | libc::SYS_nanosleep)
+}
+
+fn is_poller(call: Call) -> bool {
+    call.number == libc::SYS_epoll_pwait && call.arguments[2] == POLLER_EVENTS
+}
+
+/// Returns true for the futex wait of an idle Go thread. The locks and condition variables of C
+/// libraries use another operation or value.
+fn is_parking(call: Call) -> bool {
+    let [_, operation, value, ..] = call.arguments;
+    call.number == libc::SYS_futex
+        && operation as i32 == libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG
+        && value as u32 == 0
+}
+
+impl Node {
+    /// Returns true if a thread is held up by anything but the runtime's own wait for work.
+    fn needs_go_monitor(&self, tid: Tid) -> bool {
+        let Some(thread) = self.threads.get(&tid) else { return false };
+        let waits_for_work = thread.progress.has_blocked
+            && thread.call.is_some_and(|call| is_poller(call) || is_parking(call));
+        thread.suspension.is_some() || self.scheduler.wait_of(tid).is_some() && !waits_for_work
+    }
+
+    /// Lets the monitor of process `pid` shorten its sleep, if `tid` needs it after its turn.
+    pub(crate) fn notify_go_monitor(&mut self, pid: Tid, tid: Tid) {
+        let monitor = self.processes.get(&pid).and_then(|process| process.go_monitor);
+        if let Some(monitor) = monitor
+            && monitor.tid != tid
+            && self.needs_go_monitor(tid)
+        {
+            self.process_mut(pid).go_monitor = Some(GoMonitor { sleeps: 0, ..monitor });
+            self.scheduler.wake(WaitKey::Blocking(pid));
+        }
+    }
+}
+
+pub(super) fn sleep_as_monitor(cx: &mut Context<'_>) -> Handled {
+    let sleeps = cx.node.processes[&cx.pid].go_monitor.map_or(0, |monitor| monitor.sleeps);
+    let tids = &cx.node.processes[&cx.pid].threads;
+    let threads = || tids.iter().map(|tid| &cx.node.threads[tid]);
+    let is_syncing = threads().any(|thread| super::fs::is_syncing(&thread.progress));
+    let sleep = if is_syncing && sleeps < SHORT_SLEEPS {
+        MONITOR_SLEEP
+    } else if threads().any(|thread| thread.call.is_some_and(occupies_processor)) {
+        MONITOR_BUSY
+    } else if threads().any(|thread| thread.call.is_some_and(is_poller))
+        && !tids.iter().any(|tid| cx.node.needs_go_monitor(*tid))
+    {
+        MONITOR_PARKED
+    } else {
+        MONITOR_IDLE
+    };
+    let deadline = Deadline::Monotonic(cx.node.clock.monotonic + sleep);
+    let deadline = cx.progress.deadline.flatten().map_or(deadline, |old| old.min(deadline));
+    cx.progress.deadline = Some(Some(deadline));
+    let sleeps = sleeps.saturating_add(cx.has_expired(Some(deadline)).into());
+    let monitor = GoMonitor { tid: cx.tid, sleeps };
+    cx.node.process_mut(cx.pid).go_monitor = Some(monitor);
+    cx.progress.state = Some(Box::new(monitor));
+    let wait = Wait::new(Interruption::Fails).on(WaitKey::Blocking(cx.pid));
+    cx.block_unless_expired(wait.until(Some(deadline)))
+}
+
+/// Returns the milliseconds for which an `epoll_pwait` waits. Go's poller rounds the time to its
+/// next timer down, wakes too early, and waits for another millisecond, so one longer wait fires
+/// that timer no later. A short or round timeout is likely to be exact, and stays.
+pub(super) fn poller_timeout(cx: &Context<'_>, asked: i32) -> i32 {
+    let is_go = is_poller(cx.call) && cx.node.processes[&cx.pid].go_monitor.is_some();
+    if is_go && asked > 5 && asked % 5 != 0 { asked.saturating_add(1) } else { asked }
+}
