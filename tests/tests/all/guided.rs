@@ -180,6 +180,39 @@ fn ranges_of_vary_are_drawn_on_a_log_scale() {
 }
 
 #[test]
+fn series_of_faults_follows_the_leader_of_real_programs() {
+    let catalogue = squall_scenarios::catalogue();
+    let text = "format = 1\nscenario = { protocol = 'programs', duration = '20s', calm = '1s' }
+        cluster = { nodes = 3, clients = 0 }
+        config.programs.node = { command = ['true'], roles.leader.since = 'leads' }
+        chaos.pause = { every = '4s', for = '100ms..2s' }
+        chaos.crash = { every = '4s', down = '100ms..2s' }";
+    let document = Document::parse("series", text).expect("valid TOML");
+    let subject = catalogue.subject("programs").expect("it is shipped");
+    let planner = Planner::new(subject, document).expect("a valid scenario");
+    let variants = [Variant { called: "series".to_string(), cell: Vec::new(), planner }];
+    let strategy = StrategyKind::Guided.build_strategy(&variants).expect("a valid scenario");
+    let mut count = 0;
+    for seed in 0..100 {
+        let plan = strategy.plan(&variants[0], Task { number: seed, lane: 0, seed });
+        let mut faults = plan.expect("a valid plan").expect("the strategy never ends").faults;
+        faults.retain(|fault| !fault.name.contains("varied"));
+        if faults.iter().all(|fault| fault.selectors().all(|name| name != "leader")) {
+            continue;
+        }
+        count += 1;
+        for (first, next) in faults.iter().zip(&faults[1..]) {
+            let length = first.length().unwrap().high;
+            assert_eq!(first.kind().name(), next.kind().name());
+            assert!(length <= Span::secs(2), "{first:?}");
+            let latest_end = first.at.unwrap().high + first.within.unwrap() + length;
+            assert!(latest_end <= next.at.unwrap().low, "{first:?} {next:?}");
+        }
+    }
+    assert!((25..50).contains(&count), "{count}");
+}
+
+#[test]
 fn failure_with_a_short_calm_is_judged_by_the_whole_run() {
     let is_whole = |run: &&FinishedRun| run.plan.scenario.calm == Span::secs(5);
     let passing = runs(StrategyKind::Guided, "cache", &[], 40);

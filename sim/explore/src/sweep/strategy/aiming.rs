@@ -19,9 +19,9 @@ const TRIGGER_NODE: &str = "it";
 
 /// A chaos fault with a single target, from which aimed faults are made.
 #[derive(Clone, Copy)]
-struct Template<'a> {
-    fault: &'a Fault,
-    node: &'a str,
+pub(super) struct Template<'a> {
+    pub(super) fault: &'a Fault,
+    pub(super) node: &'a str,
 }
 
 /// Adds faults of one kind that begin at `moment`. They are copies of chaos faults in `plan` or
@@ -33,7 +33,14 @@ pub(super) fn aim(
     roster: &Roster,
     stream: &mut Stream,
 ) {
-    let templates = choose_templates(plan, spare, moment, roster, stream);
+    // The exact moment matters most for the faults that stop a node or its messages at once.
+    let weight = |kind: &str| match kind {
+        "crash" => 6,
+        "partition" => 4,
+        "pause" => 2,
+        _ => 1,
+    };
+    let templates = choose_templates(plan, spare, moment, roster, weight, stream);
     let Some(&first) = templates.first() else { return };
     let (kind, has_budget) = (first.fault.kind().name(), has_budget(first.fault));
     // A budget need not protect client programs, but `[chaos]` never targets them.
@@ -74,11 +81,12 @@ pub(super) fn aim(
 }
 
 /// Returns the usable faults of one random kind, in random order.
-fn choose_templates<'a>(
+pub(super) fn choose_templates<'a>(
     plan: &'a Plan,
     spare: &'a [Fault],
     moment: &Moment,
     roster: &Roster,
+    weight: fn(&str) -> u32,
     stream: &mut Stream,
 ) -> Vec<Template<'a>> {
     let aimed = plan.faults.iter().filter(|fault| is_chaos(fault) && fault.when.is_some());
@@ -97,14 +105,7 @@ fn choose_templates<'a>(
     if kinds.is_empty() {
         return templates;
     }
-    // The exact moment matters most for the faults that stop a node or its messages at once.
-    let weight = |kind: &&str| match *kind {
-        "crash" => 6,
-        "partition" => 4,
-        "pause" => 2,
-        _ => 1,
-    };
-    let kind = kinds[stream.weighted(&kinds.iter().map(weight).collect::<Vec<u32>>())];
+    let kind = kinds[stream.weighted(&kinds.iter().map(|it| weight(it)).collect::<Vec<u32>>())];
     templates.retain(|it| it.fault.kind().name() == kind);
     stream.shuffle(&mut templates);
     templates
@@ -131,7 +132,7 @@ fn template<'a>(fault: &'a Fault, roster: &Roster) -> Option<Template<'a>> {
 }
 
 /// Replaces the single target of a fault by `selector`.
-fn with_target(selector: &str, mut fault: Fault) -> Fault {
+pub(super) fn with_target(selector: &str, mut fault: Fault) -> Fault {
     let mut targets = vec![&mut fault.nodes];
     if let Some(partition) = &mut fault.partition {
         let names = partition.groups.iter_mut().chain(&mut partition.one_way).flatten();
@@ -152,7 +153,7 @@ fn random_delay(fault: &Fault, stream: &mut Stream) -> SpanRange {
     SpanRange::new(longest / 2, longest)
 }
 
-fn unused_name(plan: &Plan, kind: &str) -> String {
+pub(super) fn unused_name(plan: &Plan, kind: &str) -> String {
     let mut names = (1..).map(|number| format!("{CHAOS_PREFIX}aimed-{kind}-{number}"));
     let is_unused = |name: &String| plan.faults.iter().all(|fault| fault.name != *name);
     names.find(is_unused).expect("a plan has finitely many faults")

@@ -9,6 +9,7 @@ use super::corpus::{Corpus, Timeline};
 use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
 use super::moments::{Moment, Moments};
 use super::open_settings::vary_open_settings;
+use super::series::replace_by_series;
 use super::short_calm::{ShortCalm, cut_calm};
 use super::sites::aim_at_sites;
 use super::{RunFeedback, Strategy, Task};
@@ -50,6 +51,8 @@ enum Aiming {
     Moments(u32),
     /// The rare sites of real programs.
     Sites,
+    /// The leader of real programs, one fault at a time.
+    Series,
 }
 
 /// What is known about one scenario variant.
@@ -135,6 +138,7 @@ impl Knowledge {
                 }
             }
             Aiming::Sites => aim_at_sites(&mut plan, &roster, stream),
+            Aiming::Series => replace_by_series(&mut plan, &spare, &roster, stream),
         }
         if !self.keeps_fault_rate {
             vary_open_settings(&mut plan, &variant.planner, &self.facts, stream);
@@ -149,6 +153,10 @@ impl Knowledge {
             return (if moments == 0 { High } else { Mixed }, Aiming::Moments(moments));
         }
         // Real programs recover slowly, and do little if faults are dense.
+        let series_odds = if self.facts.roles.is_empty() { 8 } else { 2 };
+        if stream.below(series_odds) == 0 && !self.keeps_fault_rate {
+            return (Density::Long, Aiming::Series);
+        }
         let density = choose(stream, [Sparse, Sparse, Mixed, High]);
         let uses_sites = stream.below(2) == 0 && !self.keeps_fault_rate;
         (density, if uses_sites { Aiming::Sites } else { Aiming::Moments(moments) })

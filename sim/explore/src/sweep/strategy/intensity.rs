@@ -28,6 +28,8 @@ pub(super) enum Density {
     Mixed,
     /// Most or all kinds, at 4 or 8 times their rate.
     High,
+    /// All kinds, at 2 or 4 times their rate, and often with only their longest duration.
+    Long,
 }
 
 /// Returns true if a check of the plan may hold only at the scenario's own rate of faults.
@@ -57,6 +59,7 @@ pub(super) fn plan_with_density(
         Density::Sparse => (2, choose(stream, [100, 200])),
         Density::Mixed => (choose(stream, [2, 4, 6, 8]), choose(stream, [100, 200, 400])),
         Density::High => (choose(stream, [6, 8, 8]), 400),
+        Density::Long => (8, 200),
     };
     let mut disabled = Vec::new();
     let mut plan = planner.plan_on_scale(seed, stream.below(2) == 0, &mut |chaos| {
@@ -68,7 +71,9 @@ pub(super) fn plan_with_density(
             if kind == "membership" {
                 rate = rate.min(MEMBERSHIP_RATE_PERCENT_MAX);
             }
-            chaos.scale(kind, rate, choose(stream, DURATION_PERCENTS));
+            let is_longest = density == Density::Long && stream.below(4) == 0;
+            let percent = if is_longest { u32::MAX } else { choose(stream, DURATION_PERCENTS) };
+            chaos.scale(kind, rate, percent);
             if stream.below(8) >= enabled_eighths && index != always_enabled {
                 disabled.push(kind);
             }

@@ -13,6 +13,7 @@ mod moments;
 mod open_settings;
 mod portfolio;
 mod priorities;
+mod series;
 mod short_calm;
 mod sites;
 mod states;

@@ -63,11 +63,11 @@ impl Variation<'_> {
         let (original, recorded) = (self.plan.workload.clone(), self.plan.varied.len());
         // The client program of such a workload can have a fixed schema, such as a bank's accounts.
         let has_own_workload = self.plan.config.get("workload").is_some_and(|it| !it.is_null());
-        if self.varies("workload.keys") && !has_own_workload {
-            // With an arrival rate, an outage leaves many unknown operations, which can exhaust the
-            // history checker if they share a key.
-            let is_closed = original.arrivals == Arrivals::Closed;
-            let keys = choose(self.stream, if is_closed { [1, 2, 8] } else { [4, 8, 16] });
+        // With an arrival rate, an outage leaves many unknown operations, which can exhaust the
+        // history checker if they share a key. More keys would only make conflicts rarer.
+        let is_closed = original.arrivals == Arrivals::Closed;
+        if self.varies("workload.keys") && is_closed && !has_own_workload {
+            let keys = choose(self.stream, [1, 2]);
             self.plan.workload.keys = keys;
             self.record("workload.keys", &keys);
         }
@@ -76,10 +76,7 @@ impl Variation<'_> {
         }
         // Clients must still get many turns in the calm.
         let pace = self.draw_millis(6) * 4;
-        if self.varies("workload.pace")
-            && original.arrivals == Arrivals::Closed
-            && pace * 32 <= self.plan.scenario.calm
-        {
+        if self.varies("workload.pace") && is_closed && pace * 32 <= self.plan.scenario.calm {
             let pace = SpanRange::new(pace / 2, pace);
             self.plan.workload.pace = Some(pace);
             self.record("workload.pace", &pace);

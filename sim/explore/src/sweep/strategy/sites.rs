@@ -36,8 +36,11 @@ pub(super) fn aim_at_sites(plan: &mut Plan, roster: &Roster, stream: &mut Stream
         let most = choose(stream, [2, 8, 8, 32]);
         let wait = AtSite::new(1 + stream.below(most), within);
         if within > Span::ZERO && stream.below(4) != 0 {
-            fault
-                .edit_added_keys(&mut |keys| (keys.before_sync, keys.at_site) = (None, Some(wait)));
+            fault.edit_added_keys(&mut |keys| {
+                (keys.before_sync, keys.at_site) = (None, Some(wait));
+                // A stall that skips syscalls would let the thread leave the site.
+                keys.stall.iter_mut().for_each(|stall| stall.skip = 0);
+            });
         }
     }
 }

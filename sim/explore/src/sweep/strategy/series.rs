@@ -1,0 +1,79 @@
+//! Replaces the chaos of real programs by a series of faults of one kind, mostly on the leader.
+//! The other nodes stay healthy, so they move on without that node before it returns.
+//!
+//! Invariant: the faults are copies of chaos faults, and none overlaps the next.
+
+use super::aiming::{Template, choose_templates, unused_name, with_target};
+use super::intensity::{choose, is_chaos, storm_length};
+use super::moments::Moment;
+use squall_engine::plan::Plan;
+use squall_engine::scenario::fault::{Fault, SyscallClass};
+use squall_engine::scenario::{Roster, Waiver};
+use squall_engine::stream::Stream;
+use squall_engine::units::{Span, SpanRange};
+
+const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
+const SERIES_MAX: usize = 16;
+
+/// Does nothing if no chaos fault in `plan` or `spare` has a single target.
+pub(super) fn replace_by_series(
+    plan: &mut Plan,
+    spare: &[Fault],
+    roster: &Roster,
+    stream: &mut Stream,
+) {
+    // A fault that leaves a node's memory intact lets it act on outdated state.
+    let weight = |kind: &str| match kind {
+        "partition" => 6,
+        "crash" | "disk" | "pause" | "stall" => 3,
+        _ => 1,
+    };
+    let templates = choose_templates(plan, spare, &Moment::default(), roster, weight, stream);
+    let (storm, follows_leader) = (storm_length(plan), stream.below(4) != 0);
+    let longest_gap = storm / choose(stream, [6, 12, 24]);
+    let (mut series, mut end) = (Vec::new(), Span::ZERO);
+    for Template { fault, node } in templates.into_iter().cycle().take(SERIES_MAX) {
+        let at = end + stream.span(SpanRange::new(longest_gap / 2, longest_gap));
+        if at >= storm {
+            break;
+        }
+        let mut fault = Fault { at: Some(SpanRange::exactly(at)), step: None, ..fault.clone() };
+        fault.edit_added_keys(&mut |keys| {
+            keys.before_sync = None;
+            // A thread that hangs in a sync stops a node's commits, but not its timers.
+            if let Some(stall) = &mut keys.stall
+                && stall.syscall != SyscallClass::Network
+                && stream.below(4) != 0
+            {
+                stall.syscall = SyscallClass::Sync;
+            }
+        });
+        if let Some(role) = leader_role(plan, roster, node).filter(|_| follows_leader) {
+            fault = Fault { within: Some(longest_gap / 2), ..with_target(role, fault) };
+        }
+        end = at + fault.length().map_or(Span::ZERO, |length| length.high);
+        series.push(fault);
+    }
+    if series.is_empty() {
+        return;
+    }
+    plan.faults.retain(|fault| !is_chaos(fault));
+    for fault in series {
+        plan.faults.push(Fault { name: unused_name(plan, fault.kind().name()), ..fault });
+    }
+    // A deposed leader is as good a target as the new one.
+    if !plan.checks.allow.contains(&Waiver::AmbiguousRole) {
+        plan.checks.allow.push(Waiver::AmbiguousRole);
+    }
+}
+
+/// Returns a leader's role that only the kind of `node` has, since `[chaos]` may spare other kinds.
+fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str> {
+    let own_kind = roster.kind_of(roster.find(node)?)?;
+    LEADER_ROLES.into_iter().find(|role| {
+        roster.kinds().enumerate().all(|(index, kind)| {
+            let has_role = !plan.config["programs"][kind]["roles"][role].is_null();
+            has_role == (index == own_kind) && kind != *role
+        })
+    })
+}
