@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import tempfile
+import threading
 from collections import Counter
 from dataclasses import asdict, dataclass
 from pathlib import Path
@@ -31,6 +32,8 @@ BUGS = load_bugs()
 # Host load must not turn a slow run into a failure.
 HANDLER_TIMEOUT = ["--handler-timeout", "10m"]
 UNKNOWN = "unknown cause"
+# Set by SIGINT or SIGTERM. The current sweep is still classified and recorded.
+INTERRUPTED = threading.Event()
 
 
 @dataclass(frozen=True)
@@ -45,7 +48,7 @@ class Campaign:
         """Returns the bugs that this variant has or is the control of, or else the system's."""
         bugs = [bug for bug in BUGS.values() if bug.system.name == self.system]
         own = [bug for bug in bugs if self.variant in map(str, (bug.affected, bug.control))]
-        return own or bugs
+        return own or [bug for bug in bugs if self.variant.endswith(bug.name)] or bugs
 
 
 @dataclass(frozen=True)
@@ -70,6 +73,7 @@ class Target:
                 env=environment,
                 stdout=stdout,
                 stderr=stderr,
+                process_group=0,
             )
 
 
@@ -77,24 +81,20 @@ def read_lines(path: Path) -> list[Record]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> tuple[float, bool]:
-    """Stops a sweep at `limit` CPU seconds. Returns those used, and whether the user stopped it."""
+def wait_within(process: subprocess.Popen[bytes], clock: int, limit: float) -> float:
+    """Stops a sweep at `limit` CPU seconds or at an interruption, and returns the seconds used."""
 
     def used() -> float:
         return int.from_bytes(os.read(clock, 8), sys.byteorder) / 1e9
 
-    is_interrupted = False
-    try:
-        while process.poll() is None and used() < limit:
-            try:
-                process.wait(timeout=1)
-            except subprocess.TimeoutExpired:
-                continue
-    except KeyboardInterrupt:
-        is_interrupted = True
+    while process.poll() is None and used() < limit and not INTERRUPTED.is_set():
+        try:
+            process.wait(timeout=1)
+        except subprocess.TimeoutExpired:
+            continue
     process.send_signal(signal.SIGINT)
     process.wait()
-    return used(), is_interrupted
+    return used()
 
 
 def classify(target: Target, symptom: str, repro: Path) -> str:
@@ -140,7 +140,7 @@ def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float)
 
     clock = open_task_clock()
     process = target.start(arguments, out / "sweep.jsonl")
-    cpu, is_interrupted = wait_within(process, clock, cap - cpu_seconds(earlier))
+    cpu = wait_within(process, clock, cap - cpu_seconds(earlier))
     os.close(clock)
     if process.returncode not in (0, 1, 4, 130):
         sys.exit(f"squall exited with {process.returncode}:\n{(out / 'sweep.stderr').read_text()}")
@@ -160,7 +160,6 @@ def sweep(target: Target, campaign: Campaign, earlier: list[Record], cap: float)
         "runs": summary["runs"],
         "cpu_seconds": round(cpu, 1),
         "failures": failures,
-        "interrupted": is_interrupted,
     }
 
 
@@ -186,7 +185,7 @@ def search(target: Target, campaign: Campaign, cap: float, results: Path) -> boo
         records.append(sweep(target, campaign, records, cap))
         with results.open("a") as file:
             print(json.dumps(records[-1]), file=file)
-        if records[-1]["interrupted"]:
+        if INTERRUPTED.is_set():
             sys.exit(130)
     return has_found(target.bug.name, records)
 
@@ -233,6 +232,7 @@ def parse_arguments() -> argparse.Namespace:
     add("--first-seed", type=int, default=0, help="another value starts an independent campaign")
     add("--label", help="the name of this squall in the results; by default a hash of it")
     add("--set", action="append", default=[], metavar="KEY=VALUE", help="fixes a scenario key")
+    add("--targeted", action="store_true", help="add the faults and settings chosen for the bug")
     add("--expect", choices=["found", "absent"], help="exit with 1 unless each campaign ends so")
     version = parser.add_mutually_exclusive_group()
     version.add_argument("--control", action="store_true", help="use the fixed version or setting")
@@ -246,14 +246,19 @@ def parse_arguments() -> argparse.Namespace:
 
 def choose_variant(bug: Bug, arguments: argparse.Namespace) -> Variant | None:
     variant = bug.control if arguments.control else bug.affected
-    if variant is None:
+    if variant is None or (arguments.targeted and not bug.targeted):
         return None
-    return Variant(arguments.version or variant.version, variant.set + arguments.set)
+    version, settings = arguments.version or variant.version, variant.set + arguments.set
+    if arguments.targeted:
+        name = f"{Variant(version, settings)} targeted at {bug.name}"
+        return Variant(version, bug.targeted + settings, name)
+    return Variant(version, settings)
 
 
 def main() -> int:
     arguments = parse_arguments()
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda *_: INTERRUPTED.set())
     cache, squall = arguments.cache.resolve(), arguments.squall.resolve()
     results = arguments.results or cache / "results.jsonl"
     names = arguments.bugs or list(BUGS)
@@ -264,10 +269,12 @@ def main() -> int:
     for bug in (BUGS[name] for name in names):
         variant = choose_variant(bug, arguments)
         if variant is None:
-            print(f"{bug.name} has no control", flush=True)
+            print(f"{bug.name} has no such variant", flush=True)
             continue
         print(f"{bug.name}: {bug.system.name} {variant}", flush=True)
         target = Target(squall, bug, variant, build(bug.system, variant.version, cache))
+        if INTERRUPTED.is_set():
+            return 130
         if arguments.action == "run":
             label = arguments.label or hashlib.sha256(squall.read_bytes()).hexdigest()[:8]
             campaign = Campaign(

@@ -26,10 +26,11 @@ class Variant:
 
     version: str
     set: list[str] = field(default_factory=list)
+    name: str = ""
 
     def __str__(self) -> str:
         short = (re.sub(r"^[\w.]*\.environment\.", "", setting) for setting in self.set)
-        return " ".join([self.version, *short])
+        return self.name or " ".join([self.version, *short])
 
 
 @dataclass(frozen=True)
@@ -43,6 +44,7 @@ class Bug:
     symptom: str
     evidence: list[str] = field(default_factory=list)
     unless: list[str] = field(default_factory=list)
+    targeted: list[str] = field(default_factory=list)
 
     def has_symptom(self, symptom: str) -> bool:
         return re.search(self.symptom, symptom) is not None
