@@ -152,6 +152,8 @@ pub(in crate::sim) struct CallRecord {
     /// Time at which the operation ended with any outcome, or its invocation time if it has not
     /// ended.
     pub(in crate::sim) ended_at: Time,
+    /// Whether the operation has ended. It can end at the time of its invocation.
+    pub(in crate::sim) has_ended: bool,
     /// Whether the operation was invoked independently of the completion of earlier operations.
     is_open_loop: bool,
     /// Whether the operation succeeded without a retry or a redirect.
@@ -453,6 +455,7 @@ impl Core {
             called_at: now,
             settled: event,
             ended_at: now,
+            has_ended: false,
             is_open_loop: false,
             is_first_try_success: false,
             kind: None,
@@ -596,7 +599,7 @@ impl Core {
         }
         self.on_operation_ended(outcome != OperationOutcome::Abandoned);
         let call = &mut self.clients.calls[pending.index];
-        call.ended_at = self.now;
+        (call.ended_at, call.has_ended) = (self.now, true);
         self.stats.last_operation_end = self.now;
         match outcome {
             OperationOutcome::Ok(_) => {

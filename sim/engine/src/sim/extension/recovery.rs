@@ -72,7 +72,7 @@ impl OperationClassSummary {
     }
 
     fn is_served(&self, calls: &[CallRecord]) -> bool {
-        let has_ended = |index: &usize| calls[*index].ended_at > calls[*index].called_at;
+        let has_ended = |index: &usize| calls[*index].has_ended;
         let has_relapsed =
             self.failures.len() >= RELAPSE_MIN || self.failures.iter().any(has_ended);
         self.final_read_succeeded || self.workload_succeeded && !has_relapsed
