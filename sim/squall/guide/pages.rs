@@ -27,6 +27,7 @@ pages! {
     "many seeds" {
         sweeping "sweeping": "run many seeds, group failures, accept known ones"
         strategies "strategies": "find rare bugs sooner"
+        bugs_found "bugs-found": "what the search has found in etcd, NATS and other real systems"
         exhaustive "exhaustive": "try every run with a few lost messages, partitions or crashes"
         crash_states "crash-states": "test a store against torn writes and every power loss"
         code_coverage "code-coverage": "the error handling of real programs that no run reached"

@@ -181,7 +181,7 @@ fn ranges_of_vary_are_drawn_on_a_log_scale() {
 
 #[test]
 fn series_of_faults_follows_the_leader_of_real_programs() {
-    let catalogue = squall_scenarios::catalogue();
+    let catalogue = squall_scenarios::with_programs();
     let text = "format = 1\nscenario = { protocol = 'programs', duration = '20s', calm = '1s' }
         cluster = { nodes = 3, clients = 0 }
         config.programs.node = { command = ['true'], roles.leader.since = 'leads' }
