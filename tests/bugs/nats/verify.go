@@ -46,6 +46,9 @@ func (w *workload) Verify() {
 	if !harness.Eventually("the stream is available", w.useStream) {
 		return
 	}
+	if !harness.Eventually("the durable consumer is available", w.findConsumer) {
+		return
+	}
 	// missing has an entry for each server whose replica has been read.
 	missing := map[string][]uint64{}
 	err := harness.Retry(func() error {
@@ -77,6 +80,13 @@ func (w *workload) useStream() error {
 		return err
 	}
 	return w.publish(client)
+}
+
+func (w *workload) findConsumer() error {
+	ctx, cancel := deadline()
+	defer cancel()
+	_, err := harness.Pick(w.clients).Consumer(ctx, streamName, durable)
+	return err
 }
 
 // readSomeReplica reads the whole stream through a consumer without replicas, which gets its
