@@ -71,6 +71,8 @@ const fn file_model(
 const REGISTER: &[&str] =
     &["read", "get", "r", "write", "put", "set", "w", "append", "cas", "delete", "del", "remove"];
 
+pub(super) const KV_EMPTY_DELETES: &str = "kv-empty-deletes";
+
 const COUNTER: &[&str] = &["add", "inc", "increment", "read"];
 
 const SET_FINAL_ABOUT: &str = "add, read; only the last read is checked, as by Jepsen's `set`";
@@ -80,7 +82,7 @@ const KAFKA: &[&str] =
 
 /// All non-transactional models. If several match a file, inference picks the first, unless the
 /// results of reads identify another.
-const FILE_MODELS: [FileModel; 26] = [
+const FILE_MODELS: [FileModel; 27] = [
     file_model(
         "kv",
         TextKv::ABOUT,
@@ -108,6 +110,13 @@ const FILE_MODELS: [FileModel; 26] = [
         ModelKind::Registers,
         &[],
         check_specialized::<TextKv, Whole<TextKv>>,
+    ),
+    file_model(
+        KV_EMPTY_DELETES,
+        "kv in which writing \"\" deletes the key",
+        ModelKind::Registers,
+        &[],
+        check_specialized::<TextKv, TextKv>,
     ),
     file_model(
         "multi-register",

@@ -1,7 +1,7 @@
 //! Reads a file and selects the model and the level to check it against.
 
 use super::isolation::{RequiredLevel, parse_levels};
-use super::models::{self, FileModel, PreparedTranscript, canonical_model};
+use super::models::{self, FileModel, KV_EMPTY_DELETES, PreparedTranscript, canonical_model};
 use super::operations::CheckInput;
 use super::reporter::Reporter;
 use super::{
@@ -156,8 +156,10 @@ fn check_operations(
     let mut prepared = model.prepare_transcript(transcript, nil_is_unknown)?;
     let mut setup = apply_initial(model, is_weaker, options, &mut prepared)?;
     let calls = &mut prepared.transcript.recording.calls;
-    if model.has_keys() && distinguish_empty_strings(&mut setup, calls) {
-        reporter.read_as += "\n\"\" is a value of its own; record a write that deletes as `delete`";
+    let keeps_empty = model.has_keys() && model.name != KV_EMPTY_DELETES;
+    if keeps_empty && distinguish_empty_strings(&mut setup, calls) {
+        reporter.read_as +=
+            &format!("\n\"\" is a value; if writing it deletes, use --model {KV_EMPTY_DELETES}");
     }
     for note in &prepared.notes {
         reporter.read_as += &format!("\n{note}");

@@ -163,6 +163,12 @@ fn written_empty_string_differs_from_nil() {
     check(&[write, read_nil], CheckVerdict::Violated);
     check(&[read_nil, write, read_empty, cas], CheckVerdict::Ok);
     check(&[read_empty, write, read_empty], CheckVerdict::Ok);
+
+    let options = CheckOptions { model: Some("kv-empty-deletes".into()), ..options.clone() };
+    let write_one = "0 | write | 1 | 1";
+    assert_verdict(&edn_history(&[write_one, write, read_nil]), &options, CheckVerdict::Ok, "");
+    let lost = edn_history(&[write, write_one, read_nil]);
+    assert_verdict(&lost, &options, CheckVerdict::Violated, "");
 }
 
 #[test]

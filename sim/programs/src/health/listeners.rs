@@ -1,7 +1,7 @@
 //! Tracks the ports on which programs should accept connections, and judges their probes.
 
 use super::probes::{self, Probe, VIOLATION_TIMEOUT};
-use super::{Endpoint, Health, Moment, Timeline, allow_hint};
+use super::{Health, Moment, Timeline, allow_hint};
 use crate::assertions::FirstFailure;
 use crate::client;
 use crate::config::{Config, kind_of};
@@ -117,10 +117,11 @@ pub(super) fn check(
     }
     if is_calm && can_warn {
         for probe in &mut probes {
+            let endpoint = probe.endpoint();
+            probe.overdue = health.traffic.updates.overdue(endpoint, timeline);
             if probe.is_for_clients {
                 probe.read = client::for_kind(config.client).zip(health.listeners.last_read);
             } else {
-                let endpoint = Endpoint { node: probe.node, port: Some(probe.port) };
                 probe.failed_get = health.traffic.service.request_to_repeat(endpoint);
             }
         }
@@ -132,10 +133,12 @@ pub(super) fn check(
         return Vec::new();
     }
     let mut health = run.health();
-    for probe in probes.iter().filter(|probe| probe.failed_get.is_some()) {
-        if probe.finding == probes::Finding::Healthy {
-            let endpoint = Endpoint { node: probe.node, port: Some(probe.port) };
-            health.traffic.service.record_late_response(endpoint);
+    for probe in &probes {
+        if let Some(client) = probe.answered {
+            health.traffic.updates.record_response(probe.endpoint(), client);
+        }
+        if probe.has_late_response() {
+            health.traffic.service.record_late_response(probe.endpoint());
         }
     }
     let is_standby = |probe: &Probe| {

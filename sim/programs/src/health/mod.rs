@@ -16,6 +16,7 @@ mod service;
 mod suspects;
 mod timeline;
 mod traffic;
+mod updates;
 
 pub(crate) use exits::UnexpectedExit;
 pub(crate) use listeners::ReadyProgram;
@@ -65,6 +66,7 @@ impl Health {
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);
         self.traffic.service.record_start(node);
+        self.traffic.updates.record_start(node);
         self.suspects.record_stop(node);
     }
 
@@ -173,9 +175,11 @@ fn idle_warnings(
             services.iter().find_map(|it| it.outage_warning(node, roster, timeline, is_unchecked))
         };
         let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
-        let partial = || health.traffic.partial_outage_warning(node, roster, timeline);
+        let partial =
+            || health.traffic.partial_outage_warning(node, roster, timeline, is_unchecked);
+        let updates = || health.traffic.updates.warning(node, roster, timeline);
         if has_passed {
-            idle.or_else(outage).or_else(probe).or_else(partial)
+            idle.or_else(outage).or_else(probe).or_else(partial).or_else(updates)
         } else {
             idle.or_else(probe)
         }

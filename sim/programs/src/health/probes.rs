@@ -3,7 +3,7 @@
 //! Clients keep their connections and stay with one node, so the run itself need not show that a
 //! server has stopped accepting, or that a node without clients hangs.
 
-use super::service::{PASSIVE_ROLES, is_redirect};
+use super::service::{Endpoint, PASSIVE_ROLES, is_redirect};
 use crate::address::{PROBE_ADDRESS, probe_id};
 use crate::client::{BuiltInClient, Outcome};
 use crate::host::{Epilogue, Run};
@@ -12,11 +12,14 @@ use crate::server::Operation;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
+use std::net::SocketAddrV4;
 
 /// How long a server may take before it gets a warning.
 const WARNING_TIMEOUT: Span = Span::secs(10);
 /// The same for a request that a fault may have made fail. Circuit breakers stay open for long.
 const RECOVERY_TIMEOUT: Span = Span::secs(60);
+/// The same for a request that may be a long poll. Consul's last up to 10 minutes and a sixteenth.
+const LONG_POLL_TIMEOUT: Span = Span::secs(660);
 /// How long all servers of the clients may take to accept a connection before that is a violation.
 pub(super) const VIOLATION_TIMEOUT: Span = Span::secs(30);
 const RETRY_INTERVAL: Span = Span::millis(500);
@@ -50,6 +53,10 @@ pub(super) struct Probe {
     pub(super) read: Option<(&'static dyn BuiltInClient, Operation)>,
     /// An HTTP request of another program that the port failed last, to send instead of `read`.
     pub(super) failed_get: Option<Vec<u8>>,
+    /// The connections of other programs that still wait for a response from the port.
+    pub(super) overdue: Vec<SocketAddrV4>,
+    /// The first of `overdue` that has got a successful response.
+    pub(super) answered: Option<SocketAddrV4>,
     pub(super) finding: Finding,
     pub(super) was_accepted: bool,
     /// The current connection, and the bytes that it has received.
@@ -68,6 +75,8 @@ impl Probe {
             is_excused: false,
             read: None,
             failed_get: None,
+            overdue: Vec::new(),
+            answered: None,
             finding: Finding::NotAccepted,
             was_accepted: false,
             connection: None,
@@ -87,7 +96,45 @@ impl Probe {
     }
 
     pub(super) fn timeout(&self) -> Span {
-        if self.failed_get.is_some() { RECOVERY_TIMEOUT } else { WARNING_TIMEOUT }
+        match (&self.failed_get, &self.finding) {
+            (None, _) => WARNING_TIMEOUT,
+            (Some(_), Finding::Unanswered) => LONG_POLL_TIMEOUT,
+            (Some(_), _) => RECOVERY_TIMEOUT,
+        }
+    }
+
+    pub(super) fn endpoint(&self) -> Endpoint {
+        Endpoint { node: self.node, port: Some(self.port) }
+    }
+
+    /// Returns true if the port has now served the kind of request that it had left unanswered.
+    pub(super) fn has_late_response(&self) -> bool {
+        if self.failed_get.is_some() {
+            self.finding == Finding::Healthy
+        } else {
+            self.answered.is_some()
+        }
+    }
+
+    /// Returns the time until which the epilogue must run for this probe.
+    fn deadline(&self) -> Option<Span> {
+        if !self.overdue.is_empty() {
+            return Some(LONG_POLL_TIMEOUT);
+        }
+        (!self.is_satisfied()).then(|| self.timeout())
+    }
+
+    fn observe_packets(&mut self, response: &Response) {
+        for packet in response.packets.iter().flatten() {
+            let status = packet.payload().strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
+            if let Some(digit) = status
+                && packet.source().port() == self.port
+                && self.overdue.contains(&packet.destination())
+            {
+                self.answered = (*digit != b'5').then_some(packet.destination());
+                self.overdue.clear();
+            }
+        }
     }
 
     /// Describes the finding as a verb phrase.
@@ -190,7 +237,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
         probe.connect(run, &mut epilogue, Span::ZERO);
     }
     loop {
-        let timeout = probes.iter().filter(|it| !it.is_satisfied()).map(Probe::timeout).max();
+        let timeout = probes.iter().filter_map(Probe::deadline).max();
         let limit = if is_unreachable(probes) {
             VIOLATION_TIMEOUT
         } else if let Some(timeout) = timeout {
@@ -200,6 +247,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
         for probe in probes.iter_mut().filter(|probe| probe.node == node) {
+            probe.observe_packets(&response);
             let Some(finding) = probe.observe(&response) else { continue };
             if let Some((id, _)) = probe.connection.take() {
                 epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Reset)]);

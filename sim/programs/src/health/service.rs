@@ -3,6 +3,7 @@
 
 use super::outage::Outage;
 use super::{Moment, Timeline, allow_hint};
+use squall::engine::scenario::protocol_info::LEADER_ROLES;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
@@ -11,8 +12,6 @@ use squall::sorted::{VecMap, VecSet};
 /// The roles in which a correct node may leave all requests to others.
 pub(super) const PASSIVE_ROLES: [&str; 6] =
     ["backup", "candidate", "follower", "observer", "replica", "standby"];
-/// The roles in which a node may be the only one that serves.
-const ACTIVE_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
 /// Texts, in lower case, with which a node in a passive role refuses a request.
 const REDIRECTS: [&str; 8] = [
     "-readonly",
@@ -124,7 +123,7 @@ impl Service {
         if PASSIVE_ROLES.contains(&outage.role) { None } else { outage.request_to_repeat() }
     }
 
-    /// Records that a repeated `GET` was served, so the unanswered ones were slow or long polls.
+    /// Records that a request was served after the run, so the unanswered ones were long polls.
     pub(super) fn record_late_response(&mut self, endpoint: Endpoint) {
         let record = self.0.entry(endpoint).or_default();
         if record.outage.last_error.is_none() {
@@ -194,7 +193,7 @@ impl Service {
             Reply::Success => {
                 record.outage = Outage::default();
                 let follows_errors = std::mem::take(&mut record.failures).last_error.is_some();
-                let is_active = ACTIVE_ROLES.contains(&role);
+                let is_active = LEADER_ROLES.contains(&role);
                 let was_serving = std::mem::replace(&mut record.is_serving, true);
                 if was_serving && let Some(period) = record.periods.last_mut() {
                     (period.last, period.is_active) = (now, period.is_active && is_active);
@@ -287,7 +286,7 @@ impl Service {
         }
         let latest = periods.iter().max_by_key(|(_, period)| period.last);
         latest.is_some_and(|(other, _)| *other != node)
-            && !ACTIVE_ROLES.contains(&role)
+            && !LEADER_ROLES.contains(&role)
             && has_one_active_node(&periods)
     }
 

@@ -6,6 +6,7 @@
 
 use super::outage::Outage;
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
+use super::updates::Updates;
 use super::{Moment, Timeline, allow_hint};
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;
@@ -36,6 +37,8 @@ struct Port {
     has_outside_client: bool,
     /// The errors of the whole run, other than refusals, even if successes came in between.
     errors: Outage,
+    /// Like `errors`, for those that may be ordinary results.
+    rejections: Outage,
     last_response: Time,
 }
 
@@ -48,6 +51,7 @@ impl Port {
 #[derive(Default)]
 pub(crate) struct Traffic {
     pub(super) service: Service,
+    pub(super) updates: Updates,
     /// The ports that each node has opened.
     ports: VecMap<(NodeId, u16), Port>,
     /// The addresses with a request that the endpoint has not answered, while it is not serving.
@@ -111,20 +115,21 @@ impl Traffic {
     }
 
     /// Returns a warning if `node` answered some requests with errors to the end, without a fault.
+    /// Errors that may be ordinary results are left to the run's checks, if it has any.
     pub(super) fn partial_outage_warning(
         &self,
         node: NodeId,
         roster: &Roster,
         timeline: &Timeline,
+        is_unchecked: bool,
     ) -> Option<ProtocolWarning> {
-        let mut own = self.ports.iter().filter(|((other, _), _)| *other == node);
-        own.find_map(|((_, number), port)| {
+        let describe = |number: u16, port: &Port, errors: &Outage| {
             let ((first, last), error) =
-                port.errors.unexplained(timeline).zip(port.errors.last_error.as_ref())?;
+                errors.unexplained(timeline).zip(errors.last_error.as_ref())?;
             let has_ended = last.at + RESPONSE_TIME < port.last_response.min(timeline.end);
             let is_standby = is_redirect(error)
-                || PASSIVE_ROLES.contains(&port.errors.role)
-                || self.service.is_standby(node, port.errors.role, roster);
+                || PASSIVE_ROLES.contains(&errors.role)
+                || self.service.is_standby(node, errors.role, roster);
             if has_ended || is_standby {
                 return None;
             }
@@ -136,6 +141,12 @@ impl Traffic {
                 allow_hint(Waiver::IdleNodes)
             );
             Some(first.warning(Waiver::IdleNodes.name(), sentence, 1))
+        };
+        let mut own = self.ports.iter().filter(|((other, _), _)| *other == node);
+        own.find_map(|((_, number), port)| {
+            let rejected =
+                if is_unchecked { describe(*number, port, &port.rejections) } else { None };
+            describe(*number, port, &port.errors).or(rejected)
         })
     }
 
@@ -162,6 +173,8 @@ impl Traffic {
                 self.service.expect_response(endpoint, process.role());
                 if is_plain_get(packet.payload()) {
                     self.service.record_get(endpoint, packet.payload());
+                } else if is_http {
+                    self.updates.record_request(endpoint, from, process.role());
                 }
             }
             if self.service.is_serving(endpoint) {
@@ -204,6 +217,7 @@ impl Traffic {
             }
             let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
             state.is_http |= status.is_some();
+            self.updates.record_response(endpoint, to);
             state.has_decoded_response |= labels.meaning(index).is_some();
             state.has_outside_client |= process
                 .run
@@ -214,7 +228,7 @@ impl Traffic {
                     self.service.record_greeting(endpoint);
                     continue;
                 }
-                (Some(meaning), _) => meaning == Meaning::Failure,
+                (Some(meaning), _) => meaning != Meaning::Data,
                 (None, Some(digit)) => *digit == b'5',
                 (None, None) if state.is_http => continue,
                 (None, None) => {
@@ -235,8 +249,11 @@ impl Traffic {
                 let describe = || labels.describe(index, packet);
                 // A standby or a server that sheds load answers 503 on purpose.
                 if status.is_none() || payload.get(9..12) != Some(b"503") {
-                    state.errors.record(process.role());
-                    state.errors.last_error = Some(describe().replace(['\r', '\n'], " "));
+                    let is_rejection = labels.meaning(index) == Some(Meaning::Rejection);
+                    let errors =
+                        if is_rejection { &mut state.rejections } else { &mut state.errors };
+                    errors.record(process.role());
+                    errors.last_error = Some(describe().replace(['\r', '\n'], " "));
                 }
                 self.service.record_reply(endpoint, process.role(), Reply::Error(&describe));
             }

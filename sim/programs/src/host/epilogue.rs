@@ -118,9 +118,9 @@ impl<'r> Epilogue<'r> {
             Some(wake) => self.wakes.insert(node, at + self.run.machine(node).time_until(wake)),
             None => self.wakes.remove(&node),
         };
-        for packets in response.packets.drain(..) {
-            if let Some(to) = self.run.destination(&packets) {
-                self.send(to, PACKET_LATENCY, packets.into_iter().map(Input::Packet).collect());
+        for packets in &response.packets {
+            if let Some(to) = self.run.destination(packets) {
+                self.send(to, PACKET_LATENCY, packets.iter().cloned().map(Input::Packet).collect());
             }
         }
         for id in response.syncs.drain(..) {

@@ -26,8 +26,10 @@ const PRIORITY: u8 = 0x20;
 const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \
     ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE \
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
-/// The gRPC status codes that blame the server, from `UNKNOWN` to `DATA_LOSS`.
-const SERVER_STATUSES: [&str; 8] = ["2", "4", "8", "9", "12", "13", "14", "15"];
+/// The gRPC status codes that blame the server, from `DEADLINE_EXCEEDED` to `DATA_LOSS`.
+const SERVER_STATUSES: [u32; 5] = [4, 12, 13, 14, 15];
+/// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which handlers also return as results.
+const AMBIGUOUS_STATUSES: [u32; 3] = [2, 8, 9];
 /// The names of HTTP/2's error codes, in order from 0.
 const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR SETTINGS_TIMEOUT \
     STREAM_CLOSED FRAME_SIZE_ERROR REFUSED_STREAM CANCEL COMPRESSION_ERROR CONNECT_ERROR \
@@ -87,7 +89,8 @@ impl Http2 {
         if let Some(content_type) = get("content-type") {
             self.is_grpc = content_type.starts_with("application/grpc");
         }
-        if get("grpc-status").is_some_and(|code| SERVER_STATUSES.contains(&code.as_str()))
+        let grpc_status = get("grpc-status").and_then(|code| code.parse().ok()).unwrap_or(0);
+        if SERVER_STATUSES.contains(&grpc_status)
             || get(":status").is_some_and(|status| status.starts_with('5'))
         {
             self.failed_stream = Some(stream);
@@ -103,7 +106,11 @@ impl Http2 {
             (.., Some(status)) if !self.is_grpc || status != "200" => format!("HTTP/2 {status}"),
             _ => return Frame::Control("HTTP/2 HEADERS"),
         };
-        self.content(stream, format!("{text} (stream {stream})"))
+        let text = format!("{text} (stream {stream})");
+        if AMBIGUOUS_STATUSES.contains(&grpc_status) {
+            return Frame::Rejection(text);
+        }
+        self.content(stream, text)
     }
 
     fn content(&self, stream: u32, text: String) -> Frame {

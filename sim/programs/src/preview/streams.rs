@@ -48,6 +48,8 @@ pub(super) enum Frame {
     Content(String),
     /// A response by which a server says that it cannot serve a request.
     Failure(String),
+    /// An error that may also be an ordinary result of the application.
+    Rejection(String),
     /// A frame that is worth showing, but is neither a request nor a response.
     Notice(String),
     /// The name of a control frame. It is shown only if the segment carries no application data.
@@ -58,6 +60,7 @@ pub(super) enum Frame {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Meaning {
     Control,
+    Rejection,
     Failure,
     Data,
 }
@@ -220,10 +223,14 @@ impl Stream {
             *meaning = (*meaning).max(match frame {
                 Frame::Content(_) => Meaning::Data,
                 Frame::Failure(_) => Meaning::Failure,
+                Frame::Rejection(_) => Meaning::Rejection,
                 Frame::Notice(_) | Frame::Control(_) => Meaning::Control,
             });
             match frame {
-                Frame::Content(text) | Frame::Failure(text) | Frame::Notice(text)
+                Frame::Content(text)
+                | Frame::Failure(text)
+                | Frame::Rejection(text)
+                | Frame::Notice(text)
                     if content.len() < MAX_FRAMES =>
                 {
                     content.push(text);

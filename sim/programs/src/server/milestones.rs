@@ -2,11 +2,10 @@
 //! `checks.sometimes` to require that they occur in at least one run.
 
 use super::Program;
+use squall::engine::scenario::protocol_info::LEADER_ROLES;
 use squall::prelude::*;
 use squall::sorted::VecMap;
 
-/// The role names that mark a node as the leader or primary.
-const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
 /// The role names that mark a node as a replica. A replica's promotion counts as a failover even if
 /// the old primary never announced a role.
 const REPLICA_ROLES: [&str; 2] = ["backup", "replica"];

@@ -50,10 +50,18 @@ static void serve_bytes(const char *response, int size) {
         if (!fork()) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
-                if (has_changed("long-poll")) sleep(30);
+                if (has_changed("long-poll")) sleep(300);
+                if (has_changed("mute-posts") || has_changed("poll-and-mute-posts")) {
+                    if (request[0] == 'P') continue;
+                    if (change[0] == 'p') sleep(30);
+                }
                 if (has_changed("read-only") && request[0] == 'P' && response[0] == '+')
                     dprintf(connection, "-MISCONF\r\n");
-                else if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
+                // `then grpc-NN` replaces the status of a response to POST.
+                else if (!strncmp(change, "grpc-", 5) && has_changed(change) && request[0] == 'P') {
+                    memcpy(mempcpy(request, response, size - 2), change + 5, 2);
+                    write(connection, request, size);
+                } else if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
                     dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
                 else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
                 else if (!has_changed("mute")) write(connection, response, size);

@@ -36,6 +36,7 @@ tests![
     recent_fault_does_not_excuse_a_lasting_outage,
     working_requests_and_other_checks_do_not_hide_errors,
     long_poll_is_not_an_outage,
+    grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
 ];
@@ -572,15 +573,35 @@ fn working_requests_and_other_checks_do_not_hide_errors() {
 }
 
 fn long_poll_is_not_an_outage() {
-    let run = |change: &str| {
+    let run = |change: &str, methods: &str| {
         let script = format!(
             "test {{index}} = 2 || exec $S listen then {change} serve 200
-            for i in $(seq 16); do sleep 0.5; $S get {{ip.n1}} & done; exec $S"
+            for i in $(seq 16); do sleep 0.5; for m in {methods}; do $S $m {{ip.n1}} & done; done
+            exec $S"
         );
         Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("long-poll", &script)
     };
-    run("long-poll").assert_passes(&[]);
-    run("mute").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
+    for method in ["get", "post"] {
+        run("long-poll", method).assert_passes(&[]);
+        run("mute", method).assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
+    }
+    for change in ["mute-posts", "poll-and-mute-posts"] {
+        run(change, "get post").assert_passes(&["idle-nodes: n1 answered no request other than"]);
+    }
+}
+
+fn grpc_status_that_may_be_a_result_is_left_to_the_checks() {
+    let run = |status: &str, rest: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then grpc-{status} grpc 00
+            for i in $(seq 16); do sleep 0.5; $S post {{ip.n1}} get {{ip.n1}} exit 0; done; exec $S"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest }.run("grpc-result", &script)
+    };
+    let (checked, warning) = ("fail_on = ['overdrawn']", "idle-nodes: n1 kept failing some");
+    run("09", checked).assert_passes(&[]);
+    run("02", "").assert_passes(&[warning]);
+    run("13", checked).assert_passes(&[warning]);
 }
 
 fn malformed_response_violates_runs_unless_the_client_is_wrong() {

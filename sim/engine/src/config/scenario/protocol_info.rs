@@ -111,6 +111,10 @@ impl From<DerivedMeasure> for MeasureInfo {
     }
 }
 
+/// The role names that mark the one node which leads the others.
+#[doc(hidden)]
+pub const LEADER_ROLES: &[&str] = &["active", "coordinator", "leader", "master", "primary"];
+
 /// The property that transactions satisfy the required isolation level.
 pub const ISOLATION: PropertyInfo = PropertyInfo {
     name: "isolation",
