@@ -6,13 +6,14 @@
 use super::aiming::{Template, choose_templates, unused_name, with_target};
 use super::intensity::{choose, is_chaos, storm_length};
 use super::moments::Moment;
+use super::sites::aim_at_sites;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::{Fault, SyscallClass};
+use squall_engine::scenario::protocol_info::LEADER_ROLES;
 use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::stream::Stream;
 use squall_engine::units::{Span, SpanRange};
 
-const LEADER_ROLES: [&str; 5] = ["active", "coordinator", "leader", "master", "primary"];
 const SERIES_MAX: usize = 16;
 
 /// Does nothing if no chaos fault in `plan` or `spare` has a single target.
@@ -28,6 +29,10 @@ pub(super) fn replace_by_series(
         "crash" | "disk" | "pause" | "stall" => 3,
         _ => 1,
     };
+    // A single server has no peers that move on without it, so its recovery matters most.
+    let single_server_weight = |kind: &str| if kind == "crash" { 12 } else { 1 };
+    let servers = roster.nodes().filter(|node| !roster.is_client_program(*node)).count();
+    let weight = if servers == 1 { single_server_weight } else { weight };
     let templates = choose_templates(plan, spare, &Moment::default(), roster, weight, stream);
     let (storm, follows_leader) = (storm_length(plan), stream.below(4) != 0);
     let longest_gap = storm / choose(stream, [6, 12, 24]);
@@ -54,12 +59,13 @@ pub(super) fn replace_by_series(
         end = at + fault.length().map_or(Span::ZERO, |length| length.high);
         series.push(fault);
     }
-    if series.is_empty() {
-        return;
-    }
+    let Some(has_crashes) = series.first().map(|fault| fault.crash.is_some()) else { return };
     plan.faults.retain(|fault| !is_chaos(fault));
     for fault in series {
         plan.faults.push(Fault { name: unused_name(plan, fault.kind().name()), ..fault });
+    }
+    if has_crashes && stream.below(4) != 0 {
+        aim_at_sites(plan, roster, stream);
     }
     // A deposed leader is as good a target as the new one.
     if !plan.checks.allow.contains(&Waiver::AmbiguousRole) {
@@ -70,7 +76,7 @@ pub(super) fn replace_by_series(
 /// Returns a leader's role that only the kind of `node` has, since `[chaos]` may spare other kinds.
 fn leader_role(plan: &Plan, roster: &Roster, node: &str) -> Option<&'static str> {
     let own_kind = roster.kind_of(roster.find(node)?)?;
-    LEADER_ROLES.into_iter().find(|role| {
+    LEADER_ROLES.iter().copied().find(|role| {
         roster.kinds().enumerate().all(|(index, kind)| {
             let has_role = !plan.config["programs"][kind]["roles"][role].is_null();
             has_role == (index == own_kind) && kind != *role
