@@ -5,6 +5,7 @@ use super::sdk::selected_path;
 use crate::ptrace::{Address, Tracee};
 use crate::sandbox::SDK_VARIABLES;
 use crate::sections::Sections;
+use crate::stack::ProcessCode;
 pub(crate) use memchr::memmem::find;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -95,8 +96,9 @@ impl ProcessImage<'_> {
 /// Returns true if a newly executed program has the Go SDK. Without cgo, that SDK makes no syscall
 /// unless it has an output file. A build tag can leave the module in a program without its code.
 pub(super) fn has_go_sdk(tracee: &Tracee) -> bool {
+    let [_, (variable, _)] = SDK_VARIABLES;
     read_go_build_info(tracee).is_some_and(|info| find(&info, GO_MODULE).is_some())
-        && ProcessImage::new(tracee).has_native_sdk()
+        && ProcessCode::read(tracee.host_tid).has_constant(variable.as_bytes())
 }
 
 fn read_go_build_info(tracee: &Tracee) -> Option<Vec<u8>> {

@@ -8,6 +8,7 @@ use addr2line::gimli::{self, EndianSlice};
 use elf::ElfBytes;
 use elf::abi::{PT_LOAD, STT_FUNC, STT_GNU_IFUNC};
 use elf::endian::LittleEndian;
+use rustix::mm::{MapFlags, ProtFlags, mmap};
 use std::cell::{OnceCell, RefCell};
 use std::fmt::Write;
 use std::io::Read;
@@ -21,8 +22,7 @@ pub(super) type Slice = EndianSlice<'static, gimli::LittleEndian>;
 type FileId = [u64; 5];
 
 thread_local! {
-    /// The files that have been read. Their bytes are leaked, since a tracer serves only one run. A
-    /// mapping would instead keep a deleted file on the node's disk.
+    /// The files that have been read. Their bytes are leaked, since a tracer does not live long.
     static LOADED: RefCell<Vec<(FileId, Option<Rc<Binary>>)>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -184,8 +184,25 @@ fn read_elf(path: &str) -> Option<Elf> {
     if bytes != elf::abi::ELFMAGIC {
         return None;
     }
+    if let Some(mapped) = map_host_file(&file) {
+        return Elf::minimal_parse(mapped).ok();
+    }
     file.read_to_end(&mut bytes).ok()?;
     Elf::minimal_parse(bytes.leak()).ok()
+}
+
+/// Maps a file for good, unless it may be on a node's disk, where that would keep its blocks.
+#[expect(unsafe_code, reason = "the mapping is never removed, and no node can write to the file")]
+fn map_host_file(file: &std::fs::File) -> Option<&'static [u8]> {
+    let mount = rustix::fs::fstatfs(file).ok()?;
+    if mount.f_flags as u64 & libc::ST_RDONLY == 0 || mount.f_type == libc::TMPFS_MAGIC {
+        return None;
+    }
+    let size = file.metadata().ok()?.len() as usize;
+    unsafe {
+        let start = mmap(std::ptr::null_mut(), size, ProtFlags::READ, MapFlags::PRIVATE, file, 0);
+        Some(std::slice::from_raw_parts(start.ok()?.cast(), size))
+    }
 }
 
 fn read_debug_file(elf: &Elf) -> Option<Elf> {

@@ -80,7 +80,9 @@ impl GoTable {
     /// has the same name.
     pub(super) fn entry_of(&self, name: &str) -> Option<u64> {
         let functions = (0..self.word(COUNT)?).map_while(|index| self.function(index));
-        let named = functions.filter(|function| function.name() == Some(name));
+        let (names, wanted) = (self.data.get(self.word(NAMES)?..)?, format!("{name}\0"));
+        let is_wanted = |at| names.get(at..).is_some_and(|it| it.starts_with(wanted.as_bytes()));
+        let named = functions.filter(|function| function.field(NAME).is_some_and(is_wanted));
         named.min_by_key(|function| !function.has_flag(ASSEMBLY))?.entry()
     }
 

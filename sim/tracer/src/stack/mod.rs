@@ -75,6 +75,13 @@ impl ProcessCode {
         files
     }
 
+    /// Returns true if the section `.rodata` of a mapped file contains `text`.
+    pub(crate) fn has_constant(&self, text: &[u8]) -> bool {
+        let binaries = self.mappings.iter().filter_map(|it| Binary::load(self.host_pid, it));
+        let mut sections = binaries.filter_map(|binary| binary.section(".rodata"));
+        sections.any(|(_, bytes)| memchr::memmem::find(bytes, text).is_some())
+    }
+
     /// See [`stack_of`].
     pub(crate) fn stack_of(&self, tracee: &Tracee) -> Vec<Frame> {
         let Ok(registers) = tracee.registers() else { return Vec::new() };
