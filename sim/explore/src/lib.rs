@@ -17,6 +17,8 @@ pub mod what_if;
 pub use exec::executor::{Executor, Readers, Run};
 pub use exec::finished_run::FinishedRun;
 pub use exec::log_filter;
+#[doc(hidden)]
+pub use exec::prefix_cache;
 pub use exec::worker_pool::WorkerPool;
 pub use exec::{breakpoint, capture, determinism, isolated, panics, watchdog, worker};
 pub use results::bound_chart;

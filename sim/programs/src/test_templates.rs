@@ -101,7 +101,7 @@ pub(crate) fn discover(
                 format!("the test template `{template}` has no driver or anytime command");
             return Err(invalid(kind, message));
         }
-        if config.start != Start::Ready || scenario.checks.wait_for_ready == Some(false) {
+        if config.start == Start::Boot || scenario.checks.wait_for_ready == Some(false) {
             let message = format!(
                 "`{kind}` has test templates, which need `config.start = \"ready\"` and \
                  `checks.wait_for_ready`; `test_templates = \"\"` ignores them"

@@ -169,6 +169,23 @@ pub struct Request {
     pub dump: Option<DumpRequest>,
     /// If true, the other fields are ignored, and the response has only [`Response::coverage`].
     pub ends_coverage: bool,
+    /// If set, the other fields except `node` are ignored.
+    pub(crate) snapshot: Option<SnapshotRequest>,
+}
+
+/// An operation on the copies of nodes that a tracer keeps, each under an id of its client's choice.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) enum SnapshotRequest {
+    /// Copies the node, unless the copy would take more than `limit` bytes.
+    Save {
+        id: usize,
+        limit: u64,
+    },
+    /// Removes the node, and puts a copy of a snapshot in its place if one is given.
+    Restore(Option<usize>),
+    Discard(usize),
+    /// Removes all nodes, so that another run can begin.
+    EndRun,
 }
 
 /// An event that the simulator delivers to a node.
@@ -357,7 +374,7 @@ pub enum ClientAction {
 }
 
 /// An event that a simulated client observes on its TCP connection to a node.
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum ClientEvent {
     /// The connection is established.
@@ -623,24 +640,36 @@ pub struct Response {
     /// Whether a program has ever started an Antithesis SDK whose output the tracer has not
     /// received. A later response can withdraw this, since an SDK takes a moment to begin.
     pub has_unread_sdk: bool,
+    /// The bytes that a new copy of a node takes, or `None` if the node could not be copied. After
+    /// [`SnapshotRequest::EndRun`], those of the tracer itself.
+    pub(crate) memory: Option<u64>,
 }
 
 /// The tracer's reply to its settings or to a request.
 pub(crate) type Reply = Result<Response, Error>;
 
-/// Writes a serialized value, preceded by its length as four little-endian bytes.
-pub(crate) fn send(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
-    let mut frame = postcard::to_extend(value, vec![0; 4]).map_err(io::Error::other)?;
+/// Returns a serialized value, preceded by its length as four little-endian bytes.
+pub(crate) fn encode(value: &impl Serialize) -> io::Result<Vec<u8>> {
+    let mut frame = Vec::with_capacity(128);
+    frame.extend([0; 4]);
+    let mut frame = postcard::to_extend(value, frame).map_err(io::Error::other)?;
     let length = u32::try_from(frame.len() - 4).map_err(io::Error::other)?;
     frame[..4].copy_from_slice(&length.to_le_bytes());
-    to.write_all(&frame)
+    Ok(frame)
 }
 
-/// Reads a value that [`send`] wrote.
-pub(crate) fn receive<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+pub(crate) fn send(to: &mut impl Write, value: &impl Serialize) -> io::Result<()> {
+    to.write_all(&encode(value)?)
+}
+
+/// Reads the bytes of a value that [`send`] wrote, without their length.
+pub(crate) fn receive_bytes(from: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     from.read_exact(&mut length)?;
-    let mut frame = vec![0; u32::from_le_bytes(length) as usize];
-    from.read_exact(&mut frame)?;
-    postcard::from_bytes(&frame).map_err(io::Error::other)
+    let mut bytes = vec![0; u32::from_le_bytes(length) as usize];
+    from.read_exact(&mut bytes).map(|()| bytes)
+}
+
+pub(crate) fn receive<T: DeserializeOwned>(from: &mut impl Read) -> io::Result<T> {
+    postcard::from_bytes(&receive_bytes(from)?).map_err(io::Error::other)
 }

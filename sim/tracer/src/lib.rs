@@ -63,12 +63,16 @@ mod sections;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod server;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
+mod snapshot;
+#[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod stack;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod storage;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod syscall;
 
+#[doc(hidden)]
+pub use client::Reuse;
 pub use client::{Tracer, TracerHandle};
 pub use error::Error;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]

@@ -4,11 +4,12 @@ use crate::arch::Vdso;
 use crate::coverage::Coverage;
 use crate::dump;
 use crate::error::{During, Error};
-use crate::ipc::{self, Input, Reply, Request, Response};
+use crate::ipc::{self, Input, Reply, Request, Response, SnapshotRequest};
 use crate::keep::Keep;
 use crate::node::{HandleListener, Node, Shared};
 use crate::ptrace::interrupts;
 use crate::sandbox;
+use crate::snapshot::Store;
 use crate::syscall::log::SyscallLog;
 use procfs_core::FromRead;
 use procfs_core::process::Status;
@@ -34,6 +35,7 @@ struct Server {
     shared: Rc<Shared>,
     keep: Option<Keep>,
     nodes: BTreeMap<u32, Node>,
+    snapshots: Store,
 }
 
 /// Handles requests until the simulator closes the pipe or exits.
@@ -83,10 +85,24 @@ impl Server {
             settings,
             host,
         };
-        Ok(Server { shared: Rc::new(shared), keep, nodes: BTreeMap::new() })
+        Ok(Server {
+            shared: Rc::new(shared),
+            keep,
+            nodes: BTreeMap::new(),
+            snapshots: Store::new(),
+        })
     }
 
     fn handle(&mut self, request: Request) -> Reply {
+        if let Some(snapshot) = request.snapshot {
+            let memory = self.snapshots.handle(snapshot, request.node, &mut self.nodes);
+            if matches!(snapshot, SnapshotRequest::EndRun) {
+                let Shared { coverage, settings, host, .. } = &*self.shared;
+                coverage.replace(settings.measures_coverage.then(Coverage::default));
+                let _ = std::fs::remove_dir_all(host.scratch().join("cores"));
+            }
+            return Ok(Response { memory, ..Response::default() });
+        }
         if let Some(request) = &request.dump {
             let dumps =
                 dump::dump_nodes(self.shared.settings.cores.as_ref(), &self.nodes, request)?;
@@ -104,13 +120,16 @@ impl Server {
             }
             (Entry::Vacant(_), _) => return Err("it has not booted").during("run a node"),
         };
-        node.handle(request)
+        let response = node.handle(request)?;
+        self.snapshots.exercise(node);
+        Ok(response)
     }
 
     /// Kills the nodes, saves their files and flushes the syscall log. After an error (`is_idle` is
     /// false), a thread may still be running or untracked, so the processes are killed but not
     /// reaped.
     fn shut_down(&mut self, is_idle: bool) -> Result<(), Error> {
+        self.snapshots.clear();
         for node in self.nodes.values_mut() {
             if is_idle {
                 node.kill();

@@ -12,6 +12,7 @@ use crate::output::formatting::shell_quote_path;
 use crate::output::verdict::format_changed_seed;
 use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
+use squall_explore::prefix_cache::PrefixCache;
 use squall_replay::{ColorDepth, MIN_SCREEN_SIZE, Runner, Session, Theme, View, ViewerOptions};
 
 /// Arguments of `squall replay`.
@@ -74,6 +75,7 @@ pub(crate) fn replay(
     }
     let planner = code.as_ref().and_then(|(subject, origin)| planner_from_origin(*subject, origin));
     let handler_timeout = options.source.limit.parse_handler_timeout()?;
+    let _scope = PrefixCache::default().enter();
     let mut replay_runner = code.map(|(subject, origin)| ReplayRunner {
         subject,
         origin,

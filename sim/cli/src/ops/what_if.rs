@@ -24,6 +24,7 @@ use squall_explore::causal_history::Step;
 use squall_explore::explain::{
     Explanation, FailureRateSample, Ingredient, IngredientKind, RemovalResult, Scope, explain,
 };
+use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::ShrinkError;
 use squall_explore::what_if::{self, ModifiedPlan};
@@ -187,6 +188,7 @@ impl Runner for ReplayRunner<'_> {
     fn save(&mut self, recording: &Recording, at: EventId) -> Result<SavedPlan, String> {
         let path = unused_file_name(at);
         let plan = recording.header.plan.clone();
+        let _scope = PrefixCache::bypass();
         let repro = self.executor().record_repro(plan, self.origin.clone());
         let repro = repro.map_err(|error| error.to_string())?;
         // The plan may be an edited copy of a shrunk one, so the file does not claim either.

@@ -68,6 +68,9 @@ pub trait HandlerTracker {
     fn checks_history(&self) {}
     /// Called when the run is handed off to another process, which has its own watchdog.
     fn leaves(&self) {}
+    /// Called when the running handler has finished a part of its work, which restarts its timeout.
+    #[doc(hidden)]
+    fn makes_progress(&self) {}
 
     /// Registers a function that describes what the run's real programs are doing. It is called on
     /// another thread if a handler hangs.

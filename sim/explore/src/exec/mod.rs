@@ -9,6 +9,7 @@ pub(crate) mod finished_run;
 pub mod isolated;
 pub mod log_filter;
 pub mod panics;
+pub mod prefix_cache;
 pub(crate) mod threads;
 pub mod watchdog;
 pub mod worker;

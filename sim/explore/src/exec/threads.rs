@@ -1,6 +1,7 @@
 //! Helpers for running work on several host threads.
 
 use crate::exec::panics::{InternalError, catch_internal};
+use crate::exec::prefix_cache::PrefixCache;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -65,9 +66,13 @@ pub(crate) fn parallel_map<T: Send + Sync>(
             });
         }
     };
+    let shares_prefixes = PrefixCache::current().is_some();
     std::thread::scope(|scope| {
         for _ in 1..threads.min(count) {
-            scope.spawn(drain_queue);
+            scope.spawn(|| {
+                let _scope = shares_prefixes.then(|| PrefixCache::default().enter());
+                drain_queue();
+            });
         }
         drain_queue();
     });

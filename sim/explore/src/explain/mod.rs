@@ -17,6 +17,7 @@ pub use crate::compat::explain::*;
 use crate::exec::capture::Capture;
 use crate::exec::executor::rerun_for_decisions;
 use crate::exec::panics;
+use crate::exec::prefix_cache::PrefixCache;
 use crate::results::causal_history::{CausalHistoryReader, Step};
 use crate::results::fingerprint::Fingerprint;
 use crate::results::story::{Selection, StoryBuilder};
@@ -165,6 +166,7 @@ pub fn explain_with<'b>(
     run: &mut Run<'b>,
     progress: &mut Progress<'b>,
 ) -> Result<Explanation, ShrinkError> {
+    let _scope = PrefixCache::current().unwrap_or_default().enter();
     panics::with_context(plan, || build_explanation(subject, plan, planner, options, run, progress))
 }
 

@@ -40,6 +40,7 @@ pub(crate) use triggers::{TriggerCounts, has_counting_trigger};
 
 use crate::Symptom;
 use crate::exec::panics;
+use crate::exec::prefix_cache::PrefixCache;
 use crate::results::causal_history::CausalHistoryReader;
 use crate::results::fingerprint::{Fingerprint, compute_fingerprint};
 use candidate::CandidateKey;
@@ -162,7 +163,10 @@ pub(crate) fn shrink_with_trigger_counts(
     progress: &mut Progress<'_>,
 ) -> Result<ShrinkOutcome, ShrinkError> {
     panics::with_context(plan, || {
+        let cache = PrefixCache::default();
+        let scope = cache.enter();
         let mut shrinker = Shrinker::new(subject, plan, limits, run, progress)?;
+        let original = shrinker.fallback.clone();
         shrinker.trigger_counts = trigger_counts;
         let first = shrinker.fingerprint_and_message()?;
         let bound = shrinker.double_upper_bound_while_violated();
@@ -171,6 +175,11 @@ pub(crate) fn shrink_with_trigger_counts(
         let mut obstacles = shrinker.list_obstacles();
         if let Some(bound) = bound {
             shrinker.restore_bound(bound).map_err(ShrinkError::Plan)?;
+        }
+        drop(scope);
+        if cache.reuses() > 0 && shrinker.best != *plan && !shrinker.confirm_best() {
+            (shrinker.best, shrinker.report) = original;
+            obstacles = vec![Obstacle::NotRepeatable];
         }
         let ended = shrinker.stop_reason();
         let last = if shrinker.best == *plan {

@@ -8,6 +8,8 @@ use super::network::{constant_network, typical_latency};
 use super::operations::{earliest_start, retain_by_position, retain_operations};
 use super::test_commands::TEST_COMMANDS_KEY;
 use super::{PlanList, Shrinker};
+use crate::results::causal_history::CausalHistoryReader;
+use crate::results::fingerprint::Fingerprint;
 use squall_engine::ids::Time;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
@@ -66,6 +68,16 @@ impl Shrinker<'_, '_> {
             PlanList::ALL.into_iter().for_each(|list| self.remove_single_items(list));
         }
         self.limit_reached = self.should_stop();
+    }
+
+    /// Runs the best plan again, and takes its fingerprint. Returns true if it fails in the same way.
+    pub(super) fn confirm_best(&mut self) -> bool {
+        let mut events = CausalHistoryReader::default();
+        let rerun = (self.run)(&self.best, Some(&mut events));
+        self.runs += 1;
+        self.fingerprint =
+            self.violation().map(|it| Fingerprint::from_run(&self.best, it, &events));
+        rerun.is_ok_and(|rerun| rerun.symptom().as_ref() == Some(&self.symptom))
     }
 
     /// Records the original duration in a candidate that is shorter. Otherwise the default

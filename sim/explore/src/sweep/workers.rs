@@ -5,6 +5,7 @@
 
 use super::{Finding, Findings, RunFeedback, RunSpace, Strategy, Task, Variant, run_for_strategy};
 use crate::exec::panics::{InternalError, catch_internal};
+use crate::exec::prefix_cache::{PrefixCache, confirm_failure};
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
 use crate::results::code_coverage::Collector;
@@ -240,13 +241,20 @@ impl SharedState<'_> {
         worker: &WorkerState,
         strategy: &dyn Strategy,
         task: Task,
+        boots: &PrefixCache,
     ) -> Result<(), SweepError> {
         let variant = &self.sweep.lanes[task.lane];
         let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(()) };
         let (subject, watchdog) = (variant.planner.subject(), &mut *lock(&worker.watchdog));
+        let mut run = |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog);
         let (mut finished, states) =
-            run_for_strategy(strategy, (task, plan), subject, self.host, watchdog)?;
+            if subject.starts_programs() && plan.config["start"] == "shared" {
+                let _scope = boots.enter();
+                confirm_failure(|| run(plan.clone()))?
+            } else {
+                run(plan)?
+            };
         finished.plan.varied.splice(0..0, variant.cell.iter().cloned());
         lock(&worker.tallies)[task.lane].add(&finished);
         self.host.ended(task, &finished);
@@ -297,9 +305,10 @@ impl SharedState<'_> {
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
     let _scope = Collector::enter(shared.host.code_coverage());
+    let boots = PrefixCache::default();
     while let Some(task) = shared.next_task(end) {
         shared.host.set_current_task(thread, Some(task));
-        let result = catch_internal(|| shared.run_task(worker, strategy, task));
+        let result = catch_internal(|| shared.run_task(worker, strategy, task, &boots));
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}

@@ -17,6 +17,8 @@ pub enum Start {
     Boot,
     /// Time 0 is when all programs are ready and `setup` has run.
     Ready,
+    /// Like `ready`, but 16 consecutive seeds have the same boot, which a sweep runs only once.
+    Shared,
 }
 
 /// The restart policy for a program that exits by itself.

@@ -17,6 +17,7 @@ mod progress;
 mod protocol;
 mod run;
 mod settings;
+mod tracers;
 
 pub(crate) use epilogue::Epilogue;
 pub(crate) use machine::Machine;

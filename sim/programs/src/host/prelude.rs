@@ -5,7 +5,7 @@
 //! output and failures are reported at the node's first event.
 
 use super::Run;
-use crate::config::{Client, Config, kind_of};
+use crate::config::{Client, Config, Start, kind_of};
 use crate::process::{Now, Supervisor};
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
@@ -16,6 +16,7 @@ use squall_tracer::ipc::Input;
 
 pub(super) const PACKET_LATENCY: Span = Span::micros(500);
 pub(super) const SYNC_LATENCY: Span = Span::millis(1);
+const SEEDS_PER_BOOT: u64 = 16;
 /// The wall time at time 0 before any clock offset, in Unix nanoseconds: 2025-01-01T00:00:00Z.
 const WALL_EPOCH: u64 = 1_735_689_600_000_000_000;
 
@@ -45,10 +46,12 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn 
         wakes: VecMap::new(),
         pending: VecMap::new(),
     };
+    let shares_boot = config.start == Start::Shared;
+    let seed = if shares_boot { plan.seed - plan.seed % SEEDS_PER_BOOT } else { plan.seed };
     for node in run.roster.nodes().filter(|node| !run.roster.is_spare(*node)) {
         let program = config.programs.get(kind_of(node, &run.roster)).cloned().unwrap_or_default();
         let name = format!("{} before time 0", run.roster.name(node));
-        let mut random = Stream::named(plan.seed, StreamKind::Node, &name);
+        let mut random = Stream::named(seed, StreamKind::Node, &name);
         run.machine(node).boot_in_prelude(&mut random);
         let mut supervisor = Supervisor::new(node, program);
         let boot = supervisor.boot(run, config.client == Client::Lines, random.next_u64());
@@ -58,6 +61,7 @@ pub(crate) fn run(run: &Run, plan: &Plan, config: &Config, tracker: Option<&dyn 
     while !prelude.is_over() {
         prelude.advance();
     }
+    run.expect_branches();
     prelude.transfer_state_to_run();
 }
 

@@ -4,6 +4,7 @@ use super::branch::CommandTap;
 use super::frames::innermost_function;
 use super::interleaving::Interleaving;
 use super::settings::{TracerOptions, tracer_settings};
+use super::tracers::{LeasedTracer, snapshot_memory};
 use super::{ClusterProgress, Machine};
 use crate::address::Addresses;
 use crate::assertions::Assertions;
@@ -15,6 +16,7 @@ use crate::log_patterns::LogPatterns;
 use crate::process::{StdoutUse, Supervisor};
 use crate::transcript::Transcript;
 use squall::cleanup;
+use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{CrashLosses, ProtocolWarning};
@@ -25,7 +27,7 @@ use squall_tracer::ipc::{
     CoreSettings, Crash, DumpRequest, ExitStatus, JobId, NodeDump, Packet, Request, Response,
     Warning,
 };
-use squall_tracer::{Error, Tracer, TracerHandle};
+use squall_tracer::{Error, TracerHandle};
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -81,7 +83,7 @@ pub(crate) struct Run {
     error: OnceCell<PlanError>,
     hang_info: Arc<HangInfo>,
     handle: TracerHandle,
-    tracer: RefCell<Tracer>,
+    tracer: RefCell<LeasedTracer>,
     /// Terminates the tracer if the watchdog ends the process. This field is declared after
     /// `tracer`, so that it is dropped only after the tracer has exited.
     _cleanup: Option<cleanup::Guard>,
@@ -123,8 +125,9 @@ impl Run {
         let is_inspected = cores.as_ref().is_some_and(|cores| cores.includes_failed_exits);
         settings.disk.can_lose_power |= has_change_steps || is_inspected;
         settings.cores = cores;
-        let tracer = Tracer::start(&settings).map_err(|error| setup_error(&error))?;
-        let handle = tracer.handle().map_err(|error| setup_error(&error))?;
+        let tracer = LeasedTracer::start(&settings, snapshot_memory()?);
+        let mut tracer = tracer.map_err(|error| setup_error(&error))?;
+        let handle = tracer.get().handle().map_err(|error| setup_error(&error))?;
         let writes_files =
             settings.keep.is_some() || settings.syscall_log.is_some() || settings.cores.is_some();
         let cleanup = writes_files.then(|| {
@@ -142,7 +145,7 @@ impl Run {
             assertions: Rc::default(),
             log_patterns: Rc::default(),
             has_change_steps,
-            has_prelude: config.start == Start::Ready,
+            has_prelude: config.start != Start::Boot,
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
@@ -166,6 +169,17 @@ impl Run {
             _cleanup: cleanup,
             roster,
         })
+    }
+
+    /// Lets `tracker` diagnose a hang, and tells it of the progress within long requests.
+    pub(crate) fn connect_tracker(&self, tracker: &Rc<dyn HandlerTracker>) {
+        tracker.set_diagnosis(self.diagnosis());
+        self.tracer.borrow_mut().tracker = Some(tracker.clone());
+    }
+
+    /// Announces that other runs are likely to differ from this one from here on.
+    pub(crate) fn expect_branches(&self) {
+        self.tracer.borrow_mut().expect_branches();
     }
 
     pub(crate) fn machine(&self, node: NodeId) -> RefMut<'_, Machine> {
@@ -379,7 +393,7 @@ impl Run {
     }
 
     /// Returns a function that describes, from any thread, what the running node is doing.
-    pub(crate) fn diagnosis(&self) -> Box<dyn Fn() -> String + Send> {
+    fn diagnosis(&self) -> Box<dyn Fn() -> String + Send> {
         let (tracer, hang_info) = (self.handle.clone(), self.hang_info.clone());
         let names = self.roster.node_names();
         Box::new(move || {

@@ -21,16 +21,16 @@ pub(super) fn inspect<P: ProgramProtocol>(
         perform(run, config, stopped, request)
     };
     let InspectionAction::Dump(target) = &request.action else {
-        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_deref())?;
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_ref())?;
         return stop(subject, started, request, tracker, &mut act);
     };
     paths.cores = Some(target.clone());
-    let started = start_run::<P>(plan, &paths, Purpose::Dump, tracker.as_deref())?;
+    let started = start_run::<P>(plan, &paths, Purpose::Dump, tracker.as_ref())?;
     let mut dump = stop(subject, started, request, tracker.clone(), &mut act)?;
     // Only for a dump does the tracer track the unsynced data of a run without power losses.
     if !can_lose_power(&plan.faults) {
         let paths = OutputPaths::default();
-        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_deref())?;
+        let started = start_run::<P>(plan, &paths, Purpose::Verdict, tracker.as_ref())?;
         let original = stop(subject, started, request, tracker, &mut |_, _, stopped| {
             Ok(Inspection::new(stopped))
         })?;
@@ -58,6 +58,7 @@ fn stop<P: ProgramProtocol>(
     let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
     let mut result = None;
     let last = subject.stop_on(&plan, request, tracker, host, &mut |stopped| {
+        run.expect_branches();
         result = Some(act(&run, &programs, stopped));
     })?;
     result.unwrap_or_else(|| {

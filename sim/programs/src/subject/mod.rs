@@ -120,7 +120,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             plan,
             &options.output_paths,
             Purpose::Verdict,
-            options.tracker.as_deref(),
+            options.tracker.as_ref(),
         )?;
         let host = ProgramHost::<P>::new(run.clone(), P::shared_state(&plan, &config));
         let tracker = options.tracker.clone();
@@ -271,7 +271,7 @@ fn start_run<P: ProgramProtocol>(
     plan: &Plan,
     paths: &OutputPaths,
     purpose: Purpose,
-    tracker: Option<&dyn HandlerTracker>,
+    tracker: Option<&Rc<dyn HandlerTracker>>,
 ) -> Result<StartedRun<P>, PlanError> {
     require_installed(check_needs(plan))?;
     let SplitPlan { plan, mut tracing, delay_script, test_commands, .. } = SplitPlan::new(plan)?;
@@ -295,10 +295,10 @@ fn start_run<P: ProgramProtocol>(
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
     run.cluster().add_test_commands(&test_commands, plan.seed, &run.roster);
     if let Some(tracker) = tracker {
-        tracker.set_diagnosis(run.diagnosis());
+        run.connect_tracker(tracker);
     }
     if run.has_prelude {
-        prelude::run(&run, &plan, &programs, tracker);
+        prelude::run(&run, &plan, &programs, tracker.map(|it| &**it));
     }
     if let Some(error) = run.error() {
         return Err(error);

@@ -2,13 +2,24 @@
 
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 mod affinity;
+mod cache;
 #[cfg(all(target_os = "linux", target_arch = "x86_64"))]
 pub(crate) mod id_maps;
 #[cfg_attr(not(all(target_os = "linux", target_arch = "x86_64")), path = "unsupported.rs")]
 mod process;
 
-use crate::error::Error;
-use crate::ipc::{Request, Response, Settings};
+use crate::error::{During, Error};
+use crate::ipc::{self, Reply, Request, Response, Settings};
+use cache::Cache;
+pub use cache::Reuse;
+
+fn encode(message: &impl serde::Serialize) -> Result<Vec<u8>, Error> {
+    ipc::encode(message).during("send a request to the tracer")
+}
+
+fn decode(reply: &[u8]) -> Reply {
+    postcard::from_bytes(reply).during("read the tracer's response")?
+}
 
 /// The tracer process of one run. Dropping a `Tracer` ends the process and waits for it to exit.
 ///
@@ -16,7 +27,10 @@ use crate::ipc::{Request, Response, Settings};
 /// `Tracer` is dropped.
 #[derive(Debug)]
 #[non_exhaustive]
-pub struct Tracer(process::Process);
+pub struct Tracer {
+    process: process::Process,
+    cache: Option<Cache>,
+}
 
 impl Tracer {
     /// Starts a tracer process, by running the current executable with the argument
@@ -25,7 +39,7 @@ impl Tracer {
     /// # Errors
     /// If the platform is not supported, or the host forbids user namespaces.
     pub fn start(settings: &Settings) -> Result<Tracer, Error> {
-        process::Process::start(settings).map(Tracer)
+        Ok(Tracer { process: process::Process::start(settings)?, cache: None })
     }
 
     /// Sends a request and waits for its response.
@@ -33,7 +47,7 @@ impl Tracer {
     /// # Errors
     /// If the tracer cannot complete the request, or has exited.
     pub fn request(&mut self, request: &Request) -> Result<Response, Error> {
-        self.0.request(request)
+        self.request_with(request, &|| {})
     }
 
     /// Returns a handle with which another thread can interrupt a request that does not end.
@@ -41,7 +55,66 @@ impl Tracer {
     /// # Errors
     /// If the process has no free file descriptor.
     pub fn handle(&self) -> Result<TracerHandle, Error> {
-        self.0.handle().map(TracerHandle)
+        self.process.handle().map(TracerHandle)
+    }
+}
+
+/// The use of one tracer for several runs, which then share their common prefixes.
+#[doc(hidden)]
+impl Tracer {
+    /// Returns a thread's share of a third of the host's memory, and at most 4 GB.
+    #[must_use]
+    pub fn default_memory() -> u64 {
+        let read = |path: &str| {
+            let text = std::fs::read_to_string(path).ok()?;
+            text.split_whitespace().find_map(|word| word.parse::<u64>().ok())
+        };
+        let limits = ["/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes"];
+        let installed = read("/proc/meminfo").unwrap_or(0) * 1024;
+        let total = limits.into_iter().filter_map(read).fold(installed, u64::min);
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        (total / 3 / cores as u64).min(4_000_000_000)
+    }
+
+    /// Like [`Tracer::start`], with `memory` bytes for responses and snapshots.
+    pub fn start_with_cache(settings: &Settings, memory: u64) -> Result<Tracer, Error> {
+        let cache = Some(Cache::new(encode(settings)?, memory));
+        Ok(Tracer { process: process::Process::start(settings)?, cache })
+    }
+
+    /// Like [`Tracer::request`]. Calls `progress` for each earlier request that has to be repeated.
+    pub fn request_with(&mut self, request: &Request, progress: &dyn Fn()) -> Reply {
+        match &mut self.cache {
+            Some(cache) => cache.request(&mut self.process, request, progress),
+            None => decode(&self.process.exchange(&encode(request)?)?),
+        }
+    }
+
+    /// Takes snapshots now, where that is cheaper than repeating the requests so far.
+    pub fn expect_branches(&mut self, progress: &dyn Fn()) {
+        if let Some(cache) = &mut self.cache {
+            cache.save_live_nodes(&mut self.process, progress);
+        }
+    }
+
+    /// Returns true if the current run has got a response from an earlier one.
+    #[must_use]
+    pub fn has_used_cache(&self) -> bool {
+        self.cache.as_ref().is_some_and(|cache| cache.has_hit)
+    }
+
+    /// Removes the nodes, and unpins the calling thread.
+    pub fn end_run(&mut self) -> Reuse {
+        self.process.set_pinned(false);
+        self.cache.as_mut().map_or(Reuse::Exhausted, |cache| cache.end_run(&mut self.process))
+    }
+
+    /// Begins another run, unless the tracer has other settings. Returns true if it has begun one.
+    pub fn begin_run(&mut self, settings: &Settings) -> bool {
+        let matches = |cache: &Cache| encode(settings).is_ok_and(|it| it == cache.settings);
+        let has_begun = self.cache.as_ref().is_some_and(matches);
+        self.process.set_pinned(has_begun);
+        has_begun
     }
 }
 

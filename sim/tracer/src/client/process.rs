@@ -1,14 +1,13 @@
 //! Manages the tracer as a child process, on Linux.
 
 use super::affinity::Pin;
-use super::id_maps;
+use super::{decode, encode, id_maps};
 use crate::error::{During, Error};
-use crate::ipc::{self, Reply, Request, Response, Settings};
+use crate::ipc::{self, Settings};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
-use serde::Serialize;
-use std::io::{self, BufReader};
+use std::io::{self, BufReader, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::CommandExt;
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -26,7 +25,7 @@ pub(super) struct Process {
     child: Child,
     output: BufReader<ChildStdout>,
     stderr: Arc<OwnedFd>,
-    _pin: Option<Pin>,
+    pin: Option<Pin>,
 }
 
 impl Process {
@@ -43,18 +42,19 @@ impl Process {
             .during("start the tracer")?;
         let output = BufReader::new(child.stdout.take().expect("stdout is piped"));
         let stderr = Arc::new(child.stderr.take().expect("stderr is piped").into());
-        let mut process = Process { child, output, stderr, _pin: pin };
-        process.receive()?;
+        let mut process = Process { child, output, stderr, pin };
+        decode(&process.receive()?)?;
         if let Err(error) = id_maps::write(process.child.id(), settings.has_images) {
             let _ = process.child.kill();
             return Err(Error::Namespaces(format!("map user ids: {error}")));
         }
-        process.exchange(settings)?;
+        decode(&process.exchange(&encode(settings)?)?)?;
         Ok(process)
     }
 
-    pub(super) fn request(&mut self, request: &Request) -> Result<Response, Error> {
-        self.exchange(request)
+    /// Pins the calling thread to the tracer's core again, or lets it leave that core.
+    pub(super) fn set_pinned(&mut self, is_pinned: bool) {
+        self.pin.iter_mut().for_each(|pin| pin.set_active(is_pinned));
     }
 
     pub(super) fn handle(&self) -> Result<Handle, Error> {
@@ -65,9 +65,10 @@ impl Process {
         Ok(Handle { pidfd: Arc::new(pidfd.during("pidfd_open")?), stderr: self.stderr.clone() })
     }
 
-    fn exchange(&mut self, message: &impl Serialize) -> Reply {
+    /// Sends an encoded message, and returns the encoded reply.
+    pub(super) fn exchange(&mut self, message: &[u8]) -> Result<Vec<u8>, Error> {
         let input = self.child.stdin.as_mut().ok_or(Error::Terminated)?;
-        match ipc::send(input, message) {
+        match input.write_all(message) {
             Ok(()) => self.receive(),
             // The tracer may have sent an error before it exited.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => self.receive(),
@@ -75,8 +76,8 @@ impl Process {
         }
     }
 
-    fn receive(&mut self) -> Reply {
-        ipc::receive(&mut self.output).unwrap_or_else(|error| Err(self.explain_exit(&error)))
+    fn receive(&mut self) -> Result<Vec<u8>, Error> {
+        ipc::receive_bytes(&mut self.output).map_err(|error| self.explain_exit(&error))
     }
 
     /// Reaps a tracer whose reply could not be read, and returns an error with its exit status and

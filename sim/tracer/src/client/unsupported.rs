@@ -1,7 +1,7 @@
 //! A substitute for the tracer process on unsupported platforms, where starting it always fails.
 
 use crate::error::Error;
-use crate::ipc::{Request, Response, Settings};
+use crate::ipc::Settings;
 
 #[derive(Debug)]
 pub(super) enum Process {}
@@ -11,7 +11,11 @@ impl Process {
         Err(Error::Platform)
     }
 
-    pub(super) fn request(&mut self, _: &Request) -> Result<Response, Error> {
+    pub(super) fn set_pinned(&mut self, _: bool) {
+        match *self {}
+    }
+
+    pub(super) fn exchange(&mut self, _: &[u8]) -> Result<Vec<u8>, Error> {
         match *self {}
     }
 

@@ -194,6 +194,7 @@ impl Write {
 }
 
 /// A change that is applied to the durable image.
+#[derive(Clone)]
 pub(super) enum Commit {
     Create(InodeId, Box<Inode>),
     Metadata(Change),

@@ -83,6 +83,7 @@ impl Sequence {
     }
 }
 
+#[derive(Clone)]
 pub(crate) struct Disk {
     model: FilesystemModel,
     /// The age in nanoseconds at which dirty data is written back.

@@ -7,7 +7,7 @@ use crate::ipc::{ClientAction, ClientEvent, ClientId};
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddrV4};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Clients {
     sockets: BTreeMap<ClientId, SocketId>,
     events: Vec<(ClientId, ClientEvent)>,

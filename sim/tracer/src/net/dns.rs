@@ -27,7 +27,7 @@ const QUESTION_NAME: [u8; 2] = [0xc0, 12];
 /// How long a resolver may cache an answer, in seconds.
 const TTL: u32 = 5;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct NameServer {
     /// The records, in the format of `/etc/hosts`.
     pub(super) hosts: String,

@@ -8,7 +8,7 @@ use super::{NetError, Packet, Segment, SegmentKind, SocketId, Stack};
 use crate::random::Random;
 use std::collections::BTreeMap;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Middlebox {
     /// The connections that no longer pass, each with the client's half of its id. An entry
     /// outlives its socket, and a reboot of the node.

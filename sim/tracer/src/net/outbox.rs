@@ -8,13 +8,13 @@ use std::net::Ipv4Addr;
 /// The maximum payload of one message, in bytes.
 pub(super) const MAX_MESSAGE: usize = 64 << 10;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct OpenMessage {
     index: usize,
     payload: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Outbox {
     messages: Vec<Vec<Packet>>,
     /// For each destination host, the message to which the next TCP segment is appended.

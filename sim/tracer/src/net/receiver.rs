@@ -3,7 +3,7 @@
 use super::MSS;
 use std::collections::{BTreeMap, VecDeque};
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Receiver {
     /// The received bytes that the program has not read. They end at the sequence number `next`.
     buffer: VecDeque<u8>,

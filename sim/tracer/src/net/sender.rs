@@ -9,13 +9,13 @@ const INITIAL_WINDOW: u64 = 10 * MSS as u64;
 const MAX_WINDOW: u64 = 4 << 20;
 const MAX_RTO: u64 = 120 * SECOND;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct InFlight {
     end: u64,
     sent: u64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Sender {
     /// The bytes that the peer has not acknowledged, whether sent or not. They end at the sequence
     /// number `written`.

@@ -159,7 +159,7 @@ pub(super) enum ConnectPhase {
     Connected,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Socket {
     pub(super) protocol: Protocol,
     pub(super) ipv6: bool,

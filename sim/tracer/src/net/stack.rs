@@ -21,7 +21,7 @@ use std::ops::{Index, IndexMut};
 pub(super) type Tuple = (SocketAddrV4, SocketAddrV4);
 
 /// All sockets of a network stack, by id. Indexing with the id of a freed socket panics.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Sockets {
     pub(super) all: BTreeMap<SocketId, Box<Socket>>,
     created: u64,
@@ -73,7 +73,7 @@ pub(crate) struct Status {
     pub(crate) backlog: usize,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Stack {
     pub(super) address: Ipv4Addr,
     /// See [`NetworkRules::fixed_addresses`].

@@ -11,7 +11,7 @@ const CORK_TIMEOUT: u64 = SECOND / 5;
 const ACK_TIMEOUT: u64 = SECOND / 25;
 
 /// What a connection holds back.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Deferral {
     /// The written bytes that the sender does not have yet. They are less than one segment.
     held: Vec<u8>,

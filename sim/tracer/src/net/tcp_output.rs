@@ -12,14 +12,14 @@ const MAX_SEGMENT: usize = MAX_MESSAGE / MSS * MSS;
 /// SPLIT_ODDS`, so that the receiving program sees short reads.
 const SPLIT_ODDS: u64 = 4;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct OwedAcks {
     deadline: u64,
     sockets: BTreeSet<SocketId>,
 }
 
 /// The sockets that have a delayed ACK pending, grouped by their peer's IP address.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct DelayedAcks(BTreeMap<Ipv4Addr, OwedAcks>);
 
 impl DelayedAcks {

@@ -17,7 +17,7 @@ const ORPHAN_TIMEOUT: u64 = 102_200_000_000;
 /// The maximum number of SYN-ACK retransmissions (`net.ipv4.tcp_synack_retries`).
 const SYN_ACK_RETRIES: u32 = 5;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct TimeWait {
     connection: ConnectionId,
     ack: u64,
@@ -27,7 +27,7 @@ struct TimeWait {
 
 /// The connections in TIME_WAIT. Such a connection only repeats its last ACK and occupies its
 /// port. Entries expire lazily, so they need no timer.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct TimeWaits {
     /// The key begins with the local port, by which `bind` searches.
     entries: BTreeMap<(u16, Tuple), TimeWait>,

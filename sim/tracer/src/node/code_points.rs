@@ -33,7 +33,7 @@ enum Purpose {
 }
 
 /// A yield point or a preemption point of a node.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Point {
     pub(super) code: CodePoint,
     purpose: Purpose,

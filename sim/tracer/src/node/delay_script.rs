@@ -24,7 +24,7 @@ pub(super) enum Site {
     Point(usize),
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Counter {
     passes: u64,
     /// The listed delays, each with the number of its pass, in ascending order.
@@ -32,7 +32,7 @@ struct Counter {
 }
 
 /// The counters since the last boot, by place and thread id.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct ScriptState(BTreeMap<(String, i32), Counter>);
 
 impl ScriptState {

@@ -10,11 +10,13 @@ use super::epoll::Epoll;
 use super::process::Tid;
 use super::scheduler::WaitKey;
 use super::timers::TimerKey;
-use super::watch::WatchToken;
+use super::watch::{Watch, WatchToken};
 use crate::error::{During, Error};
 use crate::ipc::{JobId, Stream, Warning};
 use crate::net::SocketId;
 use crate::ptrace::{Failure, SignalSet, Tracee};
+use crate::snapshot::{Copied, Files};
+use crate::storage::FileKey;
 use crate::syscall::Fd;
 use crate::syscall::socket::Socket;
 use rustix::fs::{FileType, OFlags, fcntl_getfl, fstat, major, minor};
@@ -137,6 +139,32 @@ pub(crate) struct Descriptions {
 }
 
 impl Descriptions {
+    pub(super) fn copy(&self, files: &mut Files, watch: &Watch) -> Copied<Descriptions> {
+        let (mut all, mut known) = (BTreeMap::new(), BTreeMap::new());
+        for (&id, old) in &self.all {
+            let (device, inode) = old.identity;
+            let peer =
+                files.take_peer(FileKey { device, inode }).ok_or("a file is being closed")?;
+            watch.add(&peer, WatchToken::Handle(id), 0)?;
+            let object = match &old.object {
+                Object::Socket(socket) => Object::Socket(socket.clone()),
+                Object::Epoll(epoll) => Object::Epoll(epoll.copy(files)?),
+                Object::Timer => Object::Timer,
+                Object::Signal(mask) => Object::Signal(*mask),
+            };
+            if let Object::Epoll(Epoll { kernel: Some(kernel), .. }) = &object {
+                watch.add(kernel, WatchToken::Epoll(id), READABLE)?;
+            }
+            let (watchers, identity) = (old.watchers.clone(), files.keys.pair(old.identity)?);
+            all.insert(id, Description { object, watchers, identity, _peer: peer, ..*old });
+        }
+        for (identity, file) in &self.known {
+            known.insert(files.keys.pair(*identity)?, *file);
+        }
+        let (sockets, signalfds) = (self.sockets.clone(), self.signalfds.clone());
+        Ok(Descriptions { all, known, sockets, signalfds, lingering: Vec::new(), ..*self })
+    }
+
     /// Returns the emulated file that a program's Unix socket stands in for. `identity` is the
     /// socket's device and inode numbers on the host.
     pub(crate) fn of_handle(&self, identity: (u64, u64)) -> Option<&Description> {

@@ -28,6 +28,13 @@ pub(super) struct FailedProcesses {
     count: u64,
 }
 
+impl FailedProcesses {
+    /// Returns `None` if there are cores.
+    pub(super) fn copy(&self) -> Option<FailedProcesses> {
+        self.latest.is_empty().then(|| FailedProcesses { latest: VecDeque::new(), ..*self })
+    }
+}
+
 struct FailedProcess {
     /// The directory that has the core, relative to the tracer's scratch directory and to the dump.
     directory: PathBuf,

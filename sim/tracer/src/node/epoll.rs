@@ -5,6 +5,7 @@ use super::Node;
 use super::descriptors::{DescriptionId, Object, READABLE};
 use super::watch::{poll_now, take_events};
 use crate::ptrace::{Tracee, plain_struct};
+use crate::snapshot::{Copied, Files};
 use crate::syscall::Fd;
 use std::collections::{BTreeMap, VecDeque};
 use std::os::fd::OwnedFd;
@@ -22,7 +23,7 @@ plain_struct! {
 /// description.
 type Key = (Fd, DescriptionId);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Interest {
     event: EpollEvent,
     is_queued: bool,
@@ -66,6 +67,11 @@ pub(crate) struct Epoll {
 }
 
 impl Epoll {
+    pub(super) fn copy(&self, files: &Files) -> Copied<Epoll> {
+        let kernel = self.kernel.as_ref().map(|it| files.copy_epoll(it)).transpose()?;
+        Ok(Epoll { interests: self.interests.clone(), ready: self.ready.clone(), kernel, ..*self })
+    }
+
     /// Adds an entry to the ready list if it is interested in one of `events`. Returns true if it
     /// is interested.
     pub(crate) fn trigger(&mut self, key: Key, events: u32) -> bool {

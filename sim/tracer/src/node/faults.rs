@@ -15,7 +15,7 @@ use rustix::io::Errno;
 
 const MILLION: u64 = 1_000_000;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct ActiveFault {
     id: u32,
     fault: SyscallFault,
@@ -25,7 +25,7 @@ pub(super) struct ActiveFault {
     stalled: Option<StalledThread>,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct StalledThread {
     tid: Tid,
     /// The monotonic time at which the stall began.

@@ -4,9 +4,10 @@
 use super::Node;
 use super::descriptors::{File, READABLE};
 use super::process::{Tid, read_status};
-use super::watch::WatchToken;
+use super::watch::{Watch, WatchToken};
 use crate::error::{During, Error};
 use crate::ipc::{Command, ExitStatus, JobId, Output, Stream};
+use crate::snapshot::{Copied, Files};
 use crate::syscall::log::signal_name;
 use std::collections::{BTreeSet, VecDeque};
 use std::os::fd::OwnedFd;
@@ -29,6 +30,21 @@ pub(super) struct Job {
     outputs: [(Stream, OwnedFd); 2],
 }
 
+impl Job {
+    pub(super) fn copy(&self, files: &mut Files, watch: &Watch) -> Copied<Job> {
+        let [(first, stdout), (second, stderr)] = &self.outputs;
+        let outputs = [(*first, files.copy(stdout)?), (*second, files.copy(stderr)?)];
+        outputs.iter().try_for_each(|(_, pipe)| watch.add(pipe, WatchToken::Output, READABLE))?;
+        Ok(Job {
+            terminated: self.terminated.clone(),
+            stdin: self.stdin.as_ref().map(|pipe| files.copy(pipe)).transpose()?,
+            unwritten: self.unwritten.clone(),
+            outputs,
+            ..*self
+        })
+    }
+}
+
 /// Decodes a wait status.
 pub(super) fn exit_status(status: i32) -> ExitStatus {
     if libc::WIFEXITED(status) {
@@ -40,7 +56,7 @@ pub(super) fn exit_status(status: i32) -> ExitStatus {
 
 impl Node {
     pub(super) fn spawn(&mut self, id: JobId, command: &Command) -> Result<(), Error> {
-        let sandbox = self.sandbox.as_mut().ok_or("the node is down").during("start a command")?;
+        let sandbox = self.sandbox.as_ref().ok_or("the node is down").during("start a command")?;
         let spawned = sandbox.spawn(command)?;
         self.sdk_files.add_command(command);
         self.failed.program = command.is_program.then_some(id).or(self.failed.program);

@@ -275,7 +275,7 @@ fn hide_vdso(tracee: &Tracee, registers: &Registers) -> Result<(), Failure> {
     entry.map_or(Ok(()), |entry| tracee.write(entry, &libc::AT_IGNORE))
 }
 
-fn map_clock_file(tracee: &mut Tracee) -> Result<u64, Failure> {
+pub(crate) fn map_clock_file(tracee: &mut Tracee) -> Result<u64, Failure> {
     let path = tracee.scratch();
     tracee.write_array(path, format!("{CLOCK_PATH}\0").as_bytes())?;
     let fd = tracee.execute(libc::SYS_open, &[path.raw(), libc::O_RDWR as u64])? as u64;

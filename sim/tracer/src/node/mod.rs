@@ -2,6 +2,7 @@
 //! processes that run on it.
 
 mod code_points;
+mod copy;
 mod counters;
 mod delay_script;
 mod descriptors;
@@ -36,10 +37,11 @@ pub(crate) use descriptors::{
 pub(crate) use epoll::{Epoll, EpollEvent, Interest};
 pub(crate) use faults::Access;
 pub(crate) use host_locks::{HostLock, HostLocks, LockOwner, is_same_description};
-pub(crate) use process::{AddressSpace, Suspension, Tid};
+pub(crate) use lifecycle::map_clock_file;
+pub(crate) use process::{AddressSpace, Process, Suspension, Tid};
 pub(crate) use scheduler::{Deadline, Interruption, Wait, WaitKey};
 pub(crate) use timers::{Notification, Timer, TimerClock, TimerKey};
-pub(crate) use watch::{WatchToken, poll_now};
+pub(crate) use watch::{WatchToken, poll_now, take_events};
 
 use crate::arch::{ClockPage, Vdso};
 use crate::coverage::Coverage;
@@ -358,14 +360,19 @@ impl Node {
         self.sdk_files.reset(&self.volumes);
         self.report_files = ReportFiles::default();
         (self.host_locks, self.inotify_cookies) = Default::default();
-        let (is_logged, has_points) = (shared.log.is_some(), code_points::has_points(&boot));
         self.boot = boot;
-        let traps = |number| self.intercepts_pass_through(number);
-        let filter = seccomp::filter(is_logged, shared.settings.can_exhaust, has_points, &traps);
-        let sandbox = Sandbox::start(&shared.host, &self.volumes, &self.boot, &filter)?;
+        let sandbox = self.start_sandbox(&self.volumes, false)?;
         self.clock_page = Some(ClockPage::new(sandbox.clock_file())?);
         self.sandbox = Some(sandbox);
         Ok(())
+    }
+
+    fn start_sandbox(&self, volumes: &Volumes, is_copy: bool) -> Result<Sandbox, Error> {
+        let Shared { host, settings, log, .. } = &*self.shared;
+        let traps = |number| self.intercepts_pass_through(number);
+        let has_points = code_points::has_points(&self.boot);
+        let filter = seccomp::filter(log.is_some(), settings.can_exhaust, has_points, &traps);
+        Sandbox::start(host, volumes, &self.boot, &filter, is_copy)
     }
 
     fn power_off(&mut self) -> Result<(), Error> {

@@ -20,7 +20,7 @@ pub(super) enum Delay {
     Stall(u64),
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Preemptor {
     settings: Preemption,
     random: Random,

@@ -12,6 +12,7 @@ use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::JobId;
 use crate::ptrace::Tracee;
+use crate::snapshot::{Copied, Files, Keys};
 use crate::syscall::{Closing, Fd, Progress};
 use procfs_core::FromRead;
 use procfs_core::process::Status;
@@ -75,6 +76,17 @@ pub(crate) struct Thread {
 }
 
 impl Thread {
+    pub(super) fn copy(&self, tracee: Tracee, files: &mut Files) -> Copied<Thread> {
+        Ok(Thread {
+            tracee,
+            progress: self.progress.copy(files)?,
+            passes: self.passes.clone(),
+            closing: Closing::default(),
+            pending_log_entry: self.pending_log_entry.clone(),
+            ..*self
+        })
+    }
+
     pub(super) fn new(tracee: Tracee, pid: Tid, affinity: CpuSet) -> Thread {
         Thread {
             tracee,
@@ -165,6 +177,31 @@ impl Process {
             vfork_parent: None,
             next_timer_id: 0,
             breakpoints: Vec::new(),
+        })
+    }
+
+    /// Returns the record for the copy of this process that has `host_pid`.
+    pub(super) fn for_copy(&self, host_pid: i32, keys: &Keys) -> Copied<Process> {
+        let Process { pidfd, mut files, closing, .. } =
+            Process::new(host_pid, self.job, self.address_space, self.started)?;
+        for (fd, mut file) in self.files.iter().map(|(fd, file)| (*fd, *file)) {
+            if let File::Regular(it) = &mut file {
+                (it.device, it.inode) = keys.pair((it.device, it.inode))?;
+            }
+            files.insert(fd, file);
+        }
+        Ok(Process {
+            host_pid,
+            pidfd,
+            lineage: self.lineage.clone(),
+            tracebacks: self.tracebacks.clone(),
+            sites: self.sites.clone(),
+            threads: self.threads.clone(),
+            files,
+            closing,
+            exhausted_by: self.exhausted_by.clone(),
+            breakpoints: self.breakpoints.clone(),
+            ..*self
         })
     }
 

@@ -41,14 +41,14 @@ const RUNTIME_SYSCALLS: [i64; 19] = [
 ];
 
 /// The sites of one process, each with the monotonic time of its last pass.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Sites {
     syscalls: Vec<SyscallSites>,
     /// Sorted by template.
     templates: Vec<(Vec<u8>, Option<u64>)>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct SyscallSites {
     number: i64,
     stacks: KnownStacks,

@@ -40,9 +40,11 @@
 
 use super::descriptors::DescriptionId;
 use super::process::{AddressSpace, Tid};
+use super::watch::{Watch, WatchToken};
 use crate::ipc::{Clock, SyncId};
 use crate::ptrace::Address;
 use crate::random::Random;
+use crate::snapshot::{Copied, Files};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::os::fd::OwnedFd;
 
@@ -230,6 +232,21 @@ pub(crate) struct Scheduler {
 }
 
 impl Scheduler {
+    pub(super) fn copy(&self, files: &mut Files, watch: &Watch) -> Copied<Scheduler> {
+        let mut copy = Scheduler { runnable: self.runnable.clone(), ..Scheduler::default() };
+        for (tid, Waiter { wait, sequence, is_woken }) in &self.waiters {
+            let mut new = Wait { keys: wait.keys.clone(), descriptors: Vec::new(), ..*wait };
+            for (file, events) in &wait.descriptors {
+                let file = files.copy(file)?;
+                watch.add(&file, WatchToken::Thread(*tid), *events)?;
+                new.descriptors.push((file, *events));
+            }
+            copy.sequence = sequence - 1;
+            copy.add_waiter(*tid, new, *is_woken);
+        }
+        Ok(Scheduler { sequence: self.sequence, ..copy })
+    }
+
     /// Appends a new, running or suspended thread to the run queue.
     pub(super) fn enqueue(&mut self, tid: Tid) {
         debug_assert!(!self.contains(tid), "{tid:?} is already runnable or blocked");

@@ -11,6 +11,7 @@ use super::{AddressSpace, Node, Tid};
 use crate::ipc::{Command, JobId, Stream};
 use crate::net::SECOND;
 use crate::sandbox::{SDK_FILE, SDK_VARIABLES, Volumes};
+use crate::snapshot::Keys;
 use crate::storage::FileKey;
 use crate::syscall::Fd;
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +38,7 @@ pub(crate) enum Destination {
 }
 
 /// An SDK that has started, and has no output so far.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct SilentSdk {
     /// The monotonic time at which the SDK was noticed.
     since: u64,
@@ -98,6 +99,35 @@ pub(super) fn selected_path(name: &str, value: &[u8]) -> Option<PathBuf> {
 }
 
 impl SdkFiles {
+    pub(super) fn copy(&self, keys: &Keys) -> SdkFiles {
+        let translate = |destination: &Destination| match *destination {
+            Destination::File(key) => keys.get(key).map(Destination::File),
+            Destination::Descriptor(..) => Some(*destination),
+        };
+        let mut copy = SdkFiles {
+            provided: self.provided.and_then(|key| keys.get(key)),
+            paths: self.paths.clone(),
+            opened: keys.set(&self.opened),
+            declared: self.declared.clone(),
+            failed: self.failed.clone(),
+            named: keys.set(&self.named),
+            writers: BTreeSet::new(),
+            detected: BTreeMap::new(),
+            stray: BTreeSet::new(),
+            streaming_jobs: self.streaming_jobs.clone(),
+            held: self.held.clone(),
+            silent: self.silent.clone(),
+            reporting: self.reporting.clone(),
+            ..*self
+        };
+        copy.writers.extend(self.writers.iter().filter_map(|it| Some((keys.get(it.0)?, it.1))));
+        let detected = self.detected.iter();
+        copy.detected
+            .extend(detected.filter_map(|(to, rest)| Some((translate(to)?, rest.clone()))));
+        copy.stray.extend(self.stray.iter().filter_map(translate));
+        copy
+    }
+
     /// Forgets the files and programs of the previous boot, but not whether they lost records.
     pub(super) fn reset(&mut self, volumes: &Volumes) {
         let stat = rustix::fs::lstat(volumes.memory().join(&SDK_FILE[1..]));

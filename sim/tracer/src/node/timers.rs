@@ -82,7 +82,7 @@ impl Timer {
     }
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Timers(pub(crate) BTreeMap<TimerKey, Timer>);
 
 impl Timers {

@@ -18,7 +18,7 @@ const COLOUR_VARIABLES: [&str; 4] = ["NO_COLOR=", "FORCE_COLOR=", "PYTHON_COLORS
 const LINE_SIZE_MAX: usize = 4096;
 
 /// What the main thread of a process is writing to standard error.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Tracebacks {
     /// Whether the thread has ever asked if standard error is a terminal, as Python does at start.
     has_queried_terminal: bool,
@@ -27,7 +27,7 @@ pub(super) struct Tracebacks {
     current: Option<Traceback>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct Traceback {
     follows_query: bool,
     /// The number of complete lines.

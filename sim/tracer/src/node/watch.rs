@@ -61,6 +61,14 @@ impl Watch {
         epoll::add(&self.0, file, EventData::new_u64(token.encode()), flags).during("watch a file")
     }
 
+    pub(super) fn has_events(&self) -> bool {
+        poll_now(&self.0, READABLE) != 0
+    }
+
+    pub(super) fn discard_events(&self) {
+        while !take_events(&self.0, 64).is_empty() {}
+    }
+
     /// Stops watching the files that a blocked thread waited for. Closing the tracer's duplicate
     /// descriptors is not enough, because the program keeps the files open; see epoll(7).
     pub(super) fn remove(&self, wait: Option<Wait>) {
@@ -71,7 +79,7 @@ impl Watch {
 }
 
 /// Takes at most `limit` events from a real epoll instance, without blocking.
-pub(super) fn take_events(instance: &OwnedFd, limit: usize) -> Vec<Event> {
+pub(crate) fn take_events(instance: &OwnedFd, limit: usize) -> Vec<Event> {
     let mut events = Vec::with_capacity(limit);
     while let Err(Errno::INTR) = epoll::wait(instance, spare_capacity(&mut events), NO_WAIT) {}
     events

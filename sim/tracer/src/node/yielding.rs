@@ -42,7 +42,7 @@ enum Target {
 }
 
 /// A thread's passes through yield points since it last blocked.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Passes {
     recent: Vec<Registers>,
     polls: u64,

@@ -118,7 +118,7 @@ impl Tracee {
         }
     }
 
-    fn read_into(&self, remote: &[[u64; 2]], into: &mut [u8]) -> Result<(), Failure> {
+    pub(crate) fn read_into(&self, remote: &[[u64; 2]], into: &mut [u8]) -> Result<(), Failure> {
         let local = [into.as_mut_ptr() as u64, into.len() as u64];
         let count = self.transfer(libc::SYS_process_vm_readv, local, remote)?;
         if count == into.len() { Ok(()) } else { Err(Errno::FAULT.into()) }

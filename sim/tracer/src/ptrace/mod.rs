@@ -2,11 +2,13 @@
 
 pub(crate) mod interrupts;
 mod memory;
+mod remote;
 mod signals;
 mod status;
 mod stepping;
 
 pub(crate) use memory::{Address, Buffers, Ptr, plain_struct};
+pub(crate) use remote::{Borrowed, Remote};
 pub(crate) use signals::{SignalInfo, SignalSet};
 pub(crate) use status::{Stop, reap, wait_any};
 

@@ -12,7 +12,7 @@ use seccompiler::BpfProgram;
 use std::convert::Infallible;
 use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
-use std::os::fd::{BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::os::unix::process::CommandExt;
 
@@ -57,12 +57,18 @@ pub(super) fn send(
     command: &Command,
     streams: [BorrowedFd<'_>; 3],
 ) -> io::Result<()> {
+    send_descriptors(control.as_fd(), &streams)?;
+    ipc::send(&mut control, command)
+}
+
+/// Sends up to three descriptors and one byte.
+pub(crate) fn send_descriptors(socket: BorrowedFd<'_>, fds: &[BorrowedFd<'_>]) -> io::Result<()> {
     let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(3))];
     let mut rights = SendAncillaryBuffer::new(&mut space);
-    rights.push(SendAncillaryMessage::ScmRights(&streams));
+    rights.push(SendAncillaryMessage::ScmRights(fds));
     let data = [IoSlice::new(&[0])];
-    retry_on_intr(|| net::sendmsg(control, &data, &mut rights, SendFlags::NOSIGNAL))?;
-    ipc::send(&mut control, command)
+    retry_on_intr(|| net::sendmsg(socket, &data, &mut rights, SendFlags::NOSIGNAL))?;
+    Ok(())
 }
 
 fn receive(mut control: &UnixStream) -> io::Result<(Command, [OwnedFd; 3])> {

@@ -5,7 +5,7 @@ use super::host::Host;
 use super::overlay::Overlay;
 use super::tree::sorted_entries;
 use super::volumes::Volumes;
-use super::{CLOCK_PATH, SDK_DIRECTORY, mounts, sys, sysfs};
+use super::{CLOCK_PATH, SDK_DIRECTORY, mounts, namespaces, sys, sysfs};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Boot};
@@ -41,25 +41,36 @@ pub(super) struct Init<'a> {
     pub(super) volumes: &'a Volumes,
     pub(super) boot: &'a Boot,
     pub(super) cpus: CpuSet,
+    /// Whether the node is a copy, whose processes get given ids.
+    pub(super) is_copy: bool,
     pub(super) launcher: Launcher<'a>,
 }
 
 impl Init<'_> {
-    /// Sets up the node and sends the result to `control`. Then forks one command for each byte
-    /// that it reads from `control`.
+    /// Sets up the node and sends the result to `control`. Then handles the requests that it
+    /// reads from `control`.
     pub(super) fn run(&self, mut control: &UnixStream) {
-        let result = self.set_up(control);
+        let mut last_id = None;
+        let result = self.set_up(control).map(|file| last_id = file);
         if ipc::send(&mut control, &result).is_err() || result.is_err() {
             return;
         }
-        while control.read_exact(&mut [0]).is_ok() {
-            if sys::fork(0, || self.launcher.run(control)).is_err() {
+        let mut bytes = [0; 4];
+        while control.read_exact(&mut bytes).is_ok() {
+            let result = match i32::from_ne_bytes(bytes) {
+                namespaces::FORK => sys::fork(0, || self.launcher.run(control)).map(drop),
+                // The signal returns init to a ptrace-stop.
+                request => ipc::send(&mut control, &namespaces::answer(request, last_id.as_ref()))
+                    .and_then(|()| Ok(process::kill_process(process::getpid(), Signal::USR1)?)),
+            };
+            if result.is_err() {
                 return;
             }
         }
     }
 
-    fn set_up(&self, control: &UnixStream) -> Result<(), Error> {
+    /// Returns the result of [`namespaces::open_last_id`].
+    fn set_up(&self, control: &UnixStream) -> Result<Option<File>, Error> {
         process::set_parent_process_death_signal(Some(Signal::KILL)).during("watch the tracer")?;
         sys::reset_signals();
         // With SIGCHLD ignored, the kernel reaps orphans by itself. Init cannot reap them, because
@@ -84,14 +95,18 @@ impl Init<'_> {
         };
         self.mount_own_files(&root)?;
         self.mount_cpus(&root)?;
-        mount_proc(&root.join("proc"))?;
+        let proc = root.join("proc");
+        mounts::mount("proc", &proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
+        let last_id = self.is_copy.then(|| namespaces::open_last_id(&proc)).flatten();
+        protect_proc(&proc)?;
         let flags = MountFlags::NOSUID | MountFlags::NOEXEC;
         mounts::mount("devpts", &root.join("dev/pts"), flags, "newinstance,ptmxmode=666,mode=620")?;
         process::chdir(&root)
             .and_then(|()| process::pivot_root(".", "."))
             .and_then(|()| rustix::mount::unmount(".", UnmountFlags::DETACH))
             .and_then(|()| process::chdir("/"))
-            .map_err(|error| mounts::classify("pivot_root", error))
+            .map_err(|error| mounts::classify("pivot_root", error))?;
+        Ok(last_id)
     }
 
     /// If the node has several CPUs, mounts a `/sys/devices/system` that lists them. The default
@@ -154,11 +169,10 @@ impl Init<'_> {
     }
 }
 
-/// Mounts a procfs in which only the per-process directories are writable. For the rest of `/proc`,
+/// Leaves only the per-process directories of a procfs writable. For the rest of `/proc`,
 /// the kernel checks the uid rather than capabilities. A node that runs as root could otherwise
 /// change host settings there.
-fn mount_proc(proc: &Path) -> Result<(), Error> {
-    mounts::mount("proc", proc, mounts::FLAGS | MountFlags::NOEXEC, "")?;
+fn protect_proc(proc: &Path) -> Result<(), Error> {
     for (name, kind) in sorted_entries(proc) {
         if !kind.is_symlink() && name != "1" {
             let path = proc.join(name);

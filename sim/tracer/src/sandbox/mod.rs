@@ -8,6 +8,7 @@ mod host;
 mod imports;
 mod init;
 mod mounts;
+mod namespaces;
 mod node;
 mod overlay;
 mod skeleton;
@@ -18,6 +19,7 @@ mod tree;
 mod user;
 mod volumes;
 
+pub(crate) use command::send_descriptors;
 pub(crate) use host::{Host, enter};
 pub(crate) use node::Sandbox;
 pub(crate) use volumes::Volumes;

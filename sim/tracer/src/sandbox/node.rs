@@ -6,10 +6,12 @@ use super::host::{self, Host};
 use super::init::{Init, identity};
 use super::user::User;
 use super::volumes::Volumes;
-use super::{mounts, sys};
+use super::{mounts, namespaces, sys};
 use crate::cpus::CpuSet;
 use crate::error::{During, Error};
 use crate::ipc::{self, Boot, Command};
+use crate::snapshot::Keys;
+use crate::storage::OpenFile;
 use rustix::fs::{Mode, OFlags};
 use rustix::pipe::PipeFlags;
 use rustix::process::{self, Pid, PidfdFlags, Signal};
@@ -64,10 +66,11 @@ impl Sandbox {
         volumes: &Volumes,
         boot: &Boot,
         filter: &BpfProgram,
+        is_copy: bool,
     ) -> Result<Sandbox, Error> {
         let launcher = Launcher { user: User::find(host.id_mapping, boot)?, filter, boot };
         let cpus = CpuSet::all(&boot.limits);
-        let init = Init { host, volumes, boot, cpus, launcher };
+        let init = Init { host, volumes, boot, cpus, is_copy, launcher };
         let clock = create_clock_file(&volumes.directory.join("clock")).during("create a clock")?;
         for (path, line) in identity(host, boot) {
             host::write(&volumes.identity_file(path), &format!("{line}\n"))?;
@@ -110,7 +113,7 @@ impl Sandbox {
         self.init
     }
 
-    pub(crate) fn spawn(&mut self, command: &Command) -> Result<Spawned, Error> {
+    pub(crate) fn spawn(&self, command: &Command) -> Result<Spawned, Error> {
         let (stdin, child_stdin) = if command.has_stdin {
             let (reader, writer) = pipe().during("create a pipe")?;
             (Some(writer), reader)
@@ -132,7 +135,7 @@ impl Sandbox {
         match run_until_exec(pid).during("start a command")? {
             None => Ok(Spawned { pid, stdin, stdout, stderr }),
             Some(status) if libc::WEXITSTATUS(status) == command::FAILED => {
-                Err(ipc::receive(&mut self.control).during("start a command")?)
+                Err(ipc::receive(&mut &self.control).during("start a command")?)
             }
             Some(status) => Err(format!("wait status {status:#x}")).during("start a command"),
         }
@@ -140,8 +143,17 @@ impl Sandbox {
 
     /// Makes init fork, and returns the pid of the running child. Init stays stopped at
     /// `PTRACE_EVENT_FORK`.
-    fn fork(&mut self) -> io::Result<i32> {
-        self.control.write_all(&[0])?;
+    fn fork(&self) -> io::Result<i32> {
+        self.run_init(namespaces::FORK, &|status| status >> 16 == libc::PTRACE_EVENT_FORK)?;
+        let child = sys::forked_pid(self.init)?;
+        sys::wait(child)?;
+        sys::resume(child, 0)?;
+        Ok(child)
+    }
+
+    /// Sends a request to init, and runs it until a stop whose wait status `is_done` accepts.
+    fn run_init(&self, request: i32, is_done: &dyn Fn(i32) -> bool) -> io::Result<()> {
+        (&self.control).write_all(&request.to_ne_bytes())?;
         loop {
             // Signals that programs have sent to init are discarded.
             sys::resume(self.init, 0)?;
@@ -149,14 +161,37 @@ impl Sandbox {
             if !libc::WIFSTOPPED(status) {
                 return Err(io::Error::other("init has exited"));
             }
-            if status >> 16 == libc::PTRACE_EVENT_FORK {
-                break;
+            if is_done(status) {
+                return Ok(());
             }
         }
-        let child = sys::forked_pid(self.init)?;
-        sys::wait(child)?;
-        sys::resume(child, 0)?;
-        Ok(child)
+    }
+
+    /// See [`namespaces::answer`].
+    fn ask_init(&self, request: i32) -> io::Result<(i32, String)> {
+        self.run_init(request, &|_| rustix::io::ioctl_fionread(&self.control) != Ok(0))?;
+        let answer: Option<(i32, String)> = ipc::receive(&mut &self.control)?;
+        answer.ok_or(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Returns the last process id, and a description of the processes and the objects of IPC.
+    pub(crate) fn describe_namespaces(&self) -> io::Result<(i32, String)> {
+        self.ask_init(namespaces::DESCRIBE)
+    }
+
+    pub(crate) fn set_last_id(&self, id: i32) -> io::Result<()> {
+        self.ask_init(id).map(drop)
+    }
+
+    /// Records the files and file systems that each boot creates anew, in `self` and in its copy.
+    pub(crate) fn match_mounts(&self, copy: &Sandbox, host: &Host, boot: &Boot, keys: &mut Keys) {
+        let key = |it: &Sandbox, path: &str| Some(OpenFile::at(&it.root, path).ok()?.key());
+        let pair = |path: &str| key(self, path).zip(key(copy, path));
+        let mounts = ["proc", "dev/pts", "sys/devices/system"].into_iter().filter_map(pair);
+        keys.mounts.extend(mounts.map(|(old, new)| (old.device, new.device)));
+        let files = identity(host, boot).into_iter().map(|(path, _)| path);
+        let files = files.chain([&super::CLOCK_PATH[1..]]).filter_map(pair);
+        files.for_each(|(old, new)| keys.insert(old, new));
     }
 
     /// Sends SIGKILL to init, which kills every process of the node. Does not wait for them to

@@ -10,6 +10,7 @@ use crate::error::{During, Error};
 use crate::image::resolve_below;
 use crate::ipc::{Boot, Container};
 use rustix::fs::{Mode, OFlags};
+use rustix::mount::{UnmountFlags, unmount};
 use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -105,8 +106,17 @@ pub(crate) struct Volumes {
 
 impl Volumes {
     pub(crate) fn create(host: &Host, boot: &Boot) -> Result<Volumes, Error> {
+        let mut volumes = Volumes::mount(host, boot.limits.disk.max(PAGE_SIZE))?;
+        // The first boot fills the volumes of an image, which it has to mount anyway.
+        if boot.container.is_none() {
+            volumes.reset_disk(host, boot)?;
+        }
+        volumes.reset_memory(host, boot)?;
+        Ok(volumes)
+    }
+
+    fn mount(host: &Host, size: u64) -> Result<Volumes, Error> {
         let directory = host.create_node_directory()?;
-        let size = boot.limits.disk.max(PAGE_SIZE);
         let disk = Volume::mount(directory.join("disk"), size)?;
         let memory = Volume::mount(directory.join("memory"), size)?;
         let flags = OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC;
@@ -123,12 +133,24 @@ impl Volumes {
             has_mounted_directories: false,
         };
         volumes.ballast.write_all(&[0]).during("create the disk")?;
-        // The first boot fills the volumes of an image, which it has to mount anyway.
-        if boot.container.is_none() {
-            volumes.reset_disk(host, boot)?;
-        }
-        volumes.reset_memory(host, boot)?;
         Ok(volumes)
+    }
+
+    /// Returns volumes with the same settings, and without any files.
+    pub(crate) fn copy_empty(&self, host: &Host) -> Result<Volumes, Error> {
+        let mut copy = Volumes::mount(host, self.disk.limit)?;
+        (copy.files, copy.imports) = (self.files.clone(), self.imports.clone());
+        copy.has_mounted_directories = self.has_mounted_directories;
+        for (new, old) in [(&mut copy.disk, &self.disk), (&mut copy.memory, &self.memory)] {
+            new.imported = old.imported;
+            new.restore_size()?;
+        }
+        Ok(copy)
+    }
+
+    /// Returns the bytes in both volumes.
+    pub(crate) fn used(&self) -> Result<u64, Error> {
+        Ok(self.disk.used()? + self.memory.used()?)
     }
 
     /// Returns the path of the disk's tmpfs, which contains `srv`, `tmp` and `var`, or else the
@@ -324,6 +346,18 @@ impl Volumes {
         }
         self.files = files;
         Ok(changed)
+    }
+}
+
+impl Drop for Volumes {
+    fn drop(&mut self) {
+        let is_unmounted = self.overlay.take().is_none_or(|overlay| overlay.unmount().is_ok())
+            && [self.disk(), self.memory()]
+                .iter()
+                .all(|it| unmount(*it, UnmountFlags::DETACH).is_ok());
+        if is_unmounted {
+            let _ = std::fs::remove_dir_all(&self.directory);
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) fn read_mappings(host_pid: i32) -> Vec<Mapping> {
 }
 
 impl Mapping {
-    fn parse(line: &str) -> Option<Mapping> {
+    pub(crate) fn parse(line: &str) -> Option<Mapping> {
         let fields: Vec<&str> = line.splitn(6, ' ').collect();
         let [range, permissions, offset, _, _, path] = fields[..] else { return None };
         let (start, end) = range.split_once('-')?;

@@ -14,10 +14,10 @@ const DISTANCE_MAX: u64 = 32 * 1024;
 const STACKS_MAX: usize = 256;
 
 /// The stacks with which one process has made one kind of syscall.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct KnownStacks(Vec<KnownStack>);
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct KnownStack {
     pc: u64,
     /// The offset of each return address from the stack pointer, and its value.

@@ -99,7 +99,7 @@ impl OpenFile {
 
 /// Reads a file's extended attributes, except the `security.*` ones, which come from the host's
 /// security policy.
-fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
+pub(super) fn extended_attributes(path: &Path) -> Result<BTreeMap<Vec<u8>, Vec<u8>>> {
     let mut attributes = BTreeMap::new();
     let names = match read_extended(|buffer| fs::listxattr(path, buffer)) {
         Err(Errno::OPNOTSUPP) => Vec::new(),

@@ -2,6 +2,7 @@
 
 use super::{FileKey, OpenFile, Storage};
 use crate::disk::{InodeId, Times};
+use crate::snapshot::Keys;
 use rustix::fs::{FileType, OFlags, makedev};
 use rustix::process::{Resource, getrlimit};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,6 +29,7 @@ pub(super) struct Identity {
     pub(super) times: Times,
 }
 
+#[derive(Clone)]
 struct Device {
     number: u64,
     /// Whether the file system keeps its timestamps across host reboots. Such timestamps are the
@@ -50,6 +52,14 @@ impl Identities {
     pub(super) fn new(epoch: i128) -> Identities {
         let (files, hashes, next_numbers, devices) = Default::default();
         Identities { files, hashes, next_numbers, devices, epoch }
+    }
+
+    pub(super) fn copy(&self, keys: &Keys) -> Identities {
+        let mut copy = Identities { hashes: self.hashes.clone(), ..Identities::new(self.epoch) };
+        copy.files.extend(self.files.iter().filter_map(|(key, it)| Some((keys.get(*key)?, *it))));
+        copy.next_numbers.extend(self.next_numbers.iter().map(|(id, it)| (keys.device(*id), *it)));
+        copy.devices.extend(self.devices.iter().map(|(id, it)| (keys.device(*id), it.clone())));
+        copy
     }
 
     /// Forgets the identities of all files, because rebuilding the volumes changes their host inode

@@ -11,9 +11,10 @@
 //! the node is killed.
 
 use super::file::read_data;
-use super::{FileKey, OpenFile, Storage};
+use super::{FileKey, OpenFile, Storage, TreeCopy};
 use crate::disk::{Disk, InodeId, PAGE_SIZE, Page, overlapping_pages};
 use crate::random::Random;
+use crate::snapshot::Copied;
 use rustix::fs::OFlags;
 use rustix::io::Result;
 use std::collections::BTreeMap;
@@ -27,6 +28,7 @@ const PAGES_PER_SYSCALL: u64 = 32;
 /// The same without a disk model, when stores affect only the times of files.
 const PAGES_PER_SYSCALL_FOR_TIMES: u64 = 1;
 
+#[derive(Clone)]
 struct SeenPage {
     bytes: Box<Page>,
     /// The value of `Storage::elapsed` at the first store since the page was last synced.
@@ -92,6 +94,17 @@ impl Mappings {
         let (writable, read_only) = Default::default();
         let (budget, random) = (SCAN_BUDGET, Random::new(seed));
         Mappings { writable, read_only, budget, random, has_missed_versions: false }
+    }
+
+    pub(super) fn copy(&self, tree: &TreeCopy) -> Copied<Mappings> {
+        let mut writable = BTreeMap::new();
+        for (id, mapped) in &self.writable {
+            let (file, pages) = (tree.open(mapped.key)?, mapped.pages.clone());
+            let fd = file.reopen(rustix::fs::fcntl_getfl(&mapped.fd)?)?;
+            writable.insert(*id, MappedFile { key: file.key(), fd, pages, ..*mapped });
+        }
+        let (read_only, random) = (self.read_only.clone(), self.random.clone());
+        Ok(Mappings { writable, read_only, random, ..*self })
     }
 
     /// Advances a copy of the disk model to the time `elapsed`, and records all stores in it, as

@@ -6,6 +6,7 @@
 
 mod aio;
 mod changes;
+mod copy;
 mod damage;
 mod file;
 mod identity;
@@ -20,6 +21,7 @@ mod tests;
 
 pub(crate) use aio::{AioContext, AioContextId, AioEvent};
 pub(crate) use changes::Name;
+pub(crate) use copy::TreeCopy;
 pub(crate) use file::{FileKey, OpenFile};
 pub(crate) use import::Numbering;
 pub(crate) use reservations::BLOCK_SIZE;

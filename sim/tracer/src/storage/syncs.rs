@@ -23,6 +23,7 @@ pub(crate) enum SyncRequest {
     Wait,
 }
 
+#[derive(Clone)]
 struct InFlight {
     scope: Option<SyncScope>,
     /// The sync covers the changes with lower sequence numbers than this one.
@@ -32,7 +33,7 @@ struct InFlight {
     has_failed: bool,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Syncs {
     next: u64,
     started: Vec<SyncId>,

@@ -6,6 +6,7 @@ use crate::ipc::{JobId, Stream};
 use crate::node::File;
 use crate::node::sdk_detection::find;
 use crate::ptrace::Buffers;
+use crate::snapshot::Keys;
 use crate::storage::FileKey;
 use std::collections::BTreeSet;
 
@@ -60,5 +61,11 @@ pub(super) fn capture_write(cx: &mut Context<'_>, fd: Fd, file: File, buffers: &
             bytes.push(b'\n');
         }
         cx.node.add_output(job, Stream::Redirected, bytes);
+    }
+}
+
+impl ReportFiles {
+    pub(crate) fn copy(&self, keys: &Keys) -> ReportFiles {
+        ReportFiles { files: keys.set(&self.files), stdout_jobs: self.stdout_jobs.clone() }
     }
 }

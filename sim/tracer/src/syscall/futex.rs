@@ -40,6 +40,12 @@ pub(crate) struct Waiter {
     location: Option<Option<Location>>,
 }
 
+impl Waiter {
+    pub(super) fn copy(&self) -> Waiter {
+        Waiter { location: None, ..*self }
+    }
+}
+
 pub(super) fn futex(
     cx: &mut Context<'_>,
     word: Ptr<u32>,

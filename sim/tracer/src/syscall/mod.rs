@@ -43,6 +43,7 @@ use crate::arch::Call;
 use crate::ipc::Warning;
 use crate::node::{Deadline, Description, DescriptionId, File, Handle, Node, Object, Tid, Wait};
 use crate::ptrace::{Failure, Tracee, checked};
+use crate::snapshot::{Copied, Files};
 use rustix::io::Errno;
 use std::any::Any;
 use std::os::fd::OwnedFd;
@@ -251,5 +252,24 @@ impl Context<'_> {
     ) -> Result<T, Failure> {
         self.node.warn(Warning::Refused(feature.into()));
         fail(errno)
+    }
+}
+
+impl Progress {
+    pub(crate) fn copy(&self, files: &mut Files) -> Copied<Progress> {
+        fn clone_as<T: Any + Clone>(state: &dyn Any) -> Option<Box<dyn Any>> {
+            Some(Box::new(state.downcast_ref::<T>()?.clone()))
+        }
+        let copy_state = |state: &dyn Any| {
+            let copiers =
+                [clone_as::<GoMonitor>, clone_as::<Vec<poll::PollEntry>>, fs::copy_syncing];
+            copiers.iter().find_map(|copy| copy(state)).ok_or("a thread is in a rare syscall")
+        };
+        Ok(Progress {
+            held: self.held.as_ref().map(|fd| files.copy(fd)).transpose()?,
+            futex: self.futex.as_ref().map(futex::Waiter::copy),
+            state: self.state.as_deref().map(copy_state).transpose()?,
+            ..*self
+        })
     }
 }

@@ -24,7 +24,7 @@ tests![
     summary_of_several_seeds_has_the_errors_of_clients,
 ];
 
-static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/crash_store.c"));
+pub(crate) static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/crash_store.c"));
 
 const SEARCH: &str = "sweep store.toml --no-shrink --strategy exhaustive --bound 1";
 const CHAOS: &str = "chaos.crash = { every = '30ms', down = '1ms' }";

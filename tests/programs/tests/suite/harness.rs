@@ -54,7 +54,12 @@ pub(crate) fn run_ok(name: &str, seed: u64, scenario: &str) -> Value {
 
 /// Compiles a C file in the `tests` directory and returns the path of the executable.
 pub(crate) fn compiled(source: &str) -> String {
-    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(source.replace(['/', '.'], "-"));
+    compiled_as(&source.replace(['/', '.'], "-"), source)
+}
+
+/// Like [`compiled`], for a second test that needs the same file.
+pub(crate) fn compiled_as(name: &str, source: &str) -> String {
+    let program = Path::new(env!("CARGO_TARGET_TMPDIR")).join(name);
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests").join(source);
     // Another test process may be executing the old file.
     let partial = program.with_extension(std::process::id().to_string());

@@ -41,6 +41,7 @@ mod probe;
 mod races;
 mod separate;
 mod sites;
+mod snapshots;
 mod startup;
 mod workloads;
 
@@ -79,6 +80,7 @@ const MODULES: &[&[Test]] = &[
     races::TESTS,
     separate::TESTS,
     sites::TESTS,
+    snapshots::TESTS,
     startup::TESTS,
     workloads::TESTS,
 ];

@@ -19,6 +19,7 @@ use squall_engine::run::Ending;
 use squall_engine::subject::{OutputPaths, PlanError, Subject};
 use squall_engine::trace::Reader;
 use squall_explore::determinism::Observer;
+use squall_explore::prefix_cache::PrefixCache;
 use squall_explore::repro::Repro;
 use squall_explore::sweep::{
     Finding, Findings, RunSpace, Shard, StrategyKind, Sweep, SweepEnvironment, Task, Variant, sweep,
@@ -349,6 +350,7 @@ impl SweepEnvironment for RunHost<'_> {
         let Some(checks) = self.checks.as_ref().filter(|checks| checks.wants(plan.seed)) else {
             return executor.run_without_history(plan, readers.as_reader());
         };
+        let _scope = PrefixCache::bypass();
         let mut observer = Observer::default();
         let run = executor.run(plan, readers.and(Some(&mut observer)).as_reader())?;
         checks.check(&mut executor, &run, observer, self.handler_timeout);

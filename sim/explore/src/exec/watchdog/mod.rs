@@ -243,6 +243,10 @@ impl HandlerTracker for Heartbeat {
         self.0.node.store(encode_callback(callback), Ordering::Release);
     }
 
+    fn makes_progress(&self) {
+        self.0.started.fetch_add(1, Ordering::Relaxed);
+    }
+
     fn checks_history(&self) {
         self.0.node.store(IDLE, Ordering::Release);
     }

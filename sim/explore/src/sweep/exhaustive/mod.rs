@@ -19,6 +19,7 @@ pub(super) use deviation::Deviation;
 pub use estimate::{estimate_exhaustive_runs, estimate_search_runs};
 
 use super::{CrashPointResult, Progress, Sweep, SweepEnvironment, SweepError, Task};
+use crate::exec::prefix_cache::PrefixCache;
 use crate::exec::threads::{lock, run_on_threads};
 use crate::exec::watchdog::Watchdog;
 use crate::results::code_coverage::Collector;
@@ -178,6 +179,7 @@ impl Search<'_> {
         lock(&self.results).begin_level(level, &tree);
         let next = AtomicUsize::new(0);
         let work = |thread: usize| {
+            let _scope = PrefixCache::default().enter();
             while !self.should_stop() {
                 let index = next.fetch_add(1, Ordering::Relaxed);
                 let Some(part) = parts.get(index) else { break };

@@ -112,8 +112,8 @@ impl Results {
             && let Some(crashes) = &mut self.coverage(level.lane).crashes
         {
             crashes.first.add(&list.counts);
-            crashes.skips_startup |=
-                crashes.limit.is_some() && tree.root.run.plan.config["start"] == "ready";
+            crashes.skips_startup |= crashes.limit.is_some()
+                && matches!(tree.root.run.plan.config["start"].as_str(), Some("ready" | "shared"));
             if crashes.nodes.is_some() {
                 self.points.extend(list.skipped);
             }

@@ -4,6 +4,7 @@
 use super::choices::{Choice, Choices, Course, Dropped, NODES_MAX, Position};
 use super::crashes::{CrashChoices, CrashList, FAULT_NAME};
 use super::{Deviation, ExhaustiveOptions};
+use crate::exec::prefix_cache::confirm_failure;
 use crate::sweep::{SweepError, Variant};
 use crate::{CrashCounts, Executor, FinishedRun};
 use squall_engine::crash_points::CrashSurvey;
@@ -260,6 +261,18 @@ fn is_same(left: &ChoicePoint, right: &ChoicePoint) -> bool {
 
 /// Runs a plan, and returns its course if `records` is true.
 fn execute(
+    executor: &mut Executor<'_>,
+    plan: Plan,
+    records: bool,
+    survey: Option<CrashSurvey>,
+) -> Result<(FinishedRun, Option<Course>), SweepError> {
+    if !executor.subject().starts_programs() {
+        return execute_once(executor, plan, records, survey);
+    }
+    confirm_failure(|| execute_once(executor, plan.clone(), records, survey.clone()))
+}
+
+fn execute_once(
     executor: &mut Executor<'_>,
     plan: Plan,
     records: bool,

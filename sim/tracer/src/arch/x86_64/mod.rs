@@ -102,6 +102,15 @@ impl Registers {
         self.replacing_syscall(call).skipping_syscall().with_result(call.number).advanced(-length)
     }
 
+    pub(crate) fn result(&self) -> i64 {
+        self.get(libc::RAX) as i64
+    }
+
+    pub(crate) fn with_instruction_pointer(mut self, address: u64) -> Registers {
+        self.set(libc::RIP, address);
+        self
+    }
+
     pub(crate) fn advanced(mut self, bytes: i64) -> Registers {
         self.set(libc::RIP, self.instruction_pointer().wrapping_add_signed(bytes));
         self

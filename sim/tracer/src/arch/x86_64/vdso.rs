@@ -56,11 +56,12 @@ std::arch::global_asm!(
     clock_gettime = const libc::SYS_clock_gettime,
     gettimeofday = const libc::SYS_gettimeofday,
     time = const libc::SYS_time,
+    sched_yield = const libc::SYS_sched_yield,
     enosys = const libc::ENOSYS,
 );
 
 unsafe extern "C" {
-    safe static squall_vdso_code: [u8; SLOT * FUNCTIONS.len()];
+    safe static squall_vdso_code: [u8; SLOT * (FUNCTIONS.len() + 1)];
 }
 
 /// The tracer's mapping of a node's clock page.
@@ -70,6 +71,9 @@ pub(crate) struct ClockPage(NonNull<[AtomicI64; WORDS]>);
 impl ClockPage {
     /// The size of the clock file that programs map: the clock page, then one page of code.
     pub(crate) const FILE_SIZE: u64 = 2 * PAGE as u64;
+    /// The offset in that file of the code for injected syscalls, and the space for their arguments.
+    pub(crate) const STUB: u64 = (PAGE + SLOT * FUNCTIONS.len()) as u64;
+    pub(crate) const ARGUMENTS: std::ops::Range<u64> = 128..PAGE as u64;
 
     pub(crate) fn new(file: &File) -> Result<ClockPage, Error> {
         file.write_all_at(&squall_vdso_code, PAGE as u64).during("write the clock page")?;

@@ -81,5 +81,12 @@ squall_vdso_code:
     mov rax, -{enosys}
     ret
 
+// A syscall that the tracer injects. The second one is trapped, and reports the result.
 .org .Lstart + 5 * {slot}
+    syscall
+    mov rdi, rax
+    mov eax, {sched_yield}
+    syscall
+
+.org .Lstart + 6 * {slot}
 .popsection

@@ -4,6 +4,7 @@
 
 use super::mapping::find_mapping;
 use crate::node::{Node, Tid, is_same_description};
+use crate::snapshot::Keys;
 use crate::storage::{FileKey, OpenFile};
 use crate::syscall::Fd;
 use rustix::fs::{OFlags, fcntl_getfl};
@@ -36,6 +37,10 @@ pub(crate) struct HeldFile {
 }
 
 impl HeldFile {
+    pub(crate) fn copy(&self, keys: &Keys) -> Option<HeldFile> {
+        Some(HeldFile { key: keys.get(self.key)?, holders: self.holders.clone() })
+    }
+
     pub(crate) fn list(node: &Node) -> Vec<HeldFile> {
         let mut held: Vec<(OpenFile, Vec<Tid>)> = Vec::new();
         for (pid, process) in node.processes.iter().filter(|_| node.storage.awaits_any_close()) {

@@ -34,7 +34,8 @@ pub(super) use open::{creat, open, openat, openat2};
 pub(super) use resolve::stat_path;
 pub(super) use stat::{fstat, fstatfs, lstat, newfstatat, stat, statfs, statx};
 pub(super) use sync::{
-    fdatasync, fsync, is_syncing, resume as resume_sync, sync, sync_file_range, syncfs,
+    copy_syncing, fdatasync, fsync, is_syncing, resume as resume_sync, sync, sync_file_range,
+    syncfs,
 };
 pub(super) use write::{copy_into, fallocate, ftruncate, truncate, write_file};
 

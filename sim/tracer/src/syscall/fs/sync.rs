@@ -7,6 +7,7 @@ use crate::ptrace::Failure;
 use crate::storage::{OpenFile, SyncRequest};
 use crate::syscall::{Action, Context, Fd, Handled, Progress, fail, ok};
 use rustix::io::Errno;
+use std::any::Any;
 
 /// The state of a syscall that waits for a sync.
 struct Syncing {
@@ -139,4 +140,10 @@ pub(in crate::syscall) fn sync_file_range(
         return ok(0);
     }
     begin(cx, vec![SyncRequest::Wait], 0)
+}
+
+/// Copies [`Progress::state`] if its thread waits for the last sync of its syscall.
+pub(in crate::syscall) fn copy_syncing(state: &dyn Any) -> Option<Box<dyn Any>> {
+    let syncing = state.downcast_ref::<Syncing>().filter(|it| it.remaining.is_empty())?;
+    Some(Box::new(Syncing { remaining: Vec::new(), ..*syncing }))
 }

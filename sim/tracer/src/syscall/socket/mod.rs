@@ -34,7 +34,7 @@ use rustix::io::Errno;
 const CREATION_FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
 /// An emulated socket.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum Socket {
     Inet(Inet),
     Netlink(Box<Netlink>),

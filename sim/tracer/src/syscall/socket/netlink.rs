@@ -32,7 +32,7 @@ impl NetlinkAddress {
     }
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct Netlink {
     /// The socket type: `SOCK_RAW` or `SOCK_DGRAM`.
     pub(super) kind: i32,

@@ -1,0 +1,101 @@
+//! Gives a run its tracer: a new one, or within a [`PrefixCache`], that of an earlier run.
+
+use squall::engine::handler_tracker::HandlerTracker;
+use squall::engine::subject::PlanError;
+use squall::engine::units::Bytes;
+use squall::prefix_cache::PrefixCache;
+use squall_tracer::ipc::{Request, Response, Settings};
+use squall_tracer::{Error, Reuse, Tracer};
+use std::rc::Rc;
+
+const MEMORY_VARIABLE: &str = "SQUALL_SNAPSHOT_MEMORY";
+/// Plans with and without a power loss have different settings, and often alternate.
+const TRACERS_MAX: usize = 2;
+
+/// The state of a [`PrefixCache`].
+#[derive(Default)]
+struct IdleTracers {
+    /// The least recently used tracer comes first.
+    tracers: Vec<Tracer>,
+    is_disabled: bool,
+}
+
+fn with_idle<T>(cache: &PrefixCache, action: impl FnOnce(&mut IdleTracers) -> T) -> T {
+    let mut state = cache.state();
+    let state = state.get_or_insert_with(|| Box::new(IdleTracers::default()));
+    action(state.downcast_mut().expect("only real programs use the cache"))
+}
+
+/// A tracer that returns to its cache when the run ends.
+pub(super) struct LeasedTracer {
+    tracer: Option<Tracer>,
+    cache: Option<PrefixCache>,
+    pub(super) tracker: Option<Rc<dyn HandlerTracker>>,
+}
+
+/// Returns the user's limit on the memory of a thread's snapshots.
+#[expect(clippy::disallowed_methods, reason = "snapshots do not change a run")]
+pub(super) fn snapshot_memory() -> Result<Option<u64>, PlanError> {
+    let text = std::env::var_os(MEMORY_VARIABLE).unwrap_or_default();
+    match &*text.to_string_lossy() {
+        "" => Ok(None),
+        "0" => Ok(Some(0)),
+        text => text.parse().map(|size: Bytes| Some(size.count())).map_err(|_| {
+            PlanError(format!(
+                "{MEMORY_VARIABLE}: expected 0 or a size such as 2GB, found {text:?}"
+            ))
+        }),
+    }
+}
+
+impl LeasedTracer {
+    /// `memory` is the result of [`snapshot_memory`].
+    pub(super) fn start(settings: &Settings, memory: Option<u64>) -> Result<LeasedTracer, Error> {
+        let saves_output = settings.keep.is_some() || settings.syscall_log.is_some();
+        let cache = PrefixCache::current().filter(|cache| {
+            !saves_output && memory != Some(0) && !with_idle(cache, |idle| idle.is_disabled)
+        });
+        let tracer = match &cache {
+            None => Tracer::start(settings)?,
+            Some(cache) => with_idle(cache, |IdleTracers { tracers, .. }| {
+                if let Some(index) = tracers.iter_mut().position(|it| it.begin_run(settings)) {
+                    return Ok(tracers.remove(index));
+                }
+                if tracers.len() >= TRACERS_MAX {
+                    tracers.remove(0);
+                }
+                let memory = memory.unwrap_or_else(Tracer::default_memory);
+                Tracer::start_with_cache(settings, memory / TRACERS_MAX as u64)
+            })?,
+        };
+        Ok(LeasedTracer { tracer: Some(tracer), cache, tracker: None })
+    }
+
+    pub(super) fn get(&mut self) -> &mut Tracer {
+        self.tracer.as_mut().expect("only `drop` takes the tracer")
+    }
+
+    pub(super) fn request(&mut self, request: &Request) -> Result<Response, Error> {
+        let tracker = self.tracker.clone();
+        self.get().request_with(request, &|| tracker.iter().for_each(|it| it.makes_progress()))
+    }
+
+    pub(super) fn expect_branches(&mut self) {
+        let tracker = self.tracker.clone();
+        self.get().expect_branches(&|| tracker.iter().for_each(|it| it.makes_progress()));
+    }
+}
+
+impl Drop for LeasedTracer {
+    fn drop(&mut self) {
+        let (Some(mut tracer), Some(cache)) = (self.tracer.take(), &self.cache) else { return };
+        if tracer.has_used_cache() {
+            cache.record_reuse();
+        }
+        with_idle(cache, |idle| match tracer.end_run() {
+            Reuse::Possible => idle.tracers.push(tracer),
+            Reuse::Never => *idle = IdleTracers { tracers: Vec::new(), is_disabled: true },
+            _ => {}
+        });
+    }
+}

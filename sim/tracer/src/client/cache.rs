@@ -1,0 +1,283 @@
+//! Answers the requests that an earlier run has already made.
+//!
+//! A node is a function of its requests, so all runs of a node form a tree. While a run stays in
+//! that tree, its node does not exist. At the first new request, the node is restored from its
+//! latest snapshot, and repeats the requests since then.
+//!
+//! The host's clock decides where snapshots are taken, which affects only the speed.
+
+use super::process::Process;
+use super::{decode, encode};
+use crate::error::{During, Error};
+use crate::ipc::{Reply, Request, SnapshotRequest, Warning};
+use std::time::{Duration, Instant};
+
+const ROOT: usize = 0;
+/// Each snapshot also takes threads, descriptors and mounts.
+const SNAPSHOTS_MAX: usize = 48;
+/// The tree may take one part in this many of the memory.
+const TREE_SHARE: u64 = 8;
+/// The assumed time for copying a node, until that has been measured.
+const FIRST_COPY_TIME: Duration = Duration::from_millis(25);
+/// Repeated requests are worth a snapshot once they have taken this many times as long as a copy,
+/// where runs are known to differ and elsewhere.
+const BRANCH_FACTOR: u32 = 2;
+const PATH_FACTOR: u32 = 8;
+
+/// Whether a tracer can serve another run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reuse {
+    /// It can.
+    Possible,
+    /// It has failed or is full, but a new one will do.
+    Exhausted,
+    /// The programs do not repeat their runs, or each run's coverage must be measured.
+    Never,
+}
+
+/// A request, and the state of its node afterwards.
+#[derive(Debug, Default)]
+struct Entry {
+    parent: usize,
+    children: Vec<usize>,
+    request: Vec<u8>,
+    reply: Vec<u8>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Snapshot {
+    entry: usize,
+    bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Cursor {
+    /// The entry of the node's latest request in this run, unless the tree is full.
+    entry: usize,
+    /// Whether the node exists in the tracer.
+    is_live: bool,
+    /// The time that the node's requests have taken since its latest snapshot on this path.
+    unsaved: Duration,
+    /// The time for the requests that all runs have repeated since the node was last saved.
+    repeated: Duration,
+    copy_time: Duration,
+}
+
+#[derive(Debug)]
+pub(super) struct Cache {
+    pub(super) settings: Vec<u8>,
+    pub(super) has_hit: bool,
+    memory: u64,
+    entries: Vec<Entry>,
+    entry_bytes: u64,
+    /// The least recently used snapshot comes first.
+    snapshots: Vec<Snapshot>,
+    cursors: Vec<Cursor>,
+    reuse: Reuse,
+}
+
+#[expect(clippy::disallowed_methods, reason = "see the module's documentation")]
+fn now() -> Instant {
+    Instant::now()
+}
+
+/// Returns [`Response::memory`](crate::ipc::Response). If the tracer has failed, the next request
+/// reports that.
+fn control(process: &mut Process, node: usize, snapshot: SnapshotRequest) -> Option<u64> {
+    let request = Request { node: node as u32, snapshot: Some(snapshot), ..Request::default() };
+    decode(&process.exchange(&encode(&request).ok()?).ok()?).ok()?.memory
+}
+
+impl Cache {
+    pub(super) fn new(settings: Vec<u8>, memory: u64) -> Cache {
+        Cache {
+            settings,
+            has_hit: false,
+            memory,
+            entries: vec![Entry::default()],
+            entry_bytes: 0,
+            snapshots: Vec::new(),
+            cursors: Vec::new(),
+            reuse: Reuse::Possible,
+        }
+    }
+
+    pub(super) fn request(
+        &mut self,
+        process: &mut Process,
+        request: &Request,
+        progress: &dyn Fn(),
+    ) -> Reply {
+        let reply = self.answer(process, request, progress);
+        match &reply {
+            Ok(response) => {
+                let coverage = &response.coverage;
+                if !(coverage.files.is_empty() && coverage.problems.is_empty())
+                    || response.warnings.iter().any(|it| matches!(it, Warning::NotRepeatable(_)))
+                {
+                    self.reuse = Reuse::Never;
+                }
+            }
+            Err(_) if self.reuse == Reuse::Possible => self.reuse = Reuse::Exhausted,
+            Err(_) => {}
+        }
+        reply
+    }
+
+    fn answer(&mut self, process: &mut Process, request: &Request, progress: &dyn Fn()) -> Reply {
+        let (node, encoded) = (request.node as usize, encode(request)?);
+        if request.dump.is_some() || request.survey.is_some() || request.ends_coverage {
+            // These requests only read nodes.
+            let dumped = request.dump.iter().flat_map(|dump| &dump.nodes).map(|it| it.0 as usize);
+            for node in dumped.chain(request.survey.map(|_| node)) {
+                self.revive(process, node, progress)?;
+            }
+            return decode(&process.exchange(&encoded)?);
+        }
+        let Cursor { entry: parent, is_live, .. } = *self.cursor(node);
+        let mut children = self.entries[parent].children.iter().copied();
+        let known = children.find(|child| self.entries[*child].request == encoded);
+        if !is_live && let Some(entry) = known {
+            (self.cursors[node].entry, self.has_hit) = (entry, true);
+            return decode(&self.entries[entry].reply);
+        }
+        self.revive(process, node, progress)?;
+        let started = now();
+        let reply = process.exchange(&encoded)?;
+        self.cursors[node].unsaved += started.elapsed();
+        let response = decode(&reply)?;
+        if self.reuse == Reuse::Possible {
+            let new = Entry { parent, children: Vec::new(), request: encoded, reply };
+            self.cursors[node].entry = known.unwrap_or_else(|| self.add(new));
+        }
+        Ok(response)
+    }
+
+    fn cursor(&mut self, node: usize) -> &mut Cursor {
+        let new = Cursor { copy_time: FIRST_COPY_TIME, ..Cursor::default() };
+        self.cursors.resize(self.cursors.len().max(node + 1), new);
+        &mut self.cursors[node]
+    }
+
+    fn add(&mut self, entry: Entry) -> usize {
+        let index = self.entries.len();
+        let bytes = 2 * size_of::<Entry>() + entry.request.capacity() + entry.reply.capacity();
+        self.entry_bytes += bytes as u64;
+        if self.entry_bytes > self.memory / TREE_SHARE {
+            self.reuse = Reuse::Exhausted;
+        }
+        self.entries[entry.parent].children.push(index);
+        self.entries.push(entry);
+        index
+    }
+
+    /// Brings a node into the state that its responses so far have described.
+    fn revive(
+        &mut self,
+        process: &mut Process,
+        node: usize,
+        progress: &dyn Fn(),
+    ) -> Result<(), Error> {
+        if std::mem::replace(&mut self.cursor(node).is_live, true) {
+            return Ok(());
+        }
+        if self.catch_up(process, node, progress)? {
+            return Ok(());
+        }
+        self.reuse = Reuse::Never;
+        self.snapshots.clear();
+        control(process, node, SnapshotRequest::Restore(None));
+        if self.catch_up(process, node, progress)? {
+            return Ok(());
+        }
+        let reason = "its programs have behaved differently; set SQUALL_SNAPSHOT_MEMORY=0";
+        Err(reason).during("repeat the beginning of an earlier run")
+    }
+
+    /// Returns false if a repeated request gets another response.
+    fn catch_up(
+        &mut self,
+        process: &mut Process,
+        node: usize,
+        progress: &dyn Fn(),
+    ) -> Result<bool, Error> {
+        let (mut entry, mut path) = (self.cursors[node].entry, Vec::new());
+        while entry != ROOT && !self.restore(process, node, entry) {
+            path.push(entry);
+            entry = self.entries[entry].parent;
+        }
+        while let Some(entry) = path.pop() {
+            progress();
+            let (started, Entry { request, reply, children, .. }) = (now(), &self.entries[entry]);
+            if process.exchange(request)? != *reply {
+                return Ok(false);
+            }
+            let Cursor { unsaved, repeated, copy_time, .. } = &mut self.cursors[node];
+            *unsaved += started.elapsed();
+            *repeated += started.elapsed();
+            let is_branch = path.is_empty() || children.len() > 1;
+            if *unsaved > *copy_time * PATH_FACTOR
+                || is_branch && *repeated > *copy_time * BRANCH_FACTOR && *unsaved > *copy_time / 4
+            {
+                progress();
+                self.save(process, node, entry);
+            }
+        }
+        progress();
+        Ok(true)
+    }
+
+    /// Returns true if `entry` has a snapshot, and the node is now a copy of it.
+    fn restore(&mut self, process: &mut Process, node: usize, entry: usize) -> bool {
+        let Some(index) = self.snapshots.iter().position(|it| it.entry == entry) else {
+            return false;
+        };
+        self.snapshots[index..].rotate_left(1);
+        control(process, node, SnapshotRequest::Restore(Some(entry))).is_some()
+    }
+
+    fn save(&mut self, process: &mut Process, node: usize, entry: usize) {
+        if self.reuse != Reuse::Possible || self.snapshots.iter().any(|it| it.entry == entry) {
+            return;
+        }
+        // A new snapshot is taken before older ones make room for it.
+        let (started, limit) = (now(), self.memory / 4);
+        let size = control(process, node, SnapshotRequest::Save { id: entry, limit });
+        let cursor = &mut self.cursors[node];
+        (cursor.unsaved, cursor.repeated) = Default::default();
+        cursor.copy_time = started.elapsed();
+        let Some(bytes) = size else { return };
+        self.snapshots.push(Snapshot { entry, bytes });
+        let room = self.memory - self.memory / TREE_SHARE;
+        while self.snapshots.len() > SNAPSHOTS_MAX
+            || self.snapshots.iter().map(|it| it.bytes).sum::<u64>() + bytes > room
+        {
+            control(process, node, SnapshotRequest::Discard(self.snapshots.remove(0).entry));
+        }
+    }
+
+    pub(super) fn save_live_nodes(&mut self, process: &mut Process, progress: &dyn Fn()) {
+        for node in 0..self.cursors.len() {
+            let Cursor { entry, is_live, unsaved, copy_time, .. } = self.cursors[node];
+            if is_live && unsaved > copy_time * BRANCH_FACTOR {
+                progress();
+                self.save(process, node, entry);
+            }
+        }
+    }
+
+    pub(super) fn end_run(&mut self, process: &mut Process) -> Reuse {
+        self.has_hit = false;
+        for cursor in &mut self.cursors {
+            (cursor.entry, cursor.is_live, cursor.unsaved) = (ROOT, false, Duration::ZERO);
+        }
+        // The tracer never frees the executables that it has read from the nodes' disks.
+        if self.reuse == Reuse::Possible
+            && control(process, 0, SnapshotRequest::EndRun).is_none_or(|it| it > self.memory / 2)
+        {
+            self.reuse = Reuse::Exhausted;
+        }
+        self.reuse
+    }
+}

@@ -1,0 +1,128 @@
+//! Copies a node between two requests; see [`crate::snapshot`].
+//!
+//! Each `copy` lists the fields that are not `Copy`, so a new one does not compile until it is
+//! handled. A new field with the host's ids, device numbers or inode numbers needs the same care.
+
+use super::Node;
+use super::watch::Watch;
+use crate::arch::ClockPage;
+use crate::ptrace::interrupts::{resident_memory, set_memory_limit};
+use crate::sandbox::Volumes;
+use crate::snapshot::{Copied, Files, Processes, refuse_if};
+use crate::storage::TreeCopy;
+use rustix::process::{Resource, getrlimit};
+use std::collections::BTreeMap;
+
+/// The kernel's memory for a node's namespaces, mounts and directories, roughly.
+const BASE_SIZE: u64 = 4 << 20;
+
+impl Node {
+    /// Returns the bytes that a copy takes. The disk model has a second copy of the files.
+    pub(crate) fn size(&self) -> u64 {
+        let memory: u64 = self.processes.values().map(|it| resident_memory(it.host_pid)).sum();
+        BASE_SIZE + memory + 2 * self.volumes.used().unwrap_or(0)
+    }
+
+    pub(crate) fn discard(mut self) {
+        self.processes.values_mut().for_each(|process| process.has_counters = false);
+        self.kill();
+    }
+
+    fn check_can_copy(&self) -> Copied<()> {
+        refuse_if(self.boot.container.is_some(), "the node has an image")?;
+        refuse_if(self.disk_full, "the disk is full")?;
+        refuse_if(self.watch.has_events(), "a file has unhandled events")?;
+        refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;
+        refuse_if(!self.host_locks.is_empty(), "a file of the host is locked")?;
+        refuse_if(!self.open_mappings.is_empty(), "a mapping keeps a file open")?;
+        let all = || self.processes.values();
+        let shares_memory =
+            all().any(|one| all().filter(|it| it.address_space == one.address_space).count() > 1);
+        refuse_if(shares_memory || self.shares_descriptor_tables, "processes share their state")?;
+        refuse_if(all().any(|process| process.stopped), "a process is stopped")?;
+        // The running nodes must not run out of the tracer's descriptors.
+        let limit = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX).min(1 << 15);
+        let open = rustix::fs::stat("/proc/self/fd")?.st_size as u64;
+        refuse_if(open > limit / 4, "the tracer has too many open files")
+    }
+
+    pub(crate) fn copy(&self) -> Copied<Node> {
+        self.check_can_copy()?;
+        set_memory_limit(u64::MAX);
+        let (mut processes, mut files) = (Processes::inspect(self)?, Files::new(self)?);
+        let volumes = self.volumes.copy_empty(&self.shared.host)?;
+        let tree = TreeCopy::new(&self.storage, volumes.disk(), volumes.memory(), &mut files.keys)?;
+        refuse_if(volumes.used()? != self.volumes.used()?, "a removed file is in use")?;
+        let mut clock_page = None;
+        if let Some(original) = &self.sandbox {
+            let sandbox = processes.sandbox.insert(self.start_sandbox(&volumes, true)?);
+            clock_page = Some(ClockPage::new(sandbox.clock_file())?);
+            files.root = Some(sandbox.root().try_clone_to_owned()?);
+            original.match_mounts(sandbox, &self.shared.host, &self.boot, &mut files.keys);
+            processes.copy(self, &mut files)?;
+        }
+        let mut copy = self.copy_records(volumes, &tree, &processes, &mut files)?;
+        (copy.sandbox, copy.clock_page) = (processes.sandbox.take(), clock_page);
+        copy.watch.discard_events();
+        Ok(copy)
+    }
+
+    /// Copies what the tracer itself knows about the node.
+    fn copy_records(
+        &self,
+        volumes: Volumes,
+        tree: &TreeCopy,
+        copies: &Processes,
+        files: &mut Files,
+    ) -> Copied<Node> {
+        let watch = Watch::new()?;
+        let (mut jobs, mut processes, mut threads) =
+            (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        for (id, job) in &self.jobs {
+            jobs.insert(*id, job.copy(files, &watch)?);
+        }
+        for (tid, tracee) in &copies.threads {
+            threads.insert(*tid, self.threads[tid].copy(tracee.clone(), files)?);
+            if let Some(process) = self.processes.get(tid) {
+                processes.insert(*tid, process.for_copy(tracee.host_tid, &files.keys)?);
+            }
+        }
+        let scheduler = self.scheduler.copy(files, &watch)?;
+        files.close_unused_ends()?;
+        let descriptions = self.descriptions.copy(files, &watch)?;
+        let keys = &files.keys;
+        Ok(Node {
+            shared: self.shared.clone(),
+            boot: self.boot.clone(),
+            random: self.random.clone(),
+            network: self.network.clone(),
+            volumes,
+            storage: self.storage.copy(tree, keys)?,
+            sandbox: None,
+            clock_page: None,
+            jobs,
+            failed: self.failed.copy().ok_or("a process has left a core")?,
+            sdk_files: self.sdk_files.copy(keys),
+            report_files: self.report_files.copy(keys),
+            processes,
+            threads,
+            scheduler,
+            preemptor: self.preemptor.clone(),
+            points: self.points.clone(),
+            script_state: self.script_state.clone(),
+            faults: self.faults.clone(),
+            descriptions,
+            timers: self.timers.clone(),
+            watch,
+            // Only a thread that is blocked in opening a FIFO compares these counts.
+            fifo_writers: BTreeMap::new(),
+            host_locks: Default::default(),
+            open_mappings: Vec::new(),
+            held_files: self.held_files.iter().filter_map(|file| file.copy(keys)).collect(),
+            inotify_cookies: self.inotify_cookies.clone(),
+            response: Default::default(),
+            warnings: self.warnings.clone(),
+            ..*self
+        })
+    }
+}

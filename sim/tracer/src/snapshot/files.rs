@@ -1,0 +1,266 @@
+//! Copies open file descriptions. Descriptors that share a description also share its copy.
+
+use super::{Copied, Keys, Refusal, field, read_link, refuse_if};
+use crate::node::{Node, READABLE, poll_now, take_events};
+use crate::ptrace::{Remote, from_libc};
+use crate::storage::{FileKey, OpenFile};
+use rustix::event::epoll::{self, CreateFlags, EventData, EventFlags};
+use rustix::event::{EventfdFlags, eventfd};
+use rustix::fs::{self, FileType, Mode, OFlags, ResolveFlags, SeekFrom};
+use rustix::io::{fcntl_dupfd_cloexec, ioctl_fionread};
+use rustix::net::{self, sockopt};
+use rustix::pipe::{self, PipeFlags};
+use rustix::process::{Pid, PidfdFlags, PidfdGetfdFlags, pidfd_getfd, pidfd_open};
+use std::os::fd::{AsRawFd, OwnedFd};
+
+const KCMP_FILE: u64 = 0;
+const KCMP_EPOLL_TFD: u64 = 7;
+const MEMORY_DEVICES: u32 = 1;
+const ALL_EVENTS: u32 = (libc::POLLIN | libc::POLLOUT | libc::POLLPRI | libc::POLLRDHUP) as u32;
+
+/// A process of the copy, which creates sockets in the copy's network namespace.
+pub(super) struct Creator<'r> {
+    remote: &'r Remote,
+    pidfd: OwnedFd,
+}
+
+impl Creator<'_> {
+    pub(super) fn new(remote: &Remote) -> Copied<Creator<'_>> {
+        let pid = Pid::from_raw(remote.host_tid()).expect("process ids are positive");
+        Ok(Creator { remote, pidfd: pidfd_open(pid, PidfdFlags::empty())? })
+    }
+
+    /// Moves a descriptor from the process to the tracer.
+    pub(super) fn take(&self, fd: u32) -> Copied<OwnedFd> {
+        let taken = pidfd_getfd(&self.pidfd, fd as i32, PidfdGetfdFlags::empty())?;
+        self.remote.call(libc::SYS_close, &[fd.into()])?;
+        Ok(taken)
+    }
+
+    fn socket_pair(&self, kind: u32) -> Copied<[OwnedFd; 2]> {
+        let arguments = [libc::AF_UNIX as u64, kind.into(), 0, self.remote.buffer()];
+        self.remote.call(libc::SYS_socketpair, &arguments)?;
+        let [fds, ..] = self.remote.words()?;
+        Ok([self.take(fds as u32)?, self.take((fds >> 32) as u32)?])
+    }
+}
+
+pub(crate) struct Files {
+    pub(crate) keys: Keys,
+    /// The root directory of the copy, if that has booted.
+    pub(crate) root: Option<OwnedFd>,
+    /// Each original description with its copy.
+    copies: Vec<(OpenFile, OwnedFd)>,
+    /// The ends of the new pipes, by the key of the original.
+    pipes: Vec<(FileKey, [OwnedFd; 2])>,
+    /// The sockets that stand in for emulated files.
+    handles: Vec<FileKey>,
+    /// The other sockets whose peer is open, sorted. The two of a pair have consecutive numbers.
+    paired: Vec<FileKey>,
+    /// The unused ends of new socket pairs, by the key of the original at the other end.
+    peers: Vec<(FileKey, OwnedFd)>,
+}
+
+/// Compares a descriptor of the tracer with another, or with an entry of an epoll instance.
+#[expect(unsafe_code, reason = "the kernel only reads through `other`")]
+fn is_same(kind: u64, fd: &OwnedFd, other: u64) -> Copied<bool> {
+    let (pid, fd) = (u64::from(std::process::id()), fd.as_raw_fd() as u64);
+    Ok(from_libc(unsafe { libc::syscall(libc::SYS_kcmp, pid, pid, kind, fd, other) })? == 0)
+}
+
+fn read_info(fd: &OwnedFd) -> Copied<String> {
+    Ok(std::fs::read_to_string(format!("/proc/self/fdinfo/{}", fd.as_raw_fd()))?)
+}
+
+impl Files {
+    pub(crate) fn new(node: &Node) -> Copied<Files> {
+        let identities = node.descriptions.all.values().map(|it| it.identity);
+        let handles: Vec<_> = identities.map(|(device, inode)| FileKey { device, inode }).collect();
+        let mut paired = Vec::new();
+        for process in node.processes.values() {
+            for fd in process.descriptors() {
+                let file = OpenFile::new(process.copy(fd)?)?;
+                if file.file_type() == FileType::Socket
+                    && !handles.contains(&file.key())
+                    && poll_now(&file.fd, 0) == 0
+                    && let Err(index) = paired.binary_search(&file.key())
+                {
+                    paired.insert(index, file.key());
+                }
+            }
+        }
+        let is_pair = |keys: &[FileKey]| matches!(keys, [a, b] if a.inode + 1 == b.inode);
+        refuse_if(!paired.chunks(2).all(is_pair), "a Unix socket is not one of a pair")?;
+        let (keys, copies, pipes, peers) = Default::default();
+        Ok(Files { keys, root: None, copies, pipes, handles, paired, peers })
+    }
+
+    /// Returns a new descriptor for the copy of a description that the tracer holds.
+    pub(crate) fn copy(&mut self, original: &OwnedFd) -> Copied<OwnedFd> {
+        self.copy_with(original, None)
+    }
+
+    pub(super) fn copy_with(
+        &mut self,
+        fd: &OwnedFd,
+        creator: Option<&Creator<'_>>,
+    ) -> Copied<OwnedFd> {
+        let original = OpenFile::new(fd.try_clone()?)?;
+        for (known, copy) in self.copies.iter().filter(|it| it.0.key() == original.key()) {
+            if is_same(KCMP_FILE, &known.fd, fd.as_raw_fd() as u64)? {
+                return Ok(copy.try_clone()?);
+            }
+        }
+        let (path, flags) = (read_link(&original.proc_path())?, fs::fcntl_getfl(fd)?);
+        let copy = if path.starts_with('/') {
+            self.open(&original, &path, flags)?
+        } else {
+            let copy = match (original.file_type(), creator) {
+                (FileType::Fifo, _) => self.copy_pipe(&original, flags)?,
+                (FileType::Socket, Some(creator)) => self.copy_socket(&original, creator)?,
+                _ if path == "anon_inode:[eventfd]" => copy_eventfd(fd)?,
+                _ => return Err(Refusal(format!("{path} is open"))),
+            };
+            fs::fcntl_setfl(&copy, flags)?;
+            self.keys.insert(original.key(), FileKey::of(&fs::fstat(&copy)?));
+            copy
+        };
+        self.copies.push((original, copy.try_clone()?));
+        Ok(copy)
+    }
+
+    fn open(&self, original: &OpenFile, path: &str, flags: OFlags) -> Copied<OwnedFd> {
+        let is_plain = match original.file_type() {
+            FileType::RegularFile | FileType::Directory => !path.starts_with("/proc"),
+            FileType::CharacterDevice => fs::major(original.stat.st_rdev) == MEMORY_DEVICES,
+            _ => false,
+        };
+        let root = self.root.as_ref().filter(|_| is_plain);
+        let root = root.ok_or_else(|| Refusal(format!("{path} is open")))?;
+        let resolve = ResolveFlags::IN_ROOT | ResolveFlags::NO_SYMLINKS;
+        let copy = fs::openat2(root, path, flags | OFlags::CLOEXEC, Mode::empty(), resolve)?;
+        let is_same_file = self.keys.get(original.key()) == Some(FileKey::of(&fs::fstat(&copy)?));
+        refuse_if(!is_same_file, "an open file has been replaced")?;
+        if let Ok(offset @ 1..) = fs::tell(&original.fd) {
+            // The entries of a copied directory have other offsets.
+            let is_listing =
+                original.file_type() == FileType::Directory && offset < i32::MAX as u64;
+            refuse_if(
+                is_listing && self.keys.is_on_volume(original.key()),
+                "a directory is being read",
+            )?;
+            fs::seek(&copy, SeekFrom::Start(offset))?;
+        }
+        Ok(copy)
+    }
+
+    fn copy_pipe(&mut self, original: &OpenFile, flags: OFlags) -> Copied<OwnedFd> {
+        refuse_if(ioctl_fionread(&original.fd)? > 0, "a pipe has unread data")?;
+        let index = self.pipes.iter().position(|it| it.0 == original.key());
+        if index.is_none() {
+            let (reader, writer) = pipe::pipe_with(PipeFlags::CLOEXEC)?;
+            pipe::fcntl_setpipe_size(&reader, pipe::fcntl_getpipe_size(&original.fd)?)?;
+            let fs::Stat { st_mode, st_uid, st_gid, .. } = original.stat;
+            fs::fchmod(&reader, Mode::from_raw_mode(st_mode))?;
+            std::os::unix::fs::fchown(&reader, Some(st_uid), Some(st_gid))?;
+            self.pipes.push((original.key(), [reader, writer]));
+        }
+        let (_, ends) = &self.pipes[index.unwrap_or(self.pipes.len() - 1)];
+        let end = ends[usize::from(flags.contains(OFlags::WRONLY))].try_clone()?;
+        // Only a description from `open`, as of `/dev/stdout`, has this flag.
+        if flags.contains(OFlags::LARGEFILE) {
+            return Ok(OpenFile::new(end)?.reopen(flags)?);
+        }
+        Ok(end)
+    }
+
+    fn copy_socket(&mut self, original: &OpenFile, creator: &Creator<'_>) -> Copied<OwnedFd> {
+        let (fd, key) = (&original.fd, original.key());
+        let partner = self.paired.binary_search(&key).ok().map(|index| self.paired[index ^ 1]);
+        let copy = if let Some(copy) = partner.and_then(|partner| self.take_peer(partner)) {
+            copy
+        } else {
+            let [mut copy, mut peer] = creator.socket_pair(sockopt::socket_type(fd)?.as_raw())?;
+            if partner.is_some_and(|partner| partner < key) {
+                std::mem::swap(&mut copy, &mut peer);
+            }
+            self.peers.push((key, peer));
+            copy
+        };
+        if !self.handles.contains(&key) {
+            refuse_if(describe_socket(fd)? != describe_socket(&copy)?, "a Unix socket is in use")?;
+        }
+        Ok(copy)
+    }
+
+    /// Returns the other end of the copy of a socket.
+    pub(crate) fn take_peer(&mut self, original: FileKey) -> Option<OwnedFd> {
+        let index = self.peers.iter().position(|it| it.0 == original)?;
+        Some(self.peers.swap_remove(index).1)
+    }
+
+    /// Closes the new ends whose originals are closed, and checks that each copy is as ready as its
+    /// original. Afterwards, only the descriptions that already have a copy can be copied.
+    pub(crate) fn close_unused_ends(&mut self) -> Copied<()> {
+        self.pipes.clear();
+        self.peers.retain(|(key, _)| self.handles.contains(key));
+        let differs = |(original, copy): &(OpenFile, OwnedFd)| {
+            poll_now(&original.fd, ALL_EVENTS) != poll_now(copy, ALL_EVENTS)
+        };
+        refuse_if(self.copies.iter().any(differs), "a file has other poll events")
+    }
+
+    /// Copies an epoll instance of the tracer, which watches the programs' kernel files.
+    pub(crate) fn copy_epoll(&self, original: &OwnedFd) -> Copied<OwnedFd> {
+        refuse_if(poll_now(original, READABLE) != 0, "an epoll instance has events")?;
+        let (copy, mut numbers) = (epoll::create(CreateFlags::CLOEXEC)?, Vec::new());
+        for line in read_info(original)?.lines() {
+            let words: Vec<&str> = line.split_whitespace().collect();
+            let ["tfd:", number, _, events, _, data, ..] = words[..] else { continue };
+            let number: i32 = number.parse()?;
+            let earlier = numbers.iter().filter(|it| **it == number).count();
+            numbers.push(number);
+            let slot = [original.as_raw_fd(), number, earlier as i32];
+            let is_watched =
+                |fd| is_same(KCMP_EPOLL_TFD, fd, slot.as_ptr() as u64).unwrap_or(false);
+            let watched = self.copies.iter().find(|it| is_watched(&it.0.fd));
+            // The descriptor's number is a part of the entry's key.
+            let watched =
+                fcntl_dupfd_cloexec(&watched.ok_or("a closed file is watched")?.1, number)?;
+            let events = EventFlags::from_bits_retain(u32::from_str_radix(events, 16)?);
+            epoll::add(
+                &copy,
+                &watched,
+                EventData::new_u64(u64::from_str_radix(data, 16)?),
+                events,
+            )?;
+        }
+        // The original has already reported the edges that adding the files has triggered.
+        take_events(&copy, numbers.len() + 1);
+        Ok(copy)
+    }
+}
+
+fn copy_eventfd(original: &OwnedFd) -> Copied<OwnedFd> {
+    let (info, mut flags) = (read_info(original)?, EventfdFlags::CLOEXEC);
+    flags.set(EventfdFlags::SEMAPHORE, field(&info, "eventfd-semaphore")? != "0");
+    let (copy, count) =
+        (eventfd(0, flags)?, u64::from_str_radix(field(&info, "eventfd-count")?, 16)?);
+    rustix::io::write(&copy, &count.to_ne_bytes())?;
+    Ok(copy)
+}
+
+/// Returns the properties in which a Unix socket can differ from one of a new pair.
+fn describe_socket(fd: &OwnedFd) -> Copied<[u64; 8]> {
+    let has_timeout = |kind| sockopt::socket_timeout(fd, kind).map(|it| it.is_some().into());
+    Ok([
+        ioctl_fionread(fd)?,
+        net::getsockname(fd)?.addr_len().into(),
+        net::getpeername(fd)?.map_or(0, |name| name.addr_len().into()),
+        sockopt::socket_send_buffer_size(fd)? as u64,
+        sockopt::socket_recv_buffer_size(fd)? as u64,
+        sockopt::socket_passcred(fd)?.into(),
+        has_timeout(sockopt::Timeout::Recv)?,
+        has_timeout(sockopt::Timeout::Send)?,
+    ])
+}

@@ -1,0 +1,168 @@
+//! Copies the address space of a process.
+
+use super::{Copied, Refusal, field, read_proc, refuse_if};
+use crate::ptrace::{Address, Remote};
+use crate::sandbox::CLOCK_PATH;
+use crate::stack::{Mapping, read_mappings};
+use libc::{
+    SYS_brk, SYS_close, SYS_madvise, SYS_mmap, SYS_mprotect, SYS_munmap, SYS_open, SYS_prctl,
+};
+use std::fs::File;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+const PAGE: u64 = 4096;
+/// The pages that are looked up at once, and those that are copied at once.
+const LOOKUP_PAGES: u64 = 8192;
+const COPY_PAGES: usize = 32;
+/// The `VmFlags` of `smaps` that `madvise` sets. Those for huge pages affect only the speed.
+const ADVICE: [(&str, i32); 3] =
+    [("dc", libc::MADV_DONTFORK), ("dd", libc::MADV_DONTDUMP), ("wf", libc::MADV_WIPEONFORK)];
+/// The `VmFlags` of locked, sealed, droppable and hugetlb mappings, and of guard regions.
+const REFUSED_FLAGS: [&str; 5] = ["lo", "sl", "dp", "ht", "gu"];
+
+pub(super) struct Area {
+    mapping: Mapping,
+    flags: String,
+    has_private_pages: bool,
+}
+
+impl Area {
+    fn has(&self, flag: &str) -> bool {
+        self.flags.split(' ').any(|it| it == flag)
+    }
+}
+
+/// Returns true for the mappings that a new process already has, at the same address.
+fn is_fixed(mapping: &Mapping) -> bool {
+    mapping.path.starts_with("[v") || mapping.path == CLOCK_PATH
+}
+
+pub(super) fn read_areas(host_pid: i32) -> Copied<Vec<Area>> {
+    let (text, mut areas) = (read_proc(host_pid, "smaps")?, Vec::new());
+    let mut rest = &text[..];
+    while let Some((lines, after)) = rest.split_once("\nVmFlags:") {
+        let flags;
+        (flags, rest) = after.split_once('\n').unwrap_or((after, ""));
+        let mapping = lines.lines().next().and_then(Mapping::parse).ok_or("smaps is malformed")?;
+        let has_private_pages = !mapping.is_shared
+            && (field(lines, "Anonymous")? != "0 kB" || field(lines, "Swap")? != "0 kB");
+        let is_unnamed = mapping.is_shared && !mapping.path.starts_with('/');
+        if is_unnamed || mapping.path.ends_with(" (deleted)") {
+            return Err(Refusal(format!("{} is mapped", mapping.path)));
+        }
+        let area = Area { mapping, flags: flags.to_string(), has_private_pages };
+        refuse_if(REFUSED_FLAGS.iter().any(|it| area.has(it)), "memory is locked or special")?;
+        areas.push(area);
+    }
+    Ok(areas)
+}
+
+pub(super) fn find_clock(areas: &[Area]) -> Copied<u64> {
+    let clock = areas.iter().find(|it| it.mapping.path == CLOCK_PATH && it.mapping.is_executable);
+    Ok(clock.ok_or("a process has no clock")?.mapping.range.start)
+}
+
+/// Replaces the memory of the new process `to` by that of `from`.
+pub(super) fn copy(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
+    for mapping in read_mappings(to.host_tid()) {
+        let Range { start, end } = mapping.range;
+        if is_fixed(&mapping) {
+            let is_same = |it: &Area| it.mapping.range == (start..end) && is_fixed(&it.mapping);
+            refuse_if(!areas.iter().any(is_same), "the address space has another layout")?;
+        } else {
+            to.call(SYS_munmap, &[start, end - start])?;
+        }
+    }
+    for group in
+        areas.chunk_by(|a, b| a.mapping.path == b.mapping.path && a.has("sh") == b.has("sh"))
+    {
+        let first = &group[0];
+        if is_fixed(&first.mapping) {
+            continue;
+        }
+        let mut fd = None;
+        if first.mapping.path.starts_with('/') {
+            let access = if first.has("sh") { libc::O_RDWR } else { libc::O_RDONLY };
+            fd = Some(to.call(SYS_open, &[to.put_text(&first.mapping.path)?, access as u64])?);
+        }
+        group.iter().try_for_each(|area| map(area, fd, to))?;
+        fd.map(|fd| to.call(SYS_close, &[fd])).transpose()?;
+    }
+    copy_pages(areas, from, to)?;
+    copy_boundaries(from, to)
+}
+
+fn map(area: &Area, fd: Option<u64>, to: &Remote) -> Copied<()> {
+    let Mapping { range: Range { start, end }, offset, is_shared, ref path, .. } = area.mapping;
+    let select = |bits: &[(&str, i32)]| {
+        bits.iter().filter(|(flag, _)| area.has(flag)).fold(0, |all, (_, bit)| all | *bit as u64)
+    };
+    let access =
+        select(&[("rd", libc::PROT_READ), ("wr", libc::PROT_WRITE), ("ex", libc::PROT_EXEC)]);
+    // A private mapping stays accounted once it has been writable, and merges only with its like.
+    let first_access = access | select(&[("ac", libc::PROT_WRITE)]);
+    let flags = libc::MAP_FIXED
+        | if is_shared { libc::MAP_SHARED } else { libc::MAP_PRIVATE }
+        | if fd.is_none() { libc::MAP_ANONYMOUS } else { 0 };
+    let flags = flags as u64 | select(&[("gd", libc::MAP_GROWSDOWN), ("nr", libc::MAP_NORESERVE)]);
+    to.call(SYS_mmap, &[start, end - start, first_access, flags, fd.unwrap_or(u64::MAX), offset])?;
+    if first_access != access {
+        to.call(SYS_mprotect, &[start, end - start, access])?;
+    }
+    for (_, advice) in ADVICE.iter().filter(|(flag, _)| area.has(flag)) {
+        to.call(SYS_madvise, &[start, end - start, *advice as u64])?;
+    }
+    if let Some(name) = path.strip_prefix("[anon:").and_then(|rest| rest.strip_suffix(']')) {
+        to.call(SYS_prctl, &[libc::PR_SET_VMA as u64, 0, start, end - start, to.put_text(name)?])?;
+    }
+    Ok(())
+}
+
+/// Copies the pages that belong to no file.
+fn copy_pages(areas: &[Area], from: &Remote, to: &Remote) -> Copied<()> {
+    // The highest bits of an entry say: present, swapped, and of a file.
+    let is_private = |entry: &u64| entry >> 62 != 0 && entry >> 61 & 1 == 0;
+    let pagemap = File::open(format!("/proc/{}/pagemap", from.host_tid()))?;
+    let source = File::open(format!("/proc/{}/mem", from.host_tid()))?;
+    let target = File::options().write(true).open(format!("/proc/{}/mem", to.host_tid()))?;
+    let mut buffer = vec![0; COPY_PAGES * PAGE as usize];
+    for Area { mapping, .. } in areas.iter().filter(|area| area.has_private_pages) {
+        let mut address = mapping.range.start;
+        while address < mapping.range.end {
+            let count = ((mapping.range.end - address) / PAGE).min(LOOKUP_PAGES);
+            let mut entries = vec![0_u64; count as usize];
+            pagemap.read_exact_at(bytemuck::cast_slice_mut(&mut entries), address / PAGE * 8)?;
+            let runs = entries.chunk_by(|a, b| is_private(a) == is_private(b));
+            for pages in runs.flat_map(|run| run.chunks(COPY_PAGES)) {
+                let bytes = &mut buffer[..pages.len() * PAGE as usize];
+                if is_private(&pages[0]) && mapping.is_readable && mapping.is_writable {
+                    from.tracee.read_into(&[[address, bytes.len() as u64]], bytes)?;
+                    to.tracee.write_array(Address::new(address), bytes)?;
+                } else if is_private(&pages[0]) {
+                    // `/proc/PID/mem` is slower, but ignores the protection.
+                    source.read_exact_at(bytes, address)?;
+                    target.write_all_at(bytes, address)?;
+                }
+                address += bytes.len() as u64;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Tells the kernel where the heap, the stack, the arguments and the environment are.
+fn copy_boundaries(from: &Remote, to: &Remote) -> Copied<()> {
+    /// The fields of `/proc/PID/stat`, in the order of `struct prctl_mm_map` without `brk`.
+    const FIELDS: [usize; 10] = [26, 27, 45, 46, 47, 28, 48, 49, 50, 51];
+    const MAP_SIZE: u64 = 104;
+    let stat = super::attributes::read_stat(from.host_tid())?;
+    let auxiliary = std::fs::read(format!("/proc/{}/auxv", from.host_tid()))?;
+    let mut words = FIELDS.map(|number| stat[number] as u64).to_vec();
+    words.insert(5, from.call(SYS_brk, &[0])?);
+    // The upper half of the last word is -1, for no new executable.
+    words.extend([to.buffer() + MAP_SIZE, auxiliary.len() as u64 | u64::MAX << 32]);
+    let map = to.put(&[bytemuck::cast_slice(&words), &auxiliary[..]].concat())?;
+    to.call(SYS_prctl, &[libc::PR_SET_MM as u64, libc::PR_SET_MM_MAP as u64, map, MAP_SIZE])?;
+    Ok(())
+}

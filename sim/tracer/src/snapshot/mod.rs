@@ -1,0 +1,120 @@
+//! Copies the kernel's part of an idle node: its open files, memory, processes and threads.
+//!
+//! A snapshot is a copy of a node that never runs, and restoring it copies it again. Each process
+//! is executed anew in the copy's namespaces, and injected syscalls then make it equal to its
+//! original. State that cannot be copied, or that differs afterwards, causes a [`Refusal`].
+
+mod attributes;
+mod descriptors;
+mod files;
+mod memory;
+mod processes;
+mod store;
+
+pub(crate) use files::Files;
+pub(crate) use processes::Processes;
+pub(crate) use store::Store;
+
+use crate::error::Error;
+use crate::ptrace::Failure;
+use crate::storage::FileKey;
+use std::collections::BTreeSet;
+use std::fmt::Debug;
+use std::panic::Location;
+
+/// The reason why a node has not been copied. The original is unchanged.
+#[derive(Debug)]
+pub(crate) struct Refusal(pub(crate) String);
+
+pub(crate) type Copied<T> = Result<T, Refusal>;
+
+impl From<&str> for Refusal {
+    fn from(obstacle: &str) -> Refusal {
+        Refusal(obstacle.to_string())
+    }
+}
+
+#[track_caller]
+fn describe(error: &dyn Debug) -> Refusal {
+    Refusal(format!("{error:?} at {}", Location::caller()))
+}
+
+macro_rules! refuse_on {
+    ($($error:ty),*) => {$(
+        impl From<$error> for Refusal {
+            #[track_caller]
+            fn from(error: $error) -> Refusal {
+                describe(&error)
+            }
+        }
+    )*};
+}
+refuse_on!(Error, Failure, rustix::io::Errno, std::io::Error, std::num::ParseIntError);
+
+pub(crate) fn refuse_if(is_present: bool, obstacle: &str) -> Copied<()> {
+    if is_present { Err(obstacle.into()) } else { Ok(()) }
+}
+
+/// Maps the host's numbers for the files of a node to those for its copy.
+#[derive(Default)]
+pub(crate) struct Keys {
+    /// Sorted by the original's key.
+    files: Vec<(FileKey, FileKey)>,
+    /// The volumes, all of whose existing files are in `files`.
+    pub(crate) volumes: Vec<(u64, u64)>,
+    /// The other file systems of a boot, whose inode numbers stay.
+    pub(crate) mounts: Vec<(u64, u64)>,
+}
+
+impl Keys {
+    pub(crate) fn insert(&mut self, old: FileKey, new: FileKey) {
+        self.files.insert(self.files.partition_point(|it| it.0 < old), (old, new));
+    }
+
+    pub(crate) fn device(&self, old: u64) -> u64 {
+        self.volumes.iter().chain(&self.mounts).find(|it| it.0 == old).map_or(old, |it| it.1)
+    }
+
+    pub(crate) fn is_on_volume(&self, old: FileKey) -> bool {
+        self.volumes.iter().any(|it| it.0 == old.device)
+    }
+
+    /// Returns `None` for a file that the node has removed. A file of the host keeps its key.
+    pub(crate) fn get(&self, old: FileKey) -> Option<FileKey> {
+        match self.files.binary_search_by_key(&old, |it| it.0) {
+            Ok(index) => Some(self.files[index].1),
+            Err(_) if self.is_on_volume(old) => None,
+            Err(_) => Some(FileKey { device: self.device(old.device), ..old }),
+        }
+    }
+
+    /// Like [`Keys::get`], for a device and an inode number.
+    pub(crate) fn pair(&self, (device, inode): (u64, u64)) -> Copied<(u64, u64)> {
+        let key = self.get(FileKey { device, inode }).ok_or("a removed file is open")?;
+        Ok((key.device, key.inode))
+    }
+
+    pub(crate) fn set(&self, old: &BTreeSet<FileKey>) -> BTreeSet<FileKey> {
+        let mut new = BTreeSet::new();
+        new.extend(old.iter().filter_map(|key| self.get(*key)));
+        new
+    }
+}
+
+fn read_proc(host_tid: i32, name: &str) -> Copied<String> {
+    Ok(std::fs::read_to_string(format!("/proc/{host_tid}/{name}"))?)
+}
+
+/// Returns the value of the line `name: value` in a file of `/proc`.
+fn field<'t>(text: &'t str, name: &str) -> Copied<&'t str> {
+    let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
+    Ok(value.ok_or_else(|| Refusal(format!("the kernel does not report {name}")))?.trim())
+}
+
+/// Returns the path on a node to which a link in `/proc` leads.
+fn read_link(link: &str) -> Copied<String> {
+    let path = std::fs::read_link(link)?.into_os_string().into_string();
+    let path = path.map_err(|_| "a path is not UTF-8")?;
+    refuse_if(path.ends_with(" (deleted)"), "a removed file is open")?;
+    Ok(path)
+}
