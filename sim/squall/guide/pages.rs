@@ -50,6 +50,7 @@ pages! {
         linux "linux": "what a program experiences: crashes, disks, TCP and limits"
         program_faults "program-faults": "damaged files, exhausted resources and stalled threads"
         threads "threads": "find races between threads, and run threads that spin"
+        speed "speed": "snapshots, shared boots and the cost of a run"
         maelstrom "maelstrom": "programs written for Maelstrom"
     }
     "recorded histories" {

@@ -9,7 +9,7 @@
 use super::process::Process;
 use super::{decode, encode};
 use crate::error::{During, Error};
-use crate::ipc::{Reply, Request, SnapshotRequest, Warning};
+use crate::ipc::{Input, Reply, Request, SnapshotRequest, Warning};
 use std::time::{Duration, Instant};
 
 const ROOT: usize = 0;
@@ -17,8 +17,8 @@ const ROOT: usize = 0;
 const SNAPSHOTS_MAX: usize = 48;
 /// The tree may take one part in this many of the memory.
 const TREE_SHARE: u64 = 8;
-/// The assumed time for copying a node, until that has been measured.
-const FIRST_COPY_TIME: Duration = Duration::from_millis(25);
+/// The time for copying a small node, which is also assumed until one has been measured.
+const COPY_TIME_MIN: Duration = Duration::from_millis(15);
 /// Repeated requests are worth a snapshot once they have taken this many times as long as a copy,
 /// where runs are known to differ and elsewhere.
 const BRANCH_FACTOR: u32 = 2;
@@ -43,6 +43,8 @@ struct Entry {
     children: Vec<usize>,
     request: Vec<u8>,
     reply: Vec<u8>,
+    /// Whether the request kills the node's processes, which makes a copy cheap and nearly certain.
+    is_crash: bool,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -61,6 +63,8 @@ struct Cursor {
     unsaved: Duration,
     /// The time for the requests that all runs have repeated since the node was last saved.
     repeated: Duration,
+    /// The value of `unsaved` at the latest snapshot that was refused.
+    refused_at: Duration,
     copy_time: Duration,
 }
 
@@ -148,14 +152,18 @@ impl Cache {
         self.cursors[node].unsaved += started.elapsed();
         let response = decode(&reply)?;
         if self.reuse == Reuse::Possible {
-            let new = Entry { parent, children: Vec::new(), request: encoded, reply };
+            let is_crash = matches!(
+                request.inputs.last(),
+                Some(Input::Kill | Input::PowerLoss { .. } | Input::PowerLossAs(_))
+            );
+            let new = Entry { parent, children: Vec::new(), request: encoded, reply, is_crash };
             self.cursors[node].entry = known.unwrap_or_else(|| self.add(new));
         }
         Ok(response)
     }
 
     fn cursor(&mut self, node: usize) -> &mut Cursor {
-        let new = Cursor { copy_time: FIRST_COPY_TIME, ..Cursor::default() };
+        let new = Cursor { copy_time: COPY_TIME_MIN, ..Cursor::default() };
         self.cursors.resize(self.cursors.len().max(node + 1), new);
         &mut self.cursors[node]
     }
@@ -209,15 +217,17 @@ impl Cache {
         }
         while let Some(entry) = path.pop() {
             progress();
-            let (started, Entry { request, reply, children, .. }) = (now(), &self.entries[entry]);
+            let (started, Entry { request, reply, children, is_crash, .. }) =
+                (now(), &self.entries[entry]);
             if process.exchange(request)? != *reply {
                 return Ok(false);
             }
-            let Cursor { unsaved, repeated, copy_time, .. } = &mut self.cursors[node];
+            let Cursor { unsaved, repeated, refused_at, copy_time, .. } = &mut self.cursors[node];
             *unsaved += started.elapsed();
             *repeated += started.elapsed();
-            let is_branch = path.is_empty() || children.len() > 1;
-            if *unsaved > *copy_time * PATH_FACTOR
+            let is_branch =
+                path.is_empty() || *is_crash || children.len() > 1 && refused_at.is_zero();
+            if *unsaved > *refused_at + *copy_time * PATH_FACTOR
                 || is_branch && *repeated > *copy_time * BRANCH_FACTOR && *unsaved > *copy_time / 4
             {
                 progress();
@@ -245,9 +255,10 @@ impl Cache {
         let (started, limit) = (now(), self.memory / 4);
         let size = control(process, node, SnapshotRequest::Save { id: entry, limit });
         let cursor = &mut self.cursors[node];
-        (cursor.unsaved, cursor.repeated) = Default::default();
-        cursor.copy_time = started.elapsed();
+        cursor.copy_time = started.elapsed().max(COPY_TIME_MIN);
+        cursor.refused_at = cursor.unsaved;
         let Some(bytes) = size else { return };
+        (cursor.unsaved, cursor.repeated, cursor.refused_at) = Default::default();
         self.snapshots.push(Snapshot { entry, bytes });
         let room = self.memory - self.memory / TREE_SHARE;
         while self.snapshots.len() > SNAPSHOTS_MAX
@@ -270,7 +281,8 @@ impl Cache {
     pub(super) fn end_run(&mut self, process: &mut Process) -> Reuse {
         self.has_hit = false;
         for cursor in &mut self.cursors {
-            (cursor.entry, cursor.is_live, cursor.unsaved) = (ROOT, false, Duration::ZERO);
+            let Cursor { repeated, copy_time, .. } = *cursor;
+            *cursor = Cursor { repeated, copy_time, ..Cursor::default() };
         }
         // The tracer never frees the executables that it has read from the nodes' disks.
         if self.reuse == Reuse::Possible

@@ -29,7 +29,9 @@ impl Node {
     }
 
     fn check_can_copy(&self) -> Copied<()> {
-        refuse_if(self.boot.container.is_some(), "the node has an image")?;
+        // The next boot discards the changes to an image, but a dump shows them until then.
+        let needs_root = self.sandbox.is_some() || self.shared.settings.cores.is_some();
+        refuse_if(self.boot.container.is_some() && needs_root, "the node runs an image")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
         refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;

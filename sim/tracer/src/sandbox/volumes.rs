@@ -98,6 +98,7 @@ pub(crate) struct Volumes {
     ballast: File,
     /// The root file system of the latest boot, if the node has an image.
     pub(super) overlay: Option<Overlay>,
+    data_directories: Vec<PathBuf>,
     /// The entries of [`Boot::files`] that are on the disk, by their path there.
     files: Files,
     imports: Imports,
@@ -128,6 +129,7 @@ impl Volumes {
             memory,
             is_full: Cell::new(false),
             overlay: None,
+            data_directories: vec!["srv".into()],
             files: BTreeMap::new(),
             imports: Imports::new(),
             has_mounted_directories: false,
@@ -140,6 +142,7 @@ impl Volumes {
     pub(crate) fn copy_empty(&self, host: &Host) -> Result<Volumes, Error> {
         let mut copy = Volumes::mount(host, self.disk.limit)?;
         (copy.files, copy.imports) = (self.files.clone(), self.imports.clone());
+        copy.data_directories = self.data_directories();
         copy.has_mounted_directories = self.has_mounted_directories;
         for (new, old) in [(&mut copy.disk, &self.disk), (&mut copy.memory, &self.memory)] {
             new.imported = old.imported;
@@ -161,7 +164,7 @@ impl Volumes {
 
     /// Returns the directories for the node's data, relative to the disk.
     pub(crate) fn data_directories(&self) -> Vec<PathBuf> {
-        self.overlay.as_ref().map_or_else(|| vec!["srv".into()], |it| it.volumes.clone())
+        self.data_directories.clone()
     }
 
     /// Returns the host's device number of the root file system, if the node has an image.
@@ -309,6 +312,7 @@ impl Volumes {
                 write_file(&overlay.tree, &path, &file, owner, &mut Vec::new())?;
             }
         }
+        self.data_directories.clone_from(&overlay.volumes);
         self.overlay = Some(overlay);
         Ok(BootChanges { files: self.install_files(on_disk, owner)?, imports })
     }

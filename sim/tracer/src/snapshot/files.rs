@@ -37,6 +37,19 @@ impl Creator<'_> {
         Ok(taken)
     }
 
+    /// Copies a Unix socket without a name or with an abstract one, as clients of journald have.
+    fn unconnected_socket(&self, original: &OwnedFd) -> Copied<OwnedFd> {
+        let name = net::SocketAddrUnix::try_from(net::getsockname(original)?)?;
+        let is_server = name.path().is_some() || sockopt::socket_acceptconn(original)?;
+        refuse_if(is_server, "a server has a Unix socket")?;
+        let arguments = [libc::AF_UNIX as u64, sockopt::socket_type(original)?.as_raw().into()];
+        let copy = self.take(self.remote.call(libc::SYS_socket, &arguments)? as u32)?;
+        if name.abstract_name().is_some() {
+            net::bind(&copy, &name)?;
+        }
+        Ok(copy)
+    }
+
     fn socket_pair(&self, kind: u32) -> Copied<[OwnedFd; 2]> {
         let arguments = [libc::AF_UNIX as u64, kind.into(), 0, self.remote.buffer()];
         self.remote.call(libc::SYS_socketpair, &arguments)?;
@@ -83,6 +96,7 @@ impl Files {
                 if file.file_type() == FileType::Socket
                     && !handles.contains(&file.key())
                     && poll_now(&file.fd, 0) == 0
+                    && net::getpeername(&file.fd).is_ok()
                     && let Err(index) = paired.binary_search(&file.key())
                 {
                     paired.insert(index, file.key());
@@ -179,6 +193,8 @@ impl Files {
         let partner = self.paired.binary_search(&key).ok().map(|index| self.paired[index ^ 1]);
         let copy = if let Some(copy) = partner.and_then(|partner| self.take_peer(partner)) {
             copy
+        } else if net::getpeername(fd).is_err() {
+            creator.unconnected_socket(fd)?
         } else {
             let [mut copy, mut peer] = creator.socket_pair(sockopt::socket_type(fd)?.as_raw())?;
             if partner.is_some_and(|partner| partner < key) {
@@ -250,13 +266,13 @@ fn copy_eventfd(original: &OwnedFd) -> Copied<OwnedFd> {
     Ok(copy)
 }
 
-/// Returns the properties in which a Unix socket can differ from one of a new pair.
+/// Returns the properties in which a Unix socket can differ from a new one.
 fn describe_socket(fd: &OwnedFd) -> Copied<[u64; 8]> {
     let has_timeout = |kind| sockopt::socket_timeout(fd, kind).map(|it| it.is_some().into());
     Ok([
         ioctl_fionread(fd)?,
         net::getsockname(fd)?.addr_len().into(),
-        net::getpeername(fd)?.map_or(0, |name| name.addr_len().into()),
+        net::getpeername(fd).ok().flatten().map_or(0, |name| name.addr_len().into()),
         sockopt::socket_send_buffer_size(fd)? as u64,
         sockopt::socket_recv_buffer_size(fd)? as u64,
         sockopt::socket_passcred(fd)?.into(),
