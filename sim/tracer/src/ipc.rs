@@ -173,7 +173,7 @@ pub struct Request {
     pub(crate) snapshot: Option<SnapshotRequest>,
 }
 
-/// An operation on the copies of nodes that a tracer keeps, each under an id of its client's choice.
+/// An operation on the copies of nodes that a tracer keeps. The client chooses their ids.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub(crate) enum SnapshotRequest {
     /// Copies the node, unless the copy would take more than `limit` bytes.

@@ -28,7 +28,7 @@ const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED 
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
 /// The gRPC status codes that blame the server, from `DEADLINE_EXCEEDED` to `DATA_LOSS`.
 const SERVER_STATUSES: [u32; 5] = [4, 12, 13, 14, 15];
-/// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which handlers also return as results.
+/// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which can be ordinary results.
 const AMBIGUOUS_STATUSES: [u32; 3] = [2, 8, 9];
 /// The names of HTTP/2's error codes, in order from 0.
 const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR SETTINGS_TIMEOUT \

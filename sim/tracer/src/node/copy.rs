@@ -34,6 +34,7 @@ impl Node {
         refuse_if(self.boot.container.is_some() && needs_root, "the node runs an image")?;
         refuse_if(self.disk_full, "the disk is full")?;
         refuse_if(self.watch.has_events(), "a file has unhandled events")?;
+        refuse_if(self.has_rare_setting, "a rare use of prctl or unshare")?;
         refuse_if(self.has_signal_driven_io, "signal-driven I/O")?;
         refuse_if(!self.host_locks.is_empty(), "a file of the host is locked")?;
         refuse_if(!self.open_mappings.is_empty(), "a mapping keeps a file open")?;

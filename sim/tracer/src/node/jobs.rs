@@ -204,7 +204,7 @@ impl Node {
         self.fifo_writers.clear();
         self.open_mappings.clear();
         self.held_files.clear();
-        self.clock_page = None;
+        (self.clock_page, self.has_rare_setting) = (None, false);
         (self.shares_descriptor_tables, self.has_signal_driven_io) = (false, false);
     }
 }

@@ -129,6 +129,8 @@ pub(crate) struct Node {
     pub(crate) shares_descriptor_tables: bool,
     /// Whether a program has used `O_ASYNC` or `F_NOTIFY`, so that I/O can send signals.
     pub(crate) has_signal_driven_io: bool,
+    /// Whether a program has changed a setting of the kernel that a snapshot would lose.
+    pub(crate) has_rare_setting: bool,
     /// Whether a descriptor has been closed since the last [`Node::poll_kernel`]. If so,
     /// `poll_kernel` must run before the next syscall, to release closed emulated files.
     must_poll_kernel: bool,
@@ -201,6 +203,7 @@ impl Node {
             address_spaces: 0,
             shares_descriptor_tables: false,
             has_signal_driven_io: false,
+            has_rare_setting: false,
             must_poll_kernel: false,
             work: 0,
             overload: dispatch::Overload::default(),

@@ -3,7 +3,7 @@
 use super::host::{Host, create_directory};
 use super::imports::{self, Import, Imports};
 use super::overlay::Overlay;
-use super::tree::Tree;
+use super::tree::{Tree, sorted_entries};
 use super::user::{Owner, User};
 use super::{SDK_DIRECTORY, SDK_FILE, mounts};
 use crate::error::{During, Error};
@@ -355,13 +355,16 @@ impl Volumes {
 
 impl Drop for Volumes {
     fn drop(&mut self) {
-        let is_unmounted = self.overlay.take().is_none_or(|overlay| overlay.unmount().is_ok())
-            && [self.disk(), self.memory()]
-                .iter()
-                .all(|it| unmount(*it, UnmountFlags::DETACH).is_ok());
-        if is_unmounted {
-            let _ = std::fs::remove_dir_all(&self.directory);
+        let _ = self.overlay.take().map(Overlay::unmount);
+        for volume in [self.disk(), self.memory()] {
+            let _ = unmount(volume, UnmountFlags::DETACH);
         }
+        // A recursive removal could enter a mount that has remained.
+        for (name, _) in sorted_entries(&self.directory) {
+            let path = self.directory.join(name);
+            let _ = std::fs::remove_file(&path).or_else(|_| std::fs::remove_dir(&path));
+        }
+        let _ = std::fs::remove_dir(&self.directory);
     }
 }
 

@@ -33,6 +33,17 @@ const SETTINGS: [(i32, i32); 4] = [
     (libc::PR_GET_TIMERSLACK, libc::PR_SET_TIMERSLACK),
 ];
 const RESOURCES: u64 = 16;
+const IOPRIO_WHO_PROCESS: u64 = 1;
+const IOPRIO_CLASS_SHIFT: u64 = 13;
+
+/// Returns true if an option of `prctl` changes nothing, or what a copy takes over or compares.
+pub(crate) fn knows_prctl(option: i32) -> bool {
+    use libc::*;
+    SETTINGS.iter().any(|(get, set)| option == *get || option == *set)
+        || matches!(option, PR_SET_PDEATHSIG | PR_GET_PDEATHSIG | PR_SET_NAME | PR_GET_NAME)
+        || matches!(option, PR_GET_SECCOMP..=PR_GET_SECUREBITS | PR_CAP_AMBIENT | PR_SET_VMA)
+        || matches!(option, PR_SET_CHILD_SUBREAPER..=PR_GET_TID_ADDRESS)
+}
 
 /// Returns the fields of `/proc/PID/stat`, each at its number in proc(5).
 pub(super) fn read_stat(host_tid: i32) -> Copied<[i64; 53]> {
@@ -107,6 +118,10 @@ pub(super) fn copy_thread(from: &Remote, to: &Remote) -> Copied<()> {
         to.call(SYS_sigaltstack, &[to.put_words(&[stack, flags, size])?, 0])?;
     }
     copy_integer(from, to, libc::PR_GET_PDEATHSIG, libc::PR_SET_PDEATHSIG)?;
+    let priority = from.call(libc::SYS_ioprio_get, &[IOPRIO_WHO_PROCESS])?;
+    if priority >> IOPRIO_CLASS_SHIFT != 0 {
+        to.call(libc::SYS_ioprio_set, &[IOPRIO_WHO_PROCESS, 0, priority])?;
+    }
     let stat = read_stat(from.host_tid())?;
     if stat[NICE] != 0 {
         to.call(libc::SYS_setpriority, &[0, 0, stat[NICE] as u64])?;

@@ -11,6 +11,7 @@ mod memory;
 mod processes;
 mod store;
 
+pub(crate) use attributes::knows_prctl;
 pub(crate) use files::Files;
 pub(crate) use processes::Processes;
 pub(crate) use store::Store;

@@ -41,7 +41,7 @@ impl Processes {
     /// Finds the common obstacles before anything is copied.
     pub(crate) fn inspect(node: &Node) -> Copied<Processes> {
         let mut processes = Processes::default();
-        let init = node.sandbox.as_ref().map_or(0, Sandbox::init_pid);
+        let Some(init) = node.sandbox.as_ref().map(Sandbox::init_pid) else { return Ok(processes) };
         for (&pid, process) in &node.processes {
             let host_pid = process.host_pid;
             for name in ["root", "ns/mnt", "ns/net", "ns/ipc", "ns/uts", "ns/pid_for_children"] {
@@ -49,13 +49,16 @@ impl Processes {
                 refuse_if(read(host_pid)? != read(init)?, "a process has its own namespace")?;
             }
             let (status, areas) = (read_proc(host_pid, "status")?, memory::read_areas(host_pid)?);
-            // An injected syscall must not be at the mercy of a program's own filter.
-            let inherited: u32 = field(&read_proc(init, "status")?, "Seccomp_filters")?.parse()?;
-            let filters: u32 = field(&status, "Seccomp_filters")?.parse()?;
-            refuse_if(filters != inherited + 1, "a process has its own seccomp filter")?;
             processes.originals.push(Original { pid, host_pid, status, areas });
         }
+        let count_filters = |host_tid| -> Copied<u32> {
+            Ok(field(&read_proc(host_tid, "status")?, "Seccomp_filters")?.parse()?)
+        };
+        let usual_filters = count_filters(init)? + 1;
         for thread in node.threads.values() {
+            // A program's own filter could kill it for an injected syscall.
+            let has_filter = count_filters(thread.tracee.host_tid)? != usual_filters;
+            refuse_if(has_filter, "a thread has its own seccomp filter")?;
             refuse_if(thread.suspension.is_some(), "a thread is suspended")?;
             refuse_if(!thread.tracee.pending_signals()?.is_empty(), "a signal is pending")?;
         }

@@ -35,6 +35,7 @@ pub(super) fn unshare(cx: &mut Context<'_>, flags: i32) -> Handled {
     if flags & libc::CLONE_FILES != 0 && cx.node.processes[&cx.pid].threads.len() > 1 {
         return cx.refuse("a thread with its own descriptor table", Errno::INVAL);
     }
+    cx.node.has_rare_setting = true;
     Ok(Action::PassThrough)
 }
 

@@ -100,6 +100,7 @@ pub(super) fn mlockall(cx: &mut Context<'_>, flags: i32) -> Handled {
 }
 
 pub(super) fn prctl(cx: &mut Context<'_>, option: i32, _: u64) -> Handled {
+    cx.node.has_rare_setting |= !crate::snapshot::knows_prctl(option);
     match option {
         libc::PR_SET_TSC => cx.refuse("prctl(PR_SET_TSC)", Errno::PERM),
         _ => Ok(Action::PassThrough),
