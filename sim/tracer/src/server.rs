@@ -89,7 +89,7 @@ impl Server {
             shared: Rc::new(shared),
             keep,
             nodes: BTreeMap::new(),
-            snapshots: Store::new(),
+            snapshots: Store::new()?,
         })
     }
 

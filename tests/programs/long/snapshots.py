@@ -9,23 +9,25 @@ import tempfile
 from collections import Counter
 from pathlib import Path
 
-from servers import json_lines, run_seeds
+from servers import json_lines
 
 VARIABLE = "SQUALL_TEST_SNAPSHOTS"
 ATTEMPTS = 40
+# The digest does not cover what programs print.
+OPTIONS = ["--seed", "0", "--once", "--events", "--logs", "--handler-timeout", "10m"]
 
 
 def check(squall: str, name: str, log: Path) -> tuple[bool, int]:
-    """Returns whether the digests are equal, and the number of copies."""
+    """Returns whether the runs are equal, and the number of copies."""
     os.environ.pop(VARIABLE, None)
-    (plain,), _ = run_seeds(squall, name, 1)
+    *plain_events, plain = json_lines([squall, "run", name, *OPTIONS])
     log.write_text("")
-    os.environ[VARIABLE] = f"{max(plain['events'] // ATTEMPTS, 1)}:{log}"
-    (copied,), _ = run_seeds(squall, name, 1)
-    is_equal = plain["digest"] == copied["digest"]
-    results = Counter(log.read_text().splitlines())
+    os.environ[VARIABLE] = str(max(plain["events"] // ATTEMPTS, 1))
+    *copied_events, copied = json_lines([squall, "run", name, *OPTIONS])
+    is_equal = plain["digest"] == copied["digest"] and plain_events == copied_events
+    results = Counter(line.split(": ", 1)[1] for line in log.read_text().splitlines())
     counts = "; ".join(f"{count} × {result}" for result, count in results.most_common())
-    print(f"{name}: {'the same digest' if is_equal else 'ANOTHER DIGEST'}; {counts}", flush=True)
+    print(f"{name}: {'the same run' if is_equal else 'ANOTHER RUN'}; {counts}", flush=True)
     return is_equal, results["copied"]
 
 
@@ -39,6 +41,7 @@ def main() -> int:
     listed = [record.get("name", "") for record in json_lines([arguments.squall, "list"])]
     with tempfile.TemporaryDirectory() as directory:
         log = Path(directory) / "copies"
+        os.environ["SQUALL_SNAPSHOT_LOG"] = str(log)
         names = fnmatch.filter(listed, arguments.pattern)
         results = [check(arguments.squall, name, log) for name in names]
     if not any(copies for _, copies in results):

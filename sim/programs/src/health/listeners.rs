@@ -1,6 +1,7 @@
 //! Tracks the ports on which programs should accept connections, and judges their probes.
 
 use super::probes::{self, Probe, VIOLATION_TIMEOUT};
+use super::service::PASSIVE_ROLES;
 use super::{Health, Moment, Timeline, allow_hint};
 use crate::assertions::FirstFailure;
 use crate::client;
@@ -100,7 +101,7 @@ pub(super) fn check(
     tracker: Option<&dyn HandlerTracker>,
     outcome: &mut Outcome,
 ) -> Vec<(NodeId, ProtocolWarning)> {
-    let (health, roster) = (run.health(), &run.roster);
+    let (mut health, roster) = (run.health(), &run.roster);
     let mut probes: Vec<Probe> =
         roster.nodes().flat_map(|node| probes_of(run, &health, node)).collect();
     let is_calm = timeline.quiet_since() < outcome.simulated
@@ -118,7 +119,9 @@ pub(super) fn check(
     if is_calm && can_warn {
         for probe in &mut probes {
             let endpoint = probe.endpoint();
-            probe.overdue = health.traffic.updates.overdue(endpoint, timeline);
+            if !PASSIVE_ROLES.contains(&probe.role) {
+                health.traffic.unanswered.watch(endpoint, timeline);
+            }
             if probe.is_for_clients {
                 probe.read = client::for_kind(config.client).zip(health.listeners.last_read);
             } else {
@@ -134,10 +137,11 @@ pub(super) fn check(
     }
     let mut health = run.health();
     for probe in &probes {
-        if let Some(client) = probe.answered {
-            health.traffic.updates.record_response(probe.endpoint(), client);
-        }
-        if probe.has_late_response() {
+        let has_late_response = match probe.failed_get {
+            Some(_) => probe.finding == probes::Finding::Healthy,
+            None => health.traffic.unanswered.has_late_response(probe.endpoint()),
+        };
+        if has_late_response {
             health.traffic.service.record_late_response(probe.endpoint());
         }
     }

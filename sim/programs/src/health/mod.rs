@@ -16,7 +16,7 @@ mod service;
 mod suspects;
 mod timeline;
 mod traffic;
-mod updates;
+mod unanswered;
 
 pub(crate) use exits::UnexpectedExit;
 pub(crate) use listeners::ReadyProgram;
@@ -66,7 +66,7 @@ impl Health {
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);
         self.traffic.service.record_start(node);
-        self.traffic.updates.record_start(node);
+        self.traffic.unanswered.record_start(node);
         self.suspects.record_stop(node);
     }
 
@@ -177,9 +177,9 @@ fn idle_warnings(
         let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
         let partial =
             || health.traffic.partial_outage_warning(node, roster, timeline, is_unchecked);
-        let updates = || health.traffic.updates.warning(node, roster, timeline);
+        let hang = || health.traffic.unanswered.warning(node, roster);
         if has_passed {
-            idle.or_else(outage).or_else(probe).or_else(partial).or_else(updates)
+            idle.or_else(outage).or_else(probe).or_else(partial).or_else(hang)
         } else {
             idle.or_else(probe)
         }

@@ -9,7 +9,7 @@ const MIN_LENGTH: Span = Span::secs(1);
 /// Fewer errors in a row may be chance.
 const MIN_ERRORS: usize = 5;
 /// Clients that wait for a timeout send fewer requests than those that get errors.
-const MIN_UNANSWERED: usize = 3;
+pub(super) const MIN_UNANSWERED: usize = 3;
 
 #[derive(Default)]
 pub(super) struct Outage {

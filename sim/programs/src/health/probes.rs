@@ -12,14 +12,13 @@ use crate::server::Operation;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
 use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
-use std::net::SocketAddrV4;
 
 /// How long a server may take before it gets a warning.
 const WARNING_TIMEOUT: Span = Span::secs(10);
 /// The same for a request that a fault may have made fail. Circuit breakers stay open for long.
-const RECOVERY_TIMEOUT: Span = Span::secs(60);
+pub(super) const RECOVERY_TIMEOUT: Span = Span::secs(60);
 /// The same for a request that may be a long poll. Consul's last up to 10 minutes and a sixteenth.
-const LONG_POLL_TIMEOUT: Span = Span::secs(660);
+pub(super) const LONG_POLL_TIMEOUT: Span = Span::secs(660);
 /// How long all servers of the clients may take to accept a connection before that is a violation.
 pub(super) const VIOLATION_TIMEOUT: Span = Span::secs(30);
 const RETRY_INTERVAL: Span = Span::millis(500);
@@ -53,10 +52,6 @@ pub(super) struct Probe {
     pub(super) read: Option<(&'static dyn BuiltInClient, Operation)>,
     /// An HTTP request of another program that the port failed last, to send instead of `read`.
     pub(super) failed_get: Option<Vec<u8>>,
-    /// The connections of other programs that still wait for a response from the port.
-    pub(super) overdue: Vec<SocketAddrV4>,
-    /// The first of `overdue` that has got a successful response.
-    pub(super) answered: Option<SocketAddrV4>,
     pub(super) finding: Finding,
     pub(super) was_accepted: bool,
     /// The current connection, and the bytes that it has received.
@@ -75,8 +70,6 @@ impl Probe {
             is_excused: false,
             read: None,
             failed_get: None,
-            overdue: Vec::new(),
-            answered: None,
             finding: Finding::NotAccepted,
             was_accepted: false,
             connection: None,
@@ -105,36 +98,6 @@ impl Probe {
 
     pub(super) fn endpoint(&self) -> Endpoint {
         Endpoint { node: self.node, port: Some(self.port) }
-    }
-
-    /// Returns true if the port has now served the kind of request that it had left unanswered.
-    pub(super) fn has_late_response(&self) -> bool {
-        if self.failed_get.is_some() {
-            self.finding == Finding::Healthy
-        } else {
-            self.answered.is_some()
-        }
-    }
-
-    /// Returns the time until which the epilogue must run for this probe.
-    fn deadline(&self) -> Option<Span> {
-        if !self.overdue.is_empty() {
-            return Some(LONG_POLL_TIMEOUT);
-        }
-        (!self.is_satisfied()).then(|| self.timeout())
-    }
-
-    fn observe_packets(&mut self, response: &Response) {
-        for packet in response.packets.iter().flatten() {
-            let status = packet.payload().strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
-            if let Some(digit) = status
-                && packet.source().port() == self.port
-                && self.overdue.contains(&packet.destination())
-            {
-                self.answered = (*digit != b'5').then_some(packet.destination());
-                self.overdue.clear();
-            }
-        }
     }
 
     /// Describes the finding as a verb phrase.
@@ -237,7 +200,8 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
         probe.connect(run, &mut epilogue, Span::ZERO);
     }
     loop {
-        let timeout = probes.iter().filter_map(Probe::deadline).max();
+        let timeout = probes.iter().filter(|it| !it.is_satisfied()).map(Probe::timeout).max();
+        let timeout = timeout.max(run.health().traffic.unanswered.deadline());
         let limit = if is_unreachable(probes) {
             VIOLATION_TIMEOUT
         } else if let Some(timeout) = timeout {
@@ -246,8 +210,13 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             return;
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
+        run.health().traffic.unanswered.observe(node, &response);
+        for packets in &response.packets {
+            let Some(to) = run.destination(packets) else { continue };
+            let unanswered = &mut run.health().traffic.unanswered;
+            packets.iter().for_each(|packet| unanswered.record_received(to, node, packet));
+        }
         for probe in probes.iter_mut().filter(|probe| probe.node == node) {
-            probe.observe_packets(&response);
             let Some(finding) = probe.observe(&response) else { continue };
             if let Some((id, _)) = probe.connection.take() {
                 epilogue.send(node, Span::ZERO, vec![Input::Client(id, ClientAction::Reset)]);
@@ -255,6 +224,8 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             probe.finding = finding;
             if probe.finding != Finding::Healthy {
                 probe.connect(run, &mut epilogue, RETRY_INTERVAL);
+            } else if probe.failed_get.is_some() {
+                run.health().traffic.unanswered.record_served_probe(probe.endpoint());
             }
         }
         if !response.exits.is_empty() {

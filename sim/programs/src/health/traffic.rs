@@ -6,7 +6,7 @@
 
 use super::outage::Outage;
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
-use super::updates::Updates;
+use super::unanswered::{Unanswered, is_http_request};
 use super::{Moment, Timeline, allow_hint};
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;
@@ -21,8 +21,6 @@ use std::net::SocketAddrV4;
 const REDIS_CLIENT_ERRORS: [&[u8]; 5] =
     [b"-ERR unknown", b"-ERR wrong number", b"-NOPROTO", b"-NOSCRIPT", b"-WRONGTYPE"];
 const ERROR_WORDS: [&[u8]; 5] = [b"ERR ", b"ERROR", b"SERVER_ERROR", b"-ERR", b"error"];
-const HTTP_METHODS: [&[u8]; 6] =
-    [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
 
 #[derive(Default)]
 struct Port {
@@ -51,7 +49,7 @@ impl Port {
 #[derive(Default)]
 pub(crate) struct Traffic {
     pub(super) service: Service,
-    pub(super) updates: Updates,
+    pub(super) unanswered: Unanswered,
     /// The ports that each node has opened.
     ports: VecMap<(NodeId, u16), Port>,
     /// The addresses with a request that the endpoint has not answered, while it is not serving.
@@ -78,8 +76,9 @@ fn is_plain_get(payload: &[u8]) -> bool {
 }
 
 impl Traffic {
-    /// Records the ports that `node` has opened.
+    /// Records the ports that `node` has opened, and what it has sent even while it was paused.
     pub(crate) fn observe(&mut self, node: NodeId, response: &Response) {
+        self.unanswered.observe(node, response);
         let datagram_ports = response.processes.iter().filter_map(|(_, event)| match event {
             ProcessEvent::Bound(bound) if !bound.is_tcp => Some(bound.address.port()),
             _ => None,
@@ -162,19 +161,20 @@ impl Traffic {
             let (from, port) = (packet.source(), packet.destination().port());
             let (endpoint, is_open) =
                 (Endpoint { node, port: Some(port) }, self.ports.contains_key(&(node, port)));
+            if is_open && let Some(sender) = process.run.participant_at(*from.ip()) {
+                self.unanswered.record_received(node, sender, packet);
+            }
             let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
             let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
             if !is_relevant || !process.is_ready() {
                 continue;
             }
             let is_first = matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0);
-            let is_http = HTTP_METHODS.iter().any(|method| packet.payload().starts_with(method));
+            let is_http = is_http_request(packet.payload());
             if is_open && (is_http || is_first && self.service.has_served(endpoint)) {
                 self.service.expect_response(endpoint, process.role());
                 if is_plain_get(packet.payload()) {
                     self.service.record_get(endpoint, packet.payload());
-                } else if is_http {
-                    self.updates.record_request(endpoint, from, process.role());
                 }
             }
             if self.service.is_serving(endpoint) {
@@ -217,7 +217,6 @@ impl Traffic {
             }
             let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
             state.is_http |= status.is_some();
-            self.updates.record_response(endpoint, to);
             state.has_decoded_response |= labels.meaning(index).is_some();
             state.has_outside_client |= process
                 .run

@@ -1,32 +1,34 @@
 //! Keeps the snapshots of a tracer. They are processes and mounts in its namespaces, so they
 //! disappear with it, however it ends.
 
+use crate::error::{During, Error};
 use crate::ipc::SnapshotRequest;
 use crate::node::Node;
 use crate::ptrace::interrupts::resident_memory;
 use crate::random::Random;
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::io::Write;
 
-/// For tests: with `N:FILE`, a node is replaced by its copy after one in N requests. Each attempt
-/// appends `copied` or its obstacle to the file.
+/// The file to which each attempt to copy a node appends `copied` or its obstacle.
+const LOG_VARIABLE: &str = "SQUALL_SNAPSHOT_LOG";
+/// For tests: a node is replaced by its copy after one in this many requests.
 const TEST_VARIABLE: &str = "SQUALL_TEST_SNAPSHOTS";
 
 pub(crate) struct Store {
     snapshots: Vec<(usize, Node)>,
-    test: Option<(u64, std::fs::File)>,
+    log: Option<File>,
+    test_interval: u64,
     random: Random,
 }
 
 impl Store {
     #[expect(clippy::disallowed_methods, reason = "snapshots do not change a run")]
-    pub(crate) fn new() -> Store {
-        let setting = std::env::var(TEST_VARIABLE).unwrap_or_default();
-        let test = setting.split_once(':').and_then(|(interval, path)| {
-            let log = std::fs::File::options().create(true).append(true).open(path);
-            Some((interval.parse().ok()?, log.ok()?))
-        });
-        Store { snapshots: Vec::new(), test, random: Random::new(0) }
+    pub(crate) fn new() -> Result<Store, Error> {
+        let test_interval = std::env::var(TEST_VARIABLE).map_or(0, |it| it.parse().unwrap_or(0));
+        let open = |path| File::options().create(true).append(true).open(path);
+        let log = std::env::var_os(LOG_VARIABLE).map(open).transpose().during(LOG_VARIABLE)?;
+        Ok(Store { snapshots: Vec::new(), log, test_interval, random: Random::new(0) })
     }
 
     /// Returns the value for [`Response::memory`](crate::ipc::Response).
@@ -40,7 +42,11 @@ impl Store {
         match request {
             SnapshotRequest::Save { id, limit } => {
                 let node = nodes.get(&index)?;
-                let size = Some(node.size()).filter(|size| *size <= limit)?;
+                let size = node.size();
+                if size > limit {
+                    self.log(node, "it is too large for SQUALL_SNAPSHOT_MEMORY");
+                    return None;
+                }
                 self.snapshots.push((id, self.copy(node)?));
                 Some(size)
             }
@@ -62,16 +68,21 @@ impl Store {
 
     fn copy(&self, node: &Node) -> Option<Node> {
         let copy = node.copy();
-        if let Some(mut log) = self.test.as_ref().map(|it| &it.1) {
-            let result = copy.as_ref().map_or_else(|refusal| &refusal.0[..], |_| "copied");
-            let _ = log.write_all(format!("{result}\n").as_bytes());
-        }
+        self.log(node, copy.as_ref().map_or_else(|refusal| &refusal.0[..], |_| "copied"));
         copy.ok()
+    }
+
+    fn log(&self, node: &Node, result: &str) {
+        if let Some(mut log) = self.log.as_ref() {
+            let _ = log
+                .write_all(format!("{}: {}\n", node.boot.name, result.escape_debug()).as_bytes());
+        }
     }
 
     /// See [`TEST_VARIABLE`]. Every fourth time, the original continues, to show that it is intact.
     pub(crate) fn exercise(&mut self, node: &mut Node) {
-        if self.test.as_ref().is_some_and(|it| it.0 > 0 && self.random.below(it.0) == 0)
+        if self.test_interval > 0
+            && self.random.below(self.test_interval) == 0
             && let Some(mut other) = self.copy(node)
         {
             if self.random.below(4) != 0 {

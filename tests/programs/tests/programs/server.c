@@ -131,6 +131,7 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
         else if (!strcmp(step, "get")) request("GET", *++steps);
         else if (!strcmp(step, "post")) request("POST", *++steps);
+        else if (!strcmp(step, "notify")) request("vote", *++steps);
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));
         else if (!strcmp(step, "abort")) abort();

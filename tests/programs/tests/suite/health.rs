@@ -36,6 +36,7 @@ tests![
     recent_fault_does_not_excuse_a_lasting_outage,
     working_requests_and_other_checks_do_not_hide_errors,
     long_poll_is_not_an_outage,
+    single_request_that_hangs_is_reported,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
@@ -273,7 +274,13 @@ fn idle_node_is_named_in_any_protocol() {
     let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
     run("reply anything", "listen reply else").assert_passes(&[unread]);
     run("grpc 00", "listen grpc 05").assert_passes(&[]);
-    run("sleep 1", "listen").assert_passes(&[]);
+    let unanswered = ["idle-nodes: n1 answered no GET", "idle-nodes: n2 answered no GET"];
+    run("sleep 1", "listen").assert_passes(&unanswered);
+    let one_way =
+        "test {index} = 3 || exec $S listen; sleep 1; $S notify {ip.n2} & $S notify {ip.n1}";
+    Case { cluster: "nodes = 3, clients = 0", ..PLAIN }
+        .run("protocols", one_way)
+        .assert_passes(&[]);
 }
 
 fn standby_that_takes_over_is_not_idle() {
@@ -588,6 +595,21 @@ fn long_poll_is_not_an_outage() {
     for change in ["mute-posts", "poll-and-mute-posts"] {
         run(change, "get post").assert_passes(&["idle-nodes: n1 answered no request other than"]);
     }
+}
+
+fn single_request_that_hangs_is_reported() {
+    let run = |change: &str, request: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then {change} serve 200
+            while sleep 1; do {request} {{ip.n1}} exit 0; done"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("single-hang", &script)
+    };
+    for request in ["$S post", "timeout 30 $S post"] {
+        run("mute", request).assert_passes(&["idle-nodes: n1 answered no request other than GET"]);
+    }
+    run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no GET"]);
+    run("long-poll", "$S post").assert_passes(&[]);
 }
 
 fn grpc_status_that_may_be_a_result_is_left_to_the_checks() {

@@ -60,14 +60,14 @@ impl Scenario {
         fs::write(&log, "").expect("the directory is writable");
         let mut command = Command::new(TRIAL);
         command.args(arguments.split(' ')).arg("--json").current_dir(&self.0);
-        command.env("SQUALL_TEST_SNAPSHOTS", format!("{interval}:{}", log.display()));
+        command.env("SQUALL_TEST_SNAPSHOTS", interval.to_string()).env("SQUALL_SNAPSHOT_LOG", &log);
         let output = command.env("SQUALL_SNAPSHOT_MEMORY", memory).output().expect("it starts");
         let stdout = String::from_utf8_lossy(&output.stdout);
         let log = fs::read_to_string(log).expect("the log exists");
         Output {
             records: stdout.lines().map(|line| serde_json::from_str(line).expect("JSON")).collect(),
             stderr: String::from_utf8_lossy(&output.stderr).into_owned(),
-            copies: log.lines().filter(|line| *line == "copied").count(),
+            copies: log.lines().filter(|line| line.ends_with(": copied")).count(),
         }
     }
 
@@ -102,7 +102,9 @@ fn copies_keep_the_state_of_the_kernel() {
             limits = {{ stall = '5%', max_stall = '1us' }}",
             compiled_as(&format!("copied-{family}"), &format!("differential/{family}.c"))
         );
-        Scenario::new(family, &text).compare("run test.toml --seeds 1", "digest", 4);
+        let run = "run test.toml --seed 0 --once --events --logs";
+        let logs = Scenario::new(family, &text).compare(run, "logs", 4);
+        assert!(Value::from(logs).to_string().matches("== ").count() > 1, "{family} ran no case");
     }
 }
 
