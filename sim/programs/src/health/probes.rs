@@ -224,8 +224,8 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             probe.finding = finding;
             if probe.finding != Finding::Healthy {
                 probe.connect(run, &mut epilogue, RETRY_INTERVAL);
-            } else if probe.failed_get.is_some() {
-                run.health().traffic.unanswered.record_served_probe(probe.endpoint());
+            } else if let Some(get) = &probe.failed_get {
+                run.health().traffic.unanswered.record_served_probe(probe.endpoint(), get);
             }
         }
         if !response.exits.is_empty() {

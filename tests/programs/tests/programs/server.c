@@ -16,6 +16,7 @@ static int listener = -1;
 // With the step `then`, a server changes its behaviour at this time.
 static time_t changes_at;
 static const char *change = "";
+static const char *path = "/", *headers = "";
 
 static int has_changed(const char *name) { return !strcmp(change, name) && time(NULL) >= changes_at; }
 
@@ -51,6 +52,7 @@ static void serve_bytes(const char *response, int size) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
                 if (has_changed("long-poll")) sleep(300);
+                if (has_changed("mute-orders") && memmem(request, 12, "/orders", 7)) continue;
                 if (has_changed("mute-posts") || has_changed("poll-and-mute-posts")) {
                     if (request[0] == 'P') continue;
                     if (change[0] == 'p') sleep(30);
@@ -104,7 +106,7 @@ static void request(const char *method, const char *address) {
     char response[1000];
     int connection = socket(AF_INET, SOCK_STREAM, 0);
     if (!connect(connection, (struct sockaddr *)&peer, sizeof peer)) {
-        dprintf(connection, "%s / HTTP/1.1\r\n\r\n", method);
+        dprintf(connection, "%s %s HTTP/1.1\r\n%s\r\n", method, path, headers);
         read(connection, response, sizeof response);
     }
     close(connection);
@@ -129,6 +131,8 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "print")) dprintf(1, "%s\n", *++steps);
         else if (!strcmp(step, "warn")) dprintf(2, "%s\n", *++steps);
         else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
+        else if (!strcmp(step, "path")) path = *++steps;
+        else if (!strcmp(step, "omit-body")) headers = "Content-Length: 9\r\n";
         else if (!strcmp(step, "get")) request("GET", *++steps);
         else if (!strcmp(step, "post")) request("POST", *++steps);
         else if (!strcmp(step, "notify")) request("vote", *++steps);
