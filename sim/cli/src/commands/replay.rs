@@ -111,8 +111,7 @@ pub(crate) fn replay(
         if console.paint.colors_enabled() { detect_color_depth(console) } else { ColorDepth::None };
     let theme = Theme { depth, ascii: options.ascii };
     console.flush()?;
-    let mouse = options.mouse;
-    squall_replay::run_viewer(&mut session, ViewerOptions { look: theme, mouse })
+    squall_replay::run_viewer(&mut session, ViewerOptions { look: theme, mouse: options.mouse })
         .map_err(|error| CliError::Usage(format!("cannot use the terminal: {error}")))?;
     Ok(Exit::Fine)
 }
