@@ -69,6 +69,17 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     boot
 }
 
+/// Returns the time that `limits.stall` adds to a command with as many syscalls as the start of a
+/// large server. No default timeout is shorter, or squall would blame a program for those stalls.
+pub(crate) fn stall_allowance(program: &Program) -> Span {
+    const SYSCALLS: u64 = 200_000;
+    // A thread can stall before and after a syscall, for a quarter of `max_stall` on average.
+    let stalls =
+        2 * SYSCALLS * u64::from(program.limits.stall.map_or(0, Ratio::as_ppm)) / 1_000_000;
+    let mean = program.limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from) / 4;
+    Span::nanos(mean.as_nanos().saturating_mul(stalls)).min(Span::secs(3600))
+}
+
 /// Returns the settings for `limits.stall_rare`, unless the calm has begun.
 pub(super) fn rare_sites(supervisor: &Supervisor, run: &Run) -> Option<RareSites> {
     let limits = &supervisor.config.limits;

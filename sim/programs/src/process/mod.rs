@@ -23,6 +23,7 @@ pub(crate) use crash::normalize;
 pub(crate) use deadline::Now;
 pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
 pub(crate) use launch::command as launch_command;
+pub(crate) use launch::stall_allowance;
 pub(crate) use portless::is_wrapper;
 pub(crate) use supervisor::Supervisor;
 

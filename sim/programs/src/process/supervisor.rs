@@ -306,8 +306,7 @@ impl Supervisor {
                 // commands, which are never rerun.
                 let words = self.config.init.get(index).cloned();
                 let id = self.spawn(run, &words.unwrap_or_else(|| vec!["sync".into()]), false);
-                let timeout = self.ready_within().unwrap_or(Span::ZERO);
-                let task = Task::new(id, now, timeout.max(DEFAULT_COMMAND_TIMEOUT));
+                let task = Task::new(id, now, self.recovery_timeout().max(DEFAULT_COMMAND_TIMEOUT));
                 self.stage = Stage::Initializing(index, Some(Box::new(task)));
                 run.cluster().record_progress();
             }
@@ -322,7 +321,8 @@ impl Supervisor {
 
     /// Returns how long a program may take to come back after its server has exited.
     fn recovery_timeout(&self) -> Span {
-        self.ready_within().unwrap_or(Span::ZERO).max(DEFAULT_READY_TIMEOUT)
+        let timeout = self.ready_within().unwrap_or(Span::ZERO).max(DEFAULT_READY_TIMEOUT);
+        timeout.max(super::stall_allowance(&self.config))
     }
 
     fn start_program(&mut self, run: &Run, now: Now) {
@@ -342,8 +342,8 @@ impl Supervisor {
         // The default timeout of the first start is at most three quarters of the run, because a
         // node that takes longer would hardly be tested.
         let is_first = !run.machine(self.node).record_start() && !run.cluster().is_in_prelude();
-        let limit = if is_first { run.duration / 4 * 3 } else { DEFAULT_READY_TIMEOUT };
-        let timeout = self.ready_within().unwrap_or(DEFAULT_READY_TIMEOUT.min(limit));
+        let limit = if is_first { run.duration / 4 * 3 } else { self.recovery_timeout() };
+        let timeout = self.ready_within().unwrap_or(self.recovery_timeout().min(limit));
         // Keep an existing readiness deadline, so that a crash loop cannot extend it.
         let keys = self.config.ready_keys();
         self.readiness

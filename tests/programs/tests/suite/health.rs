@@ -37,6 +37,8 @@ tests![
     working_requests_and_other_checks_do_not_hide_errors,
     long_poll_is_not_an_outage,
     single_request_that_hangs_is_reported,
+    other_routes_do_not_hide_one_that_hangs,
+    stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
@@ -610,6 +612,35 @@ fn single_request_that_hangs_is_reported() {
     }
     run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no GET"]);
     run("long-poll", "$S post").assert_passes(&[]);
+}
+
+fn other_routes_do_not_hide_one_that_hangs() {
+    let run = |client: &str, method: &str, other: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then mute-orders serve 200
+            for i in $(seq 30); do sleep 1; $S path {other} {method} {{ip.n1}} exit 0; done &
+            for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
+            done; exec $S"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("route-hang", &script)
+    };
+    for (client, other) in [("$S", "/poll"), ("$S", "/users"), ("timeout 0.3 $S", "/users")] {
+        run(client, "post", other).assert_passes(&["idle-nodes: n1 answered no `POST /orders/*`"]);
+    }
+    run("$S", "get", "/health").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*`"]);
+    run("$S omit-body", "post", "/users").assert_passes(&[]);
+}
+
+fn stalls_do_not_use_up_default_timeouts() {
+    let rest = "ready.prints = 'up'
+        limits = { stall = '50%', max_stall = '1s' }
+        [[config.final_checks]]
+        name = 'slow'
+        on = 'n1'
+        command = ['sh', '-c', 'seq 40 | xargs -n1']";
+    let scenario = Case { rest, ..PLAIN }.scenario("seq 40 | xargs -n1; echo up; exec $S");
+    let scenario = scenario.replace("client = 'http'", "start = 'ready'");
+    assert_eq!(run_ok("health-stalled-start", 1, &scenario)["outcome"]["ending"], "passed");
 }
 
 fn grpc_status_that_may_be_a_result_is_left_to_the_checks() {

@@ -126,6 +126,7 @@ pub(crate) struct ClusterProgress {
     /// How long the cluster may go without progress before it counts as stalled. This exceeds every
     /// readiness timeout.
     stall_timeout: Span,
+    default_command_timeout: Span,
     /// Warnings about what may be a failure but was accepted, each with its reason code.
     pub(crate) doubts: Vec<(&'static str, String)>,
 }
@@ -145,6 +146,8 @@ impl ClusterProgress {
         };
         let limits = config.programs.values().filter_map(|it| it.ready.as_ref()?.within);
         let longest_start = limits.map(Span::from).max().unwrap_or(Span::ZERO);
+        let allowances = config.programs.values().map(crate::process::stall_allowance);
+        let default_command_timeout = allowances.fold(DEFAULT_COMMAND_TIMEOUT, Span::max);
         ClusterProgress {
             now: Span::ZERO,
             origin: None,
@@ -157,7 +160,8 @@ impl ClusterProgress {
             is_set_up: false,
             doubts: Vec::new(),
             last_progress: Span::ZERO,
-            stall_timeout: longest_start + DEFAULT_COMMAND_TIMEOUT + PERMANENTLY_DOWN_AFTER,
+            stall_timeout: longest_start + default_command_timeout + PERMANENTLY_DOWN_AFTER,
+            default_command_timeout,
         }
     }
 
@@ -312,7 +316,7 @@ impl ClusterProgress {
         (assignment.is_running, assignment.has_started) = (true, true);
         let slack =
             if assignment.purpose == CommandPurpose::Driver { remaining } else { Span::ZERO };
-        Some((index, assignment.within.unwrap_or(DEFAULT_COMMAND_TIMEOUT + slack)))
+        Some((index, assignment.within.unwrap_or(self.default_command_timeout + slack)))
     }
 
     pub(crate) fn assignment(&self, index: usize) -> &AssignedCommand {
