@@ -3,6 +3,7 @@
 //! A subject of real programs keeps its tracers here between runs, with their recorded responses
 //! and their snapshots. Runs outside a [`Scope`] always start from the beginning.
 
+use squall_engine::ids::EventId;
 use std::any::Any;
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
@@ -19,6 +20,7 @@ pub struct PrefixCache(Rc<Contents>);
 struct Contents {
     state: RefCell<Option<Box<dyn Any>>>,
     reuses: Cell<u64>,
+    branch_event: Cell<Option<EventId>>,
 }
 
 /// Restores the thread's previous cache when it is dropped.
@@ -47,6 +49,16 @@ impl PrefixCache {
     #[must_use]
     pub fn state(&self) -> RefMut<'_, Option<Box<dyn Any>>> {
         self.0.state.borrow_mut()
+    }
+
+    /// Returns the event up to which later runs will be the same as the next one, if that is known.
+    #[must_use]
+    pub fn branch_event(&self) -> Option<EventId> {
+        self.0.branch_event.get()
+    }
+
+    pub(crate) fn set_branch_event(&self, event: Option<EventId>) {
+        self.0.branch_event.set(event);
     }
 
     /// Records that a run has taken a part of its work from an earlier one.

@@ -241,20 +241,22 @@ impl SharedState<'_> {
         worker: &WorkerState,
         strategy: &dyn Strategy,
         task: Task,
-        boots: &PrefixCache,
+        prefixes: &PrefixCache,
     ) -> Result<(), SweepError> {
         let variant = &self.sweep.lanes[task.lane];
         let plan = strategy.plan(variant, task).map_err(SweepError::Scenario)?;
         let Some(plan) = plan else { return Ok(()) };
         let (subject, watchdog) = (variant.planner.subject(), &mut *lock(&worker.watchdog));
         let mut run = |plan| run_for_strategy(strategy, (task, plan), subject, self.host, watchdog);
-        let (mut finished, states) =
-            if subject.starts_programs() && plan.config["start"] == "shared" {
-                let _scope = boots.enter();
-                confirm_failure(|| run(plan.clone()))?
-            } else {
-                run(plan)?
-            };
+        let branch_event = strategy.branch_event(task);
+        let shares_boot = subject.starts_programs() && plan.config["start"] == "shared";
+        let (mut finished, states) = if shares_boot || branch_event.is_some() {
+            let _scope = prefixes.enter();
+            prefixes.set_branch_event(branch_event);
+            confirm_failure(|| run(plan.clone()))?
+        } else {
+            run(plan)?
+        };
         finished.plan.varied.splice(0..0, variant.cell.iter().cloned());
         lock(&worker.tallies)[task.lane].add(&finished);
         self.host.ended(task, &finished);
@@ -305,10 +307,10 @@ impl SharedState<'_> {
 fn run_worker(shared: &SharedState<'_>, thread: usize, strategy: &dyn Strategy, end: u64) {
     let worker = &shared.workers[thread];
     let _scope = Collector::enter(shared.host.code_coverage());
-    let boots = PrefixCache::default();
+    let prefixes = PrefixCache::default();
     while let Some(task) = shared.next_task(end) {
         shared.host.set_current_task(thread, Some(task));
-        let result = catch_internal(|| shared.run_task(worker, strategy, task, &boots));
+        let result = catch_internal(|| shared.run_task(worker, strategy, task, &prefixes));
         shared.host.set_current_task(thread, None);
         match result {
             Ok(Ok(())) => {}

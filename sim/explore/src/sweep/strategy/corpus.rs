@@ -83,23 +83,36 @@ impl Corpus {
         }
     }
 
-    /// Chooses a feature, the rarer the likelier. Returns its mark, and the plan of a run that
-    /// reached it in which all later chaos faults are postponed.
-    pub(super) fn branch(&self, stream: &mut Stream) -> Option<(&str, Plan)> {
+    /// Chooses a feature, the rarer the likelier.
+    pub(super) fn choose(&self, stream: &mut Stream) -> Option<BranchPoint<'_>> {
         let mut candidates = Vec::new();
         let mut weights = Vec::new();
         for ((mark, previous), entry) in &self.0 {
             let Some((parent, event)) = &entry.parent else { continue };
             let weight = if previous.is_none() { MARK_WEIGHT * WEIGHT_UNIT } else { WEIGHT_UNIT };
-            candidates.push((mark, parent, *event));
+            candidates.push(BranchPoint { mark, parent, event: *event });
             weights.push((weight / entry.runs).max(1) as u32);
         }
         if candidates.is_empty() {
             return None;
         }
-        let (mark, parent, event) = candidates[stream.weighted(&weights)];
-        let plan = postpone_faults_after(parent, event, stream);
-        (plan.faults != parent.plan.faults).then_some((mark, plan))
+        Some(candidates[stream.weighted(&weights)])
+    }
+}
+
+/// The event at which an earlier run reached a mark.
+#[derive(Clone, Copy)]
+pub(super) struct BranchPoint<'a> {
+    pub(super) mark: &'a str,
+    pub(super) event: EventId,
+    parent: &'a Parent,
+}
+
+impl BranchPoint<'_> {
+    /// Returns the plan of the earlier run with all later chaos faults postponed, if it has any.
+    pub(super) fn plan(self, stream: &mut Stream) -> Option<Plan> {
+        let plan = postpone_faults_after(self.parent, self.event, stream);
+        (plan.faults != self.parent.plan.faults).then_some(plan)
     }
 }
 

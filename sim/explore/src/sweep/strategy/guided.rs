@@ -5,7 +5,7 @@
 //! in run order.
 
 use super::aiming::aim;
-use super::corpus::{Corpus, Timeline};
+use super::corpus::{BranchPoint, Corpus, Timeline};
 use super::intensity::{Density, choose, depends_on_fault_rate, plan_with_density};
 use super::moments::{Moment, Moments};
 use super::open_settings::vary_open_settings;
@@ -16,6 +16,7 @@ use super::{RunFeedback, Strategy, Task};
 use crate::FinishedRun;
 use crate::exec::threads::lock;
 use crate::sweep::Variant;
+use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
@@ -31,6 +32,8 @@ const GENERATION_MAX: u64 = 256;
 const SURVEY_INTERVAL: u64 = 64;
 /// One of this many runs is a branch of an earlier one.
 const BRANCH_INTERVAL: u64 = 8;
+/// Real programs take this many branches in a row from one point, so that a snapshot pays.
+const BRANCH_GROUP: u64 = 8;
 /// One of this many runs always has the whole calm.
 const WHOLE_CALM_INTERVAL: u64 = 8;
 
@@ -78,6 +81,17 @@ impl GuidedStrategy {
             shortened: Mutex::default(),
         })
     }
+
+    /// Returns the common point of the task's group, if that is a group of branches.
+    fn shared_branch_point(&self, task: Task) -> Option<BranchPoint<'_>> {
+        let known = &self.variants[task.lane];
+        let group = task.number / self.variants.len() as u64 / BRANCH_GROUP;
+        // The first group comes early enough for a short sweep.
+        if !known.has_programs || group % BRANCH_INTERVAL != 3 {
+            return None;
+        }
+        known.corpus.choose(&mut Stream::named(group, StreamKind::Chaos, "guided branches"))
+    }
 }
 
 impl Knowledge {
@@ -107,8 +121,8 @@ impl Knowledge {
     }
 
     /// Returns a plan that follows an earlier run up to a rare mark, and then has other faults.
-    fn branch(&self, stream: &mut Stream) -> Option<Plan> {
-        let (mark, mut plan) = self.corpus.branch(stream)?;
+    fn branch(&self, point: BranchPoint<'_>, stream: &mut Stream) -> Option<Plan> {
+        let (mark, mut plan) = (point.mark, point.plan(stream)?);
         if self.can_trigger_on(mark) && stream.below(2) == 0 {
             let moment = Moment { keeps_earlier_faults: true, ..Moment::mark(mark, &self.facts) };
             let roster = Roster::new(&plan.cluster, &self.facts.kinds);
@@ -117,11 +131,16 @@ impl Knowledge {
         Some(plan)
     }
 
-    fn plan(&self, variant: &Variant<'_>, seed: u64) -> Result<Plan, ScenarioError> {
+    fn plan(
+        &self,
+        variant: &Variant<'_>,
+        seed: u64,
+        shared: Option<BranchPoint<'_>>,
+    ) -> Result<Plan, ScenarioError> {
         let stream = &mut Stream::named(seed, StreamKind::Chaos, "guided");
-        if stream.below(BRANCH_INTERVAL) == 0
-            && let Some(mut plan) = self.branch(stream)
-        {
+        let branches_alone = stream.below(BRANCH_INTERVAL) == 0 && !self.has_programs;
+        let point = if branches_alone { self.corpus.choose(stream) } else { shared };
+        if let Some(mut plan) = point.and_then(|point| self.branch(point, stream)) {
             // The sweep adds the grid cell to every run again.
             plan.varied.retain(|entry| !variant.cell.contains(entry));
             return Ok(plan);
@@ -165,7 +184,8 @@ impl Knowledge {
 
 impl Strategy for GuidedStrategy {
     fn plan(&self, variant: &Variant<'_>, task: Task) -> Result<Option<Plan>, ScenarioError> {
-        let plan = self.variants[task.lane].plan(variant, task.seed)?;
+        let plan =
+            self.variants[task.lane].plan(variant, task.seed, self.shared_branch_point(task))?;
         // `[vary]` can remove the kind of node that a trigger names.
         let has_triggers = plan.faults.iter().any(|fault| fault.when.is_some());
         if has_triggers && variant.planner.subject().check(&plan.name, &plan).is_err() {
@@ -182,6 +202,10 @@ impl Strategy for GuidedStrategy {
         let saving = self.variants[task.lane].short_calm.saving(plan)?;
         lock(&self.shortened).insert(task.number, plan.clone());
         Some(cut_calm(plan, saving))
+    }
+
+    fn branch_event(&self, task: Task) -> Option<EventId> {
+        Some(self.shared_branch_point(task)?.event)
     }
 
     fn generation(&self) -> Option<u64> {

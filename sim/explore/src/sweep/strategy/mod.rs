@@ -26,6 +26,7 @@ use crate::FinishedRun;
 use guided::GuidedStrategy;
 use portfolio::PortfolioStrategy;
 use priorities::PctStrategy;
+use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
@@ -42,6 +43,12 @@ pub trait Strategy: Send + Sync {
     /// Returns a shorter plan to run first. If that passes without a warning, it replaces `plan`.
     #[doc(hidden)]
     fn shorten(&self, _: Task, _plan: &Plan) -> Option<Plan> {
+        None
+    }
+
+    /// Returns the event up to which the task's run is the same as those of neighbouring tasks.
+    #[doc(hidden)]
+    fn branch_event(&self, _: Task) -> Option<EventId> {
         None
     }
 
