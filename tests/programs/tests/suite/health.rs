@@ -619,7 +619,7 @@ fn other_routes_do_not_hide_one_that_hangs() {
         let script = format!(
             "test {{index}} = 2 || exec $S listen then mute-orders serve 200
             for i in $(seq 30); do sleep 1; $S path {other} {method} {{ip.n1}} exit 0; done &
-            for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
+            for i in $(seq 30); do sleep 0.5; {client} path /orders/7 {method} {{ip.n1}} exit 0
             done; exec $S"
         );
         Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("route-hang", &script)

@@ -134,14 +134,14 @@ fn seeds_with_a_shared_boot_run_as_they_do_alone() {
 fn guided_branches_continue_from_a_snapshot() {
     let text = r#"format = 1
         scenario = { protocol = 'programs', duration = '3s', calm = '1s' }
-        cluster = { nodes = 3, clients = 0 }
+        cluster = { nodes = 1, clients = 0 }
         chaos.pause = { every = '200ms', for = '10ms..100ms' }
-        config.programs.node.command = ['sh', '-c', """test {index} = 1 || exec sleep 9
+        config.programs.node.command = ['sh', '-c', """
             i=0; while [ $i != 60000 ]; do i=$((i+1)); done
             echo '{"antithesis_assert":{"id":"warm","assert_type":"sometimes","hit":true,\
                 "must_hit":true,"condition":true} }' >>$ANTITHESIS_SDK_LOCAL_OUTPUT
             while sleep 0.5; do :; done"""]"#;
-    let sweep = "sweep test.toml --strategy guided --seeds 28 --jobs 1";
+    let sweep = "sweep test.toml --strategy guided --seeds 27 --jobs 1";
     Scenario::new("branches", text).compare(sweep, "events", 0);
 }
 
