@@ -4,6 +4,7 @@
 //! The modules here collect evidence during a run, which they never influence. Most of it is judged
 //! at the end, when the times of all faults are known.
 
+mod exchange;
 mod exits;
 mod listeners;
 mod network;

@@ -4,9 +4,10 @@
 //! under TLS, every response counts as a success unless it begins with a word for an error.
 //! A run that checks nothing else gets a warning about that.
 
+use super::exchange::is_http_request;
 use super::outage::Outage;
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
-use super::unanswered::{Unanswered, is_http_request};
+use super::unanswered::Unanswered;
 use super::{Moment, Timeline, allow_hint};
 use crate::preview::{Labels, Meaning};
 use crate::process::Process;

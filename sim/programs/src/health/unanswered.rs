@@ -3,9 +3,10 @@
 //! Each [`Class`] is judged on its own, because a server whose writes hang often still reads. A
 //! request that is open at the end may be a long poll, so the epilogue waits for it.
 
+use super::exchange::{Class, Exchange, is_http_request};
 use super::outage::{MIN_UNANSWERED, Outage};
 use super::probes::{LONG_POLL_TIMEOUT, RECOVERY_TIMEOUT};
-use super::service::{Endpoint, RESPONSE_TIME};
+use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
 use super::{Moment, Timeline, allow_hint};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
@@ -14,64 +15,9 @@ use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ConnectionAction, NetworkEvent, Packet, Response, SegmentKind};
 use std::net::SocketAddrV4;
 
-const METHODS: [&[u8]; 6] = [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
-/// The words in a request's target that announce a long poll.
-const WAITING_WORDS: [&str; 4] = ["index=", "poll", "wait", "watch"];
-const HEAD_BYTES_MAX: usize = 1024;
-
-pub(super) fn is_http_request(payload: &[u8]) -> bool {
-    METHODS.iter().any(|method| payload.starts_with(method))
-}
-
-/// A set of requests, in which a response to one shows that the others can be served.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Class {
-    Update,
-    Get,
-    /// A method and a path, without the query and with `*` for each segment that has a digit.
-    Route(String),
-}
-
-fn route(line: &str) -> Class {
-    let route = line.split('?').next().unwrap_or(line);
-    let route = route.rsplit_once(" HTTP/").map_or(route, |(route, _)| route);
-    let mask = |it| if str::contains(it, |c: char| c.is_ascii_digit()) { "*" } else { it };
-    Class::Route(route.split('/').map(mask).collect::<Vec<_>>().join("/"))
-}
-
-/// The latest request on a connection.
-struct Request {
-    sender: NodeId,
-    sequence: u64,
-    /// The sequence number at which the body ends, until that has arrived.
-    missing_end: Option<u64>,
-    moment: Moment,
-    /// The class of the method, and the route unless the request may rightly stay open.
-    classes: Vec<Class>,
-    is_answered: bool,
-    /// Whether the client waits for a prompt response, and no later one on its route has come.
-    is_awaited: bool,
-}
-
-impl Request {
-    fn new(sender: NodeId, sequence: u64, payload: &[u8]) -> Request {
-        let text = String::from_utf8_lossy(&payload[..payload.len().min(HEAD_BYTES_MAX)]);
-        let head = text.split("\r\n\r\n").next().unwrap_or_default();
-        let lowercase = head.to_ascii_lowercase();
-        let (line, headers) = lowercase.split_once('\n').unwrap_or((&lowercase, ""));
-        let is_long_poll = WAITING_WORDS.iter().any(|word| line.contains(word));
-        let is_awaited = !is_long_poll && !headers.contains("transfer-encoding:");
-        let mut classes = vec![if head.starts_with("GET") { Class::Get } else { Class::Update }];
-        if is_awaited {
-            classes.push(route(&head[..line.len()]));
-        }
-        let length = headers.lines().find_map(|it| it.strip_prefix("content-length:"));
-        let length = length.and_then(|it| it.trim().parse::<u32>().ok());
-        let missing_end = length.map(|it| sequence + head.len() as u64 + 4 + u64::from(it));
-        let moment = Moment::now();
-        Request { sender, sequence, missing_end, moment, classes, is_answered: false, is_awaited }
-    }
-}
+/// A client that closes after this many times the route's latency has given up on a hang.
+const LATENCY_FACTOR: u64 = 10;
+const ROUTES_MAX: usize = 1024;
 
 /// A port's requests of one class that had no response when the run ended.
 struct Suspect {
@@ -87,9 +33,11 @@ struct Suspect {
 #[derive(Default)]
 pub(super) struct Unanswered {
     /// By server and client.
-    requests: VecMap<(Endpoint, SocketAddrV4), Request>,
+    requests: VecMap<(Endpoint, SocketAddrV4), Exchange>,
     /// Each port's requests since it last answered one of their class. Probes cover [`Class::Get`].
     outages: VecMap<(Endpoint, Class), Outage>,
+    /// The latency of the last response on each route that a client has waited for.
+    latencies: VecMap<(Endpoint, Class), Span>,
     suspects: Vec<Suspect>,
     /// The ports with a connection that a fault has silenced, so that the server sees no requests.
     silenced: VecSet<Endpoint>,
@@ -119,7 +67,7 @@ impl Unanswered {
             ((endpoint, packet.source()), packet.payload(), segment.sequence());
         let is_new = || self.requests.get(&key).is_none_or(|last| last.sequence < sequence);
         if is_http_request(payload) && is_new() {
-            let request = Request::new(sender, sequence, payload);
+            let request = Exchange::new(sender, sequence, payload);
             for class in &request.classes {
                 self.suspect(endpoint, class).into_iter().for_each(|suspect| suspect.count += 1);
                 if *class != Class::Get {
@@ -132,7 +80,9 @@ impl Unanswered {
             self.requests.remove(&key);
         } else if let Some(request) = self.requests.get_mut(&key) {
             request.missing_end.take_if(|end| *end <= sequence + payload.len() as u64);
-            request.is_awaited &= segment.kind() != SegmentKind::Fin;
+            if segment.kind() == SegmentKind::Fin {
+                request.closed.get_or_insert_with(Moment::now);
+            }
         }
     }
 
@@ -141,13 +91,18 @@ impl Unanswered {
         let endpoint = Endpoint { node, port: Some(packet.source().port()) };
         let (key, payload) = ((endpoint, packet.destination()), packet.payload());
         let Some(request) = self.requests.get_mut(&key) else { return };
-        if !payload.is_empty() && !std::mem::replace(&mut request.is_answered, true) {
-            let classes = request.classes.clone();
+        if let Some(is_success) = request.record_response(segment.sequence(), payload) {
+            let (classes, began, closed) =
+                (request.classes.clone(), request.moment, request.closed);
             for ((to, _), other) in self.requests.iter_mut() {
-                other.is_awaited &= *to != endpoint || other.classes != classes;
+                other.silent_classes.retain(|class| *to != endpoint || !classes.contains(class));
             }
-            let is_success = payload.get("HTTP/1.1 ".len()) != Some(&b'5');
             for class in classes {
+                if matches!(class, Class::Route(_))
+                    && !self.record_latency((endpoint, class.clone()), began, closed)
+                {
+                    continue;
+                }
                 if let Some(suspect) = self.suspect(endpoint, &class) {
                     suspect.has_succeeded.get_or_insert(is_success);
                 }
@@ -159,9 +114,31 @@ impl Unanswered {
         }
     }
 
+    /// Returns false if a route that used to be prompt has responded only after the client gave up,
+    /// as a handler does that hangs until it is cancelled.
+    fn record_latency(
+        &mut self,
+        route: (Endpoint, Class),
+        began: Moment,
+        closed: Option<Moment>,
+    ) -> bool {
+        let ended = closed.unwrap_or_else(Moment::now);
+        let waited = Span::nanos(ended.at.as_nanos().saturating_sub(began.at.as_nanos()));
+        let is_epilogue = ended.event == Moment::START.event;
+        let usual = self.latencies.get(&route).copied();
+        if closed.is_some() {
+            let is_early = |usual: Span| waited < RESOLUTION.max(usual * LATENCY_FACTOR);
+            return usual.is_none_or(|usual| is_early(usual) && !is_epilogue);
+        }
+        if !is_epilogue && (usual.is_some() || self.latencies.len() < ROUTES_MAX) {
+            self.latencies.insert(route, waited);
+        }
+        true
+    }
+
     /// Records that a port has served a probe's repetition of the request `get`.
     pub(super) fn record_served_probe(&mut self, endpoint: Endpoint, get: &[u8]) {
-        for class in Request::new(endpoint.node, 0, get).classes {
+        for class in Exchange::new(endpoint.node, 0, get).classes {
             self.suspect(endpoint, &class).into_iter().for_each(|it| it.has_succeeded = Some(true));
         }
     }
@@ -170,10 +147,10 @@ impl Unanswered {
         self.suspects.iter_mut().find(|it| it.endpoint == endpoint && it.class == *class)
     }
 
-    fn awaited(&self, endpoint: Endpoint) -> impl Iterator<Item = &Request> {
+    fn awaited(&self, endpoint: Endpoint) -> impl Iterator<Item = &Exchange> {
         let is_intact = !self.silenced.contains(&endpoint);
         let own = self.requests.iter().filter(move |((to, _), _)| is_intact && *to == endpoint);
-        own.map(|(_, it)| it).filter(|it| it.is_awaited && it.missing_end.is_none())
+        own.map(|(_, it)| it).filter(|it| it.missing_end.is_none())
     }
 
     /// Makes the epilogue wait for the overdue requests of a port.
@@ -181,7 +158,7 @@ impl Unanswered {
         let mut overdue = VecMap::new();
         for request in self.awaited(endpoint) {
             if request.moment.at + RESPONSE_TIME <= timeline.end {
-                for class in &request.classes {
+                for class in &request.silent_classes {
                     overdue.entry(class.clone()).or_insert((request.moment, 1));
                 }
             }
@@ -198,7 +175,7 @@ impl Unanswered {
 
     fn hangs(&self, suspect: &Suspect) -> bool {
         let is_awaited =
-            self.awaited(suspect.endpoint).any(|it| it.classes.contains(&suspect.class));
+            self.awaited(suspect.endpoint).any(|it| it.silent_classes.contains(&suspect.class));
         suspect.has_succeeded.is_none() && (is_awaited || suspect.count >= MIN_UNANSWERED)
     }
 

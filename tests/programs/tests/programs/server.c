@@ -52,7 +52,11 @@ static void serve_bytes(const char *response, int size) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
                 if (has_changed("long-poll")) sleep(300);
-                if (has_changed("mute-orders") && memmem(request, 12, "/orders", 7)) continue;
+                if (memmem(request, 12, "/orders", 7)) {
+                    if (has_changed("mute-orders")) continue;
+                    if (has_changed("block-orders")) pause();
+                    if (has_changed("cancel-orders")) read(connection, request, 1);
+                }
                 if (has_changed("mute-posts") || has_changed("poll-and-mute-posts")) {
                     if (request[0] == 'P') continue;
                     if (change[0] == 'p') sleep(30);

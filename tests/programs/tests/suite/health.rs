@@ -38,6 +38,7 @@ tests![
     long_poll_is_not_an_outage,
     single_request_that_hangs_is_reported,
     other_routes_do_not_hide_one_that_hangs,
+    client_that_gives_up_does_not_hide_a_hang,
     stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
@@ -629,6 +630,23 @@ fn other_routes_do_not_hide_one_that_hangs() {
     }
     run("$S", "get", "/health").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*`"]);
     run("$S omit-body", "post", "/users").assert_passes(&[]);
+}
+
+fn client_that_gives_up_does_not_hide_a_hang() {
+    let run = |change: &str, delay: u32, count: u32| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then {change} serve 200
+            sleep {delay}; for i in $(seq {count}); do
+                timeout 0.5 $S path /orders post {{ip.n1}} exit 0; sleep 0.5
+            done; exec $S post {{ip.n1}}"
+        );
+        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("abandoned-hang", &script)
+    };
+    let warning = "idle-nodes: n1 answered no `POST /orders`";
+    run("block-orders", 5, 1).assert_passes(&[warning]);
+    run("cancel-orders", 1, 12).assert_passes(&[warning]);
+    // A route that has never been prompt is a long poll.
+    run("cancel-orders", 5, 6).assert_passes(&[]);
 }
 
 fn stalls_do_not_use_up_default_timeouts() {
