@@ -478,6 +478,8 @@ pub struct ProcessStart {
     pub name: String,
     /// See [`ProcessExit::command`].
     pub command: u64,
+    /// See [`ProcessExit::is_main`].
+    pub is_main: bool,
 }
 
 /// An exception that reached the top of a main thread.

@@ -376,6 +376,11 @@ impl Program {
         if self.fail_on.iter().any(String::is_empty) {
             return Err(format!("`fail_on` of `{kind}` has an empty text, which is in every line"));
         }
+        let mut long_polls = self.container().long_polls.iter().flatten();
+        if let Some(target) = long_polls.find(|target| !target.starts_with('/')) {
+            let target = target.escape_debug();
+            return Err(format!("`long_polls` of `{kind}` has `{target}`; expected a leading `/`"));
+        }
         let escapes = |path: &str| {
             let is_absolute = path.starts_with('/') && !self.has_image();
             path.is_empty() || is_absolute || path.split('/').any(|it| it == "..")

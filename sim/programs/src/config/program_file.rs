@@ -109,6 +109,10 @@ struct ProgramFile {
     /// `/opt/antithesis/test/v1` with `image`, if that exists.
     #[serde(skip_serializing_if = "Option::is_none")]
     test_templates: Option<String>,
+    /// The beginnings of the HTTP targets whose responses may never come or end, such as `/events`.
+    /// Default: the targets with the word `wait`, `watch`, `poll` or `index=`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    long_polls: Option<Vec<String>>,
 }
 
 /// The keys of [`ProgramFile`] that [`Program`] lacks.
@@ -127,6 +131,7 @@ pub(crate) struct Container {
     pub(crate) aliases: Vec<String>,
     pub(crate) address: Option<Ipv4Addr>,
     pub(crate) test_templates: Option<String>,
+    pub(crate) long_polls: Option<Vec<String>>,
     pub(crate) ready: ReadyKeys,
 }
 
@@ -202,6 +207,7 @@ impl Serialize for Program {
             aliases: added.aliases,
             address: added.address,
             test_templates: added.test_templates,
+            long_polls: added.long_polls,
         }
         .serialize(serializer)
     }
@@ -225,6 +231,7 @@ impl<'de> Deserialize<'de> for Program {
             aliases: file.aliases,
             address: file.address,
             test_templates: file.test_templates,
+            long_polls: file.long_polls,
             ready: ready_keys.unwrap_or_default(),
         };
         let container = (!is_default(&container)).then(|| container.intern());

@@ -1,14 +1,16 @@
 //! Follows one HTTP/1 request and its response through their TCP segments.
 
 use super::Moment;
+use super::response::HttpResponse;
 use squall::prelude::NodeId;
 
 const METHODS: [&[u8]; 6] = [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
+const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
 /// The words in a request's target that announce a long poll.
 const WAITING_WORDS: [&str; 5] = ["index=", "poll", "polling", "wait", "watch"];
-const HEAD_BYTES_MAX: usize = 1024;
-/// The rest of a longer response may be waiting for the client to read.
-const RESPONSE_BYTES_MAX: u64 = 16 * 1024;
+pub(super) const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// A longer request is not kept for a repetition.
+const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn is_http_request(payload: &[u8]) -> bool {
     METHODS.iter().any(|method| payload.starts_with(method))
@@ -24,7 +26,6 @@ pub(super) enum Class {
 }
 
 fn route(method_and_target: &str) -> Class {
-    const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
     let mut route = String::new();
     for piece in method_and_target.split_inclusive(SEPARATORS) {
         let (part, separator) = piece.split_at(piece.trim_end_matches(SEPARATORS).len());
@@ -34,6 +35,17 @@ fn route(method_and_target: &str) -> Class {
     Class::Route(route)
 }
 
+/// Returns true if the target of `request` begins with `pattern`, in which `*` is any one part.
+pub(super) fn has_target(request: &[u8], pattern: &str) -> bool {
+    let head = head_of(request);
+    let mut rest = head.split(' ').nth(1).unwrap_or_default();
+    for literal in pattern.split('*') {
+        let Some(after) = rest.strip_prefix(literal) else { return false };
+        rest = after.trim_start_matches(|it| !SEPARATORS.contains(&it));
+    }
+    true
+}
+
 fn is_long_poll(line: &str) -> bool {
     let lowercase = line.to_ascii_lowercase();
     let mut found = WAITING_WORDS.iter().flat_map(|word| lowercase.match_indices(word));
@@ -41,21 +53,19 @@ fn is_long_poll(line: &str) -> bool {
 }
 
 /// Returns the first line and the headers of a request or response.
-fn head_of(payload: &[u8]) -> String {
-    let start = payload.iter().take(HEAD_BYTES_MAX);
-    let mut head: String =
-        start.map(|it| if it.is_ascii() { char::from(*it) } else { '_' }).collect();
-    head.truncate(head.find("\r\n\r\n").unwrap_or(head.len()));
-    head
+pub(super) fn head_of(payload: &[u8]) -> String {
+    let start = &payload[..payload.len().min(HEAD_BYTES_MAX)];
+    let end = start.windows(4).position(|it| it == b"\r\n\r\n").unwrap_or(start.len());
+    start[..end].iter().map(|it| if it.is_ascii() { char::from(*it) } else { '_' }).collect()
 }
 
-fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
+pub(super) fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
     let mut headers = head.lines().skip(1).filter_map(|line| line.split_once(':'));
     Some(headers.find(|(other, _)| other.eq_ignore_ascii_case(name))?.1.trim())
 }
 
 /// Returns the size of a message with a `Content-Length`.
-fn declared_size(head: &str) -> Option<u64> {
+pub(super) fn declared_size(head: &str) -> Option<u64> {
     let body: u32 = header(head, "content-length")?.parse().ok()?;
     Some(head.len() as u64 + 4 + u64::from(body))
 }
@@ -72,18 +82,26 @@ pub(super) struct Exchange {
     pub(super) missing_end: Option<u64>,
     /// When the client's FIN arrived.
     pub(super) closed: Option<Moment>,
-    is_head: bool,
-    /// The sequence number at which the response counts as sent, and whether it is a success.
-    response: Option<(u64, bool)>,
-    is_answered: bool,
+    /// The request, as far as it has arrived in order.
+    pub(super) bytes: Vec<u8>,
+    pub(super) response: HttpResponse,
+    /// The sequence number of the response's next byte.
+    response_end: u64,
 }
 
 impl Exchange {
-    pub(super) fn new(sender: NodeId, sequence: u64, request: &[u8]) -> Exchange {
+    /// `infers_polls` says whether a word such as `watch` makes the request a long poll.
+    pub(super) fn new(
+        sender: NodeId,
+        sequence: u64,
+        request: &[u8],
+        infers_polls: bool,
+    ) -> Exchange {
         let head = head_of(request);
         let line = head.lines().next().unwrap_or_default();
         let line = line.rsplit_once(" HTTP/").map_or(line, |(start, _)| start);
-        let is_awaited = !is_long_poll(line) && header(&head, "transfer-encoding").is_none();
+        let is_poll = infers_polls && is_long_poll(line);
+        let is_awaited = !is_poll && header(&head, "transfer-encoding").is_none();
         let mut classes = vec![if line.starts_with("GET") { Class::Get } else { Class::Update }];
         if is_awaited {
             classes.extend(line.split_once('?').map(|(start, _)| route(start)));
@@ -97,26 +115,28 @@ impl Exchange {
             classes,
             missing_end: declared_size(&head).map(|size| sequence + size),
             closed: None,
-            is_head: line.starts_with("HEAD"),
-            response: None,
-            is_answered: false,
+            bytes: request.to_vec(),
+            response: HttpResponse::new(line.starts_with("HEAD") || !is_awaited),
+            response_end: 0,
         }
     }
 
-    /// If this segment completes the response, returns whether that is a success.
-    pub(super) fn record_response(&mut self, sequence: u64, payload: &[u8]) -> Option<bool> {
-        if payload.is_empty() || self.is_answered {
-            return None;
+    /// Adds a segment of the request. Returns true if `bytes` is then the whole request.
+    pub(super) fn record_request(&mut self, sequence: u64, payload: &[u8]) -> bool {
+        let known = self.bytes.len();
+        if sequence == self.sequence + known as u64 && known < REQUEST_BYTES_MAX {
+            self.bytes.extend_from_slice(payload);
         }
-        let (end, is_success) = *self.response.get_or_insert_with(|| {
-            let head = head_of(payload);
-            let status = head.get("HTTP/1.1 ".len()..).unwrap_or_default();
-            let has_body = status.starts_with('2') && !status.starts_with("204") && !self.is_head;
-            let size = if has_body { declared_size(&head).unwrap_or(0) } else { 0 };
-            (sequence + size.min(RESPONSE_BYTES_MAX), !status.starts_with('5'))
-        });
-        self.is_answered = end <= sequence + payload.len() as u64;
-        self.is_answered.then_some(is_success)
+        self.missing_end.take_if(|end| *end <= sequence + payload.len() as u64);
+        let head = head_of(&self.bytes);
+        declared_size(&head).unwrap_or(head.len() as u64 + 4) == self.bytes.len() as u64
+    }
+
+    /// Returns the part of a segment of the response that is not a retransmission.
+    pub(super) fn new_part<'a>(&mut self, sequence: u64, payload: &'a [u8]) -> &'a [u8] {
+        let repeated = self.response_end.saturating_sub(sequence) as usize;
+        self.response_end = self.response_end.max(sequence + payload.len() as u64);
+        payload.get(repeated..).unwrap_or_default()
     }
 }
 
@@ -126,7 +146,7 @@ mod tests {
 
     #[test]
     fn routes_omit_ids_and_long_polls() {
-        let routes = |line: &str| Exchange::new(NodeId::node(0), 0, line.as_bytes()).classes;
+        let routes = |line: &str| Exchange::new(NodeId::node(0), 0, line.as_bytes(), true).classes;
         let expected = ["PUT /waitlist/*", "PUT /waitlist/*?op=add&id=*"];
         assert_eq!(
             routes("PUT /waitlist/a7?op=add&id=12 HTTP/1.1")[1..],
@@ -138,12 +158,10 @@ mod tests {
     }
 
     #[test]
-    fn response_is_complete_with_its_body() {
-        let head = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n";
-        let mut get = Exchange::new(NodeId::node(0), 0, b"GET /");
-        assert_eq!(get.record_response(0, head), None);
-        assert_eq!(get.record_response(head.len() as u64, b"ok"), Some(true));
-        let mut bodiless = Exchange::new(NodeId::node(0), 0, b"HEAD /");
-        assert_eq!(bodiless.record_response(0, head), Some(true));
+    fn declared_long_polls_match_the_start_of_the_target() {
+        assert!(has_target(b"GET /jobs/a7/next?n=1 HTTP/1.1", "/jobs/*/next"));
+        assert!(has_target(b"POST /v1/events HTTP/1.1", "/v1/"));
+        assert!(!has_target(b"GET /jobs/a7/b/next HTTP/1.1", "/jobs/*/next"));
+        assert!(!has_target(b"GET /old/events HTTP/1.1", "/events"));
     }
 }

@@ -13,6 +13,7 @@ mod panics;
 mod probes;
 mod redirected;
 mod repeats;
+mod response;
 mod service;
 mod suspects;
 mod timeline;
@@ -32,8 +33,8 @@ use repeats::Load;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
-use squall::engine::scenario::Waiver;
 use squall::engine::scenario::protocol_info::ASSERTIONS;
+use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::{ErrorCounts, Progress, ProtocolWarning};
 use squall::prelude::*;
 use squall_tracer::ipc::{Request, Response};
@@ -63,6 +64,18 @@ pub(crate) struct Health {
 }
 
 impl Health {
+    pub(crate) fn new(config: &Config, roster: &Roster) -> Health {
+        let mut health = Health::default();
+        for node in roster.nodes() {
+            if let Some(program) = config.programs.get(kind_of(node, roster))
+                && let Some(targets) = &program.container().long_polls
+            {
+                health.traffic.unanswered.long_polls.insert(node, targets);
+            }
+        }
+        health
+    }
+
     /// Records that the program of `node` restarts.
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);

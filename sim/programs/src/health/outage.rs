@@ -31,6 +31,10 @@ impl Outage {
         }
     }
 
+    pub(super) fn first(&self) -> Option<Moment> {
+        self.moments.first().copied()
+    }
+
     /// Returns the first and the last failure that no fault explains, if there are enough.
     pub(super) fn unexplained(&self, timeline: &Timeline) -> Option<(Moment, Moment)> {
         self.failures(&|at, due| due <= timeline.end && !timeline.is_disturbed(at, due))

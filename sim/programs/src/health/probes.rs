@@ -199,6 +199,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
     for probe in &mut *probes {
         probe.connect(run, &mut epilogue, Span::ZERO);
     }
+    run.health().traffic.unanswered.send_repetitions(run, &mut epilogue);
     loop {
         let timeout = probes.iter().filter(|it| !it.is_satisfied()).map(Probe::timeout).max();
         let timeout = timeout.max(run.health().traffic.unanswered.deadline());
@@ -210,7 +211,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             return;
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
-        run.health().traffic.unanswered.observe(node, &response);
+        run.health().traffic.unanswered.observe_epilogue(&mut epilogue, node, &response);
         for packets in &response.packets {
             let Some(to) = run.destination(packets) else { continue };
             let unanswered = &mut run.health().traffic.unanswered;

@@ -11,6 +11,8 @@ use squall_tracer::ipc::{ExitStatus, JobId, ProcessEvent, ProcessExit};
 /// A process that fails sooner may be a probe in a script's retry loop.
 const MAX_PROBE_TIME: Span = Span::secs(1);
 const MAX_SUSPECTS: usize = 1000;
+/// A script that runs one executable this often in a row has a loop, whatever the arguments are.
+const LOOP_RUNS: u32 = 5;
 
 struct Suspect {
     node: NodeId,
@@ -21,6 +23,8 @@ struct Suspect {
     is_server: bool,
     /// Whether the process's command has been started again, now or after an earlier exit.
     is_restarted: bool,
+    /// The number of short steps in a row, up to this one, that ran the same executable.
+    runs: u32,
 }
 
 #[derive(Default)]
@@ -35,6 +39,20 @@ fn has_worker(process: &ProcessExit) -> bool {
 }
 
 impl Suspect {
+    /// Returns true if a script has waited for the process, which succeeded and had no port.
+    fn is_step(&self) -> bool {
+        let ProcessExit { is_background, is_main, ref ports, .. } = self.process;
+        !(self.is_server || self.has_failed() || is_background || is_main) && ports.is_empty()
+    }
+
+    /// Returns true if the process and then `next` were steps of the same script.
+    fn precedes(&self, next: &Suspect) -> bool {
+        self.is_step()
+            && next.is_step()
+            && (self.job, &self.process.ancestors) == (next.job, &next.process.ancestors)
+            && self.moment.at + Span::nanos(next.process.lifetime) <= next.moment.at
+    }
+
     fn has_failed(&self) -> bool {
         self.process.status != ExitStatus::Code(0)
     }
@@ -49,7 +67,16 @@ impl Suspects {
             earlier.is_restarted |= earlier.moment.at + Span::nanos(process.lifetime) < moment.at;
             is_restarted |= earlier.is_restarted;
         }
-        let suspect = Suspect { node, job, moment, process, is_server, is_restarted };
+        let mut suspect = Suspect { node, job, moment, process, is_server, is_restarted, runs: 1 };
+        let is_earlier_run =
+            |it: &Suspect| it.process.name == suspect.process.name && it.precedes(&suspect);
+        if !is_restarted && let Some(index) = self.exits.iter().position(is_earlier_run) {
+            let Suspect { process: earlier, runs, .. } = self.exits.remove(index);
+            let limit = MAX_PROBE_TIME.as_nanos().max(2 * earlier.lifetime);
+            if suspect.process.lifetime < limit || runs >= LOOP_RUNS && has_worker(&earlier) {
+                suspect.runs += runs;
+            }
+        }
         if is_server || self.exits.len() < MAX_SUSPECTS && (suspect.has_failed() || !is_restarted) {
             self.exits.push(suspect);
         }
@@ -65,6 +92,10 @@ impl Suspects {
                 self.runs_of(job, process.command).for_each(|it| it.is_restarted = true);
                 if !is_wrapper(&process.name) {
                     self.working.insert(job);
+                    if process.is_main {
+                        // The script has started its server with `exec`.
+                        self.exits.retain(|it| it.job != job || !it.is_step());
+                    }
                 }
             }
             // A process that exits with 0 before the port is bound has only launched the server.
@@ -128,6 +159,8 @@ impl Suspects {
         let suspect = self.exits.iter().filter(|it| it.node == node).find(|it| {
             if it.is_restarted {
                 it.has_failed() && !timeline.is_disturbed(it.moment.at, it.moment.at)
+            } else if it.runs >= LOOP_RUNS {
+                false
             } else {
                 // A script goes on to its server only after a step in the foreground.
                 has_worker(&it.process)

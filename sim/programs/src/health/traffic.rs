@@ -167,7 +167,7 @@ impl Traffic {
             }
             let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
             let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
-            if !is_relevant || !process.is_ready() {
+            if !is_relevant || !process.is_ready() || self.unanswered.is_long_poll(node, packet) {
                 continue;
             }
             let is_first = matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0);

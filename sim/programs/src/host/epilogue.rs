@@ -60,6 +60,7 @@ pub(crate) struct Epilogue<'r> {
     tracker: Option<&'r dyn HandlerTracker>,
     /// The event that the watchdog names if a program hangs.
     event: EventId,
+    start: Time,
     pub(crate) elapsed: Span,
     /// The time of the latest step of each node that is up.
     last_steps: VecMap<NodeId, Span>,
@@ -75,8 +76,9 @@ impl<'r> Epilogue<'r> {
         tracker: Option<&'r dyn HandlerTracker>,
     ) -> Epilogue<'r> {
         let (last_steps, wakes, pending) = Default::default();
-        let (event, elapsed) = (EventId(outcome.events + 1), Span::ZERO);
-        let mut epilogue = Epilogue { run, tracker, event, elapsed, last_steps, wakes, pending };
+        let (event, start, elapsed) = (EventId(outcome.events + 1), outcome.simulated, Span::ZERO);
+        let mut epilogue =
+            Epilogue { run, tracker, event, start, elapsed, last_steps, wakes, pending };
         for node in run.roster.nodes() {
             let mut machine = run.machine(node);
             if machine.is_booted() && !machine.has_halted {
@@ -86,6 +88,10 @@ impl<'r> Epilogue<'r> {
             }
         }
         epilogue
+    }
+
+    pub(crate) fn now(&self) -> Time {
+        self.start + self.elapsed
     }
 
     /// Delivers inputs to a node after `delay`, if the node is up.

@@ -111,6 +111,7 @@ impl Run {
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
+        let health = RefCell::new(Health::new(config, &roster));
         let create_transcript = |directory: &String| {
             Transcript::create(Path::new(directory), &roster, stdout)
                 .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
@@ -149,7 +150,7 @@ impl Run {
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
-            health: RefCell::default(),
+            health,
             interleaving: RefCell::new(Interleaving::new(stdout)),
             command_tap: RefCell::default(),
             last_crash: RefCell::default(),

@@ -90,6 +90,8 @@ pub(crate) struct Supervisor {
     /// The readiness check. It is created when the program starts, and dropped once the program is
     /// ready.
     readiness: Option<Readiness>,
+    /// The monotonic time after which only `limits.stall` excuses the first start.
+    late_start: Option<u64>,
     final_health: FinalHealth,
     pub(super) is_ready: bool,
     /// Whether the node is about to halt. If so, no further commands are started or checked.
@@ -115,6 +117,7 @@ impl Supervisor {
             server: Server::default(),
             crash_loop: CrashLoop::default(),
             readiness: None,
+            late_start: None,
             final_health: FinalHealth::Idle,
             is_ready: false,
             is_halting: false,
@@ -343,7 +346,11 @@ impl Supervisor {
         // node that takes longer would hardly be tested.
         let is_first = !run.machine(self.node).record_start() && !run.cluster().is_in_prelude();
         let limit = if is_first { run.duration / 4 * 3 } else { self.recovery_timeout() };
-        let timeout = self.ready_within().unwrap_or(self.recovery_timeout().min(limit));
+        let allowed = limit.max(super::stall_allowance(&self.config));
+        if allowed > limit && self.ready_within().is_none() {
+            self.late_start = Some(now.after(limit));
+        }
+        let timeout = self.ready_within().unwrap_or(self.recovery_timeout().min(allowed));
         // Keep an existing readiness deadline, so that a crash loop cannot extend it.
         let keys = self.config.ready_keys();
         self.readiness
@@ -446,6 +453,14 @@ impl Supervisor {
         if (is_met || is_announced) && is_running {
             if readiness.has_settled && !self.server.has_bound {
                 run.cluster().set_shortcut(self.node, Shortcut::Settled);
+            }
+            if self.late_start.take().is_some_and(|limit| limit < now.monotonic) {
+                let sentence = format!(
+                    "under `limits.stall`, {} took over three quarters of the run to start, so it \
+                     was hardly tested; set `config.start = \"ready\"`",
+                    run.roster.name(self.node)
+                );
+                run.cluster().doubts.push(("late-start", sentence));
             }
             self.final_health = FinalHealth::new(&self.config, self.recovery_timeout());
             self.record_up(now);

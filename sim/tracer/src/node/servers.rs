@@ -72,7 +72,8 @@ impl Node {
         for Process { job, lineage, .. } in self.processes.values_mut() {
             if !lineage.is_announced {
                 (lineage.is_announced, lineage.was_announced) = (true, true);
-                let start = ProcessStart { name: lineage.name.clone(), command: lineage.command };
+                let Lineage { ref name, command, is_main, .. } = *lineage;
+                let start = ProcessStart { name: name.clone(), command, is_main };
                 self.response.processes.push((*job, ProcessEvent::Started(start)));
             }
         }

@@ -56,6 +56,16 @@ static void serve_bytes(const char *response, int size) {
                     if (has_changed("mute-orders")) continue;
                     if (has_changed("block-orders")) pause();
                     if (has_changed("cancel-orders")) read(connection, request, 1);
+                    if (has_changed("poll-orders")) poll(&(struct pollfd){connection, POLLIN}, 1, 30000);
+                    if (has_changed("chunk-orders") || has_changed("stream-orders")) {
+                        dprintf(connection, "HTTP/1.1 200 X\r\nTransfer-Encoding: chunked\r\n\r\n");
+                        for (;; change[0] == 'c' ? pause() : sleep(5)) dprintf(connection, "1\r\nx\r\n");
+                    }
+                    if (has_changed("half-orders") || has_changed("large-orders")) {
+                        int sent = change[0] == 'h' ? 50000 : 100000;
+                        dprintf(connection, "HTTP/1.1 200 X\r\nContent-Length: 100000\r\n\r\n%*s", sent, "");
+                        continue;
+                    }
                 }
                 if (has_changed("mute-posts") || has_changed("poll-and-mute-posts")) {
                     if (request[0] == 'P') continue;

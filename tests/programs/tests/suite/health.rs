@@ -39,6 +39,8 @@ tests![
     single_request_that_hangs_is_reported,
     other_routes_do_not_hide_one_that_hangs,
     client_that_gives_up_does_not_hide_a_hang,
+    crash_after_the_last_request_does_not_hide_a_hang,
+    long_polls_can_be_declared,
     stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
@@ -191,6 +193,8 @@ fn server_without_a_port_is_followed() {
         "$S & sleep 0.1; $S exit 0; wait",
         "$S & $S sleep 2 exit 0; wait",
         "$S & sleep 0.1; exec $S exit 0",
+        "$S & sleep 0.1; $S print a exit 0; $S print b exit 0; wait",
+        "for i in $(seq 99); do sleep 1; $S path $i exit 0; done & $S & $S sleep 2 exit 0; wait",
         "$S peers & $S sleep 2 exit 0; wait",
         "$S peers & $S listen sleep 2 exit 0; wait",
     ] {
@@ -201,6 +205,8 @@ fn server_without_a_port_is_followed() {
         "exec $S daemon daemon helper",
         "$S exit 1; $S sleep 2 exit 0; $S",
         "$S & sleep 2",
+        "$S & sleep 0.1; $S print a exit 0; $S print b exit 0; exec $S",
+        "$S & for i in $(seq 99); do sleep 1; $S path $i exit 0; done",
         "$S exit 0; exec $S",
         "($S exit 0; $S) & wait",
         "$S daemon; sleep 999",
@@ -620,7 +626,7 @@ fn other_routes_do_not_hide_one_that_hangs() {
         let script = format!(
             "test {{index}} = 2 || exec $S listen then mute-orders serve 200
             for i in $(seq 30); do sleep 1; $S path {other} {method} {{ip.n1}} exit 0; done &
-            for i in $(seq 30); do sleep 0.5; {client} path /orders/7 {method} {{ip.n1}} exit 0
+            for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
             done; exec $S"
         );
         Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("route-hang", &script)
@@ -645,8 +651,39 @@ fn client_that_gives_up_does_not_hide_a_hang() {
     let warning = "idle-nodes: n1 answered no `POST /orders`";
     run("block-orders", 5, 1).assert_passes(&[warning]);
     run("cancel-orders", 1, 12).assert_passes(&[warning]);
-    // A route that has never been prompt is a long poll.
-    run("cancel-orders", 5, 6).assert_passes(&[]);
+    for change in ["cancel-orders", "chunk-orders", "half-orders"] {
+        run(change, 5, 6).assert_passes(&[warning]);
+    }
+    for change in ["poll-orders", "stream-orders", "large-orders"] {
+        run(change, 5, 6).assert_passes(&[]);
+    }
+}
+
+fn crash_after_the_last_request_does_not_hide_a_hang() {
+    let run = |change: &str, method: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then {change} serve 200
+            sleep 5; exec $S path /orders {method} {{ip.n1}}"
+        );
+        let rest = "[[faults]]\nat = '8s'\nnodes = 'n1'\ncrash.down = '1s'";
+        Case { cluster: "nodes = 2, clients = 0", rest }.run("killed-hang", &script)
+    };
+    run("block-orders", "get").assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
+    run("block-orders", "post").assert_passes(&["idle-nodes: n1 answered no `POST /orders`"]);
+    run("poll-orders", "post").assert_passes(&[]);
+}
+
+fn long_polls_can_be_declared() {
+    let run = |rest: &str| {
+        let script = "test {index} = 2 || exec $S listen then block-orders serve 200
+            sleep 5; $S path /orders/7/next get {ip.n1} & $S path /orders/poll get {ip.n1} &
+            sleep 1; exec $S get {ip.n1}";
+        Case { cluster: "nodes = 2, clients = 0", rest }.run("declared-poll", script)
+    };
+    run("").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*/next`"]);
+    run("long_polls = ['/orders/*/next']")
+        .assert_passes(&["idle-nodes: n1 answered no `GET /orders/poll`"]);
+    run("long_polls = ['/orders']").assert_passes(&[]);
 }
 
 fn stalls_do_not_use_up_default_timeouts() {
@@ -659,6 +696,12 @@ fn stalls_do_not_use_up_default_timeouts() {
     let scenario = Case { rest, ..PLAIN }.scenario("seq 40 | xargs -n1; echo up; exec $S");
     let scenario = scenario.replace("client = 'http'", "start = 'ready'");
     assert_eq!(run_ok("health-stalled-start", 1, &scenario)["outcome"]["ending"], "passed");
+    for cluster in ["nodes = 1, clients = 0", "nodes = 1, clients = 1"] {
+        let rest = "ready.port = 80\nlimits = { stall = '50%', max_stall = '40ms' }";
+        let run = Case { cluster, rest }
+            .run("stalled-boot", "seq 400 | xargs -n1 true; exec $S listen serially");
+        run.assert_passes(&["late-start: under `limits.stall`, n1 took"]);
+    }
 }
 
 fn grpc_status_that_may_be_a_result_is_left_to_the_checks() {
