@@ -69,17 +69,24 @@ impl Display for CodePoint {
 pub struct RareSites {
     /// The command whose threads stall.
     pub job: JobId,
-    /// The time since its last pass after which a site is rare, in nanoseconds.
-    pub interval: u64,
+    /// The time since its last pass after which a site is rare, in nanoseconds, if any is.
+    pub interval: Option<u64>,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
+    /// The longest of the stalls that are spread evenly over syscall numbers, in nanoseconds.
+    pub even_stall: Option<u64>,
 }
 
 impl RareSites {
     /// Creates the settings from their fields.
     #[must_use]
-    pub fn new(job: JobId, interval: u64, max_stall: u64) -> RareSites {
-        RareSites { job, interval, max_stall }
+    pub fn new(
+        job: JobId,
+        interval: Option<u64>,
+        max_stall: u64,
+        even_stall: Option<u64>,
+    ) -> RareSites {
+        RareSites { job, interval, max_stall, even_stall }
     }
 }
 

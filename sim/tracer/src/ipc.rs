@@ -119,6 +119,8 @@ pub struct Preemption {
     pub stall_ppm: u32,
     /// The longest stall, in nanoseconds.
     pub max_stall: u64,
+    /// Whether requests can have a [`RareSites::even_stall`].
+    pub has_even_stalls: bool,
 }
 
 /// The readings of a node's clocks, in nanoseconds.

@@ -91,10 +91,11 @@ pub fn find_needed_delays<'b>(
 }
 
 fn can_delay_threads(plan: &Plan) -> bool {
+    const KEYS: [&str; 3] = ["preempt", "stall", "stall_even"];
     fn enables_delays(key: &str, value: &Value) -> bool {
         match (key, value) {
             ("threads", _) if value == "shuffled" => true,
-            ("limits", _) if !value["preempt"].is_null() || !value["stall"].is_null() => true,
+            ("limits", _) if KEYS.iter().any(|key| !value[key].is_null()) => true,
             (_, Value::Object(table)) => table.iter().any(|(key, it)| enables_delays(key, it)),
             _ => false,
         }

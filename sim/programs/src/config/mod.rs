@@ -212,6 +212,10 @@ pub struct Limits {
     /// reached for this long. Default: no such stalls.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stall_rare: Option<NonZeroSpan>,
+    /// From readiness until the calm, one thread at a time stalls for up to this long, equally
+    /// often before each kind of syscall. Default: no such stalls.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stall_even: Option<NonZeroSpan>,
     /// The maximum duration of a thread stall. Default: 2ms.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub max_stall: Option<NonZeroSpan>,

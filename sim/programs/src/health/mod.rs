@@ -119,7 +119,10 @@ pub(crate) fn update_outcome(
     outcome: &mut Outcome,
 ) {
     let is_incomplete = run.cluster().is_incomplete();
-    let timeline = Timeline::new(plan, outcome, is_incomplete);
+    let mut timeline = Timeline::new(plan, outcome, is_incomplete);
+    if config.programs.values().any(|program| program.limits.stall_even.is_some()) {
+        timeline.add_storm(run.calm_start);
+    }
     let probed = listeners::check(run, (plan, config), &timeline, tracker, outcome);
     let (health, roster) = (run.health(), &run.roster);
     outcome.stats.set_client_errors(&health.client_errors);

@@ -51,6 +51,11 @@ impl Timeline {
         Timeline { faults, end: outcome.simulated.min(planned_end) }
     }
 
+    /// Counts the time until `calm_start` as a fault.
+    pub(super) fn add_storm(&mut self, calm_start: Time) {
+        self.faults.push((Time::ZERO, calm_start));
+    }
+
     /// Returns true if a fault was active between `from` and `until`, or shortly before.
     pub(super) fn is_disturbed(&self, from: Time, until: Time) -> bool {
         self.faults.iter().any(|(start, end)| *start <= until && from <= *end + AFTERMATH)

@@ -63,6 +63,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     preemption.stall_ppm = program.limits.stall.map_or(0, Ratio::as_ppm);
     preemption.max_stall =
         program.limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from).as_nanos();
+    preemption.has_even_stalls = program.limits.stall_even.is_some();
     boot.yield_at = program.limits.yield_at.parsed();
     boot.preempt_at = program.limits.preempt_at.parsed();
     run.interleaving().prepare_boot(node, &mut boot, &run.roster);
@@ -80,16 +81,18 @@ pub(crate) fn stall_allowance(program: &Program) -> Span {
     Span::nanos(mean.as_nanos().saturating_mul(stalls)).min(Span::secs(3600))
 }
 
-/// Returns the settings for `limits.stall_rare`, unless the calm has begun.
+/// Returns the settings for `limits.stall_rare` and `limits.stall_even`, unless the calm has begun.
 pub(super) fn rare_sites(supervisor: &Supervisor, run: &Run) -> Option<RareSites> {
     let limits = &supervisor.config.limits;
-    let interval = Span::from(limits.stall_rare?).as_nanos();
+    let [interval, mut even_stall] =
+        [limits.stall_rare, limits.stall_even].map(|span| Some(Span::from(span?).as_nanos()));
+    interval.or(even_stall)?;
     let mut max_stall = limits.max_stall.map_or(DEFAULT_MAX_STALL, Span::from);
     if !supervisor.is_ready {
-        max_stall = max_stall.min(STARTUP_MAX_STALL);
+        (max_stall, even_stall) = (max_stall.min(STARTUP_MAX_STALL), None);
     }
     let is_storm = squall::current()?.time < run.calm_start;
-    is_storm.then(|| RareSites::new(supervisor.job.id, interval, max_stall.as_nanos()))
+    is_storm.then(|| RareSites::new(supervisor.job.id, interval, max_stall.as_nanos(), even_stall))
 }
 
 fn add_copy(boot: &mut Boot, name: &str, source: &str) -> io::Result<()> {

@@ -148,6 +148,9 @@ impl Node {
     /// settings, or stalls it at a rare site.
     pub(super) fn inject_delay(&mut self, tid: Tid, site: Site) -> Flow {
         let mut drawn = self.preemptor.draw();
+        if self.preemptor.even.is_active(self.clock.monotonic) {
+            drawn.take_if(|delay| *delay != Delay::Preempt);
+        }
         if self.rare_sites.is_some()
             && let (Site::BeforeSyscall(_), Some(call)) = (site, self.threads[&tid].call)
         {

@@ -9,6 +9,7 @@ mod descriptors;
 mod dispatch;
 mod dumps;
 mod epoll;
+mod even_stalls;
 mod faults;
 mod file_changes;
 mod host_locks;
@@ -151,8 +152,8 @@ pub(crate) struct Node {
 /// Returns true if a node has several CPUs, preemption or stalls. On such a node, a thread is
 /// likely to spin while it waits for a thread that is not running.
 fn interleaves_threads(boot: &Boot) -> bool {
-    let Preemption { preempt_ppm, stall_ppm, .. } = boot.preemption;
-    boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0
+    let Preemption { preempt_ppm, stall_ppm, has_even_stalls, .. } = boot.preemption;
+    boot.limits.cpus > 1 || preempt_ppm > 0 || stall_ppm > 0 || has_even_stalls
 }
 
 impl std::fmt::Debug for Node {
@@ -409,8 +410,9 @@ impl Node {
     /// Returns true if this node intercepts a syscall that others pass through. A real `munmap`
     /// waits for the other CPUs, which makes it a likely place for a thread to fall behind.
     fn intercepts_pass_through(&self, number: i64) -> bool {
+        let Preemption { stall_ppm, has_even_stalls, .. } = self.boot.preemption;
         self.lacks_ids_for(number)
-            || number == libc::SYS_munmap && self.boot.preemption.stall_ppm > 0
+            || number == libc::SYS_munmap && (stall_ppm > 0 || has_even_stalls)
     }
 
     pub(crate) fn cpus(&self) -> CpuSet {

@@ -1,6 +1,7 @@
 //! Decides at which syscalls and preemption points a thread is preempted or stalled, so that other
 //! threads can overtake it.
 
+use super::even_stalls::EvenStalls;
 use crate::ipc::{Boot, Preemption};
 use crate::random::Random;
 
@@ -24,11 +25,13 @@ pub(super) enum Delay {
 pub(super) struct Preemptor {
     settings: Preemption,
     random: Random,
+    pub(super) even: EvenStalls,
 }
 
 impl Preemptor {
     pub(super) fn new(boot: &Boot) -> Preemptor {
-        Preemptor { settings: boot.preemption, random: Random::new(boot.seed ^ STREAM) }
+        let random = Random::new(boot.seed ^ STREAM);
+        Preemptor { settings: boot.preemption, random, even: EvenStalls::default() }
     }
 
     pub(super) fn draw(&mut self) -> Option<Delay> {
@@ -43,6 +46,10 @@ impl Preemptor {
         Delay::Stall((longest - self.random.below(longest / 2 + 1)).max(1))
     }
 
+    pub(super) fn draw_even_stall(&mut self, number: i64, now: u64, longest: u64) -> Option<Delay> {
+        self.even.draw(number, now, longest, &mut self.random).map(Delay::Stall)
+    }
+
     fn draw_with_probability(&mut self, ppm: u32) -> bool {
         ppm > 0 && self.random.below(MILLION) < u64::from(ppm)
     }
@@ -53,14 +60,20 @@ mod tests {
     use super::*;
 
     fn draws(settings: Preemption) -> Vec<Delay> {
-        let mut preemptor = Preemptor { settings, random: Random::new(1) };
+        let mut preemptor =
+            Preemptor { settings, random: Random::new(1), even: EvenStalls::default() };
         (0..10_000).filter_map(|_| preemptor.draw()).collect()
     }
 
     #[test]
     fn delays_follow_their_probabilities_and_bounds() {
         assert_eq!(draws(Preemption::default()), []);
-        let delays = draws(Preemption { preempt_ppm: 500_000, stall_ppm: 100_000, max_stall: 640 });
+        let delays = draws(Preemption {
+            preempt_ppm: 500_000,
+            stall_ppm: 100_000,
+            max_stall: 640,
+            ..Preemption::default()
+        });
         let mut stalls = Vec::new();
         for delay in &delays {
             if let Delay::Stall(nanos) = delay {

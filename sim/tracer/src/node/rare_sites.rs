@@ -67,15 +67,22 @@ fn template_of(line: &[u8]) -> Vec<u8> {
 }
 
 impl Node {
-    /// Records a thread's pass of a site, and returns its stall if the site is rare.
+    /// Records a thread's pass of a site, and returns its stall if the site is rare or is due
+    /// for an even stall.
     pub(super) fn pass_site(&mut self, tid: Tid, call: Call) -> Option<Delay> {
         let (settings, now) = (self.rare_sites?, self.clock.monotonic);
         let pid = self.threads[&tid].pid;
         if self.processes[&pid].job != settings.job || RUNTIME_SYSCALLS.contains(&call.number) {
             return None;
         }
+        if let Some(longest) = settings.even_stall
+            && let Some(stall) = self.preemptor.draw_even_stall(call.number, now, longest)
+        {
+            return Some(stall);
+        }
+        let interval = settings.interval?;
         let last = self.last_pass(tid, call)?.replace(now);
-        if last.is_some_and(|last| now - last < settings.interval) {
+        if last.is_some_and(|last| now - last < interval) {
             return None;
         }
         self.response.rare_site = Some(table::name(call.number));

@@ -1,5 +1,4 @@
-//! Tests of `limits.stall_rare`, `at_site` and the search that uses them, with
-//! `programs/rare_site.c`.
+//! Tests of `limits.stall_rare`, `limits.stall_even`, `at_site` and the search that uses them.
 
 use crate::harness::{TRIAL, compiled, create_empty_dir};
 use crate::probe::{PROBE, Probe};
@@ -12,6 +11,7 @@ tests![
     stall_takes_the_thread_at_the_site,
     at_site_without_sites_is_rejected,
     guided_search_crashes_between_two_rare_writes,
+    guided_search_stalls_at_an_infrequent_syscall,
 ];
 
 static PROGRAM: LazyLock<String> = LazyLock::new(|| compiled("programs/rare_site.c"));
@@ -47,23 +47,39 @@ fn at_site_without_sites_is_rejected() {
     assert!(error.contains("needs a program with `limits.stall_rare`"), "{error}");
 }
 
+/// Sweeps a scenario of one node, and returns the exit code and the output.
+fn sweep(test: &str, keys: &str, strategy: &str, seeds: &str) -> (Option<i32>, String) {
+    let dir = create_empty_dir(test);
+    let scenario = format!("format = 1\ncluster.nodes = 1\n{keys}");
+    fs::write(dir.join("search.toml"), scenario).expect("the directory is writable");
+    let mut command = Command::new(TRIAL);
+    command.args(["sweep", "search.toml", "--stop-after", "1", "--strategy", strategy]);
+    let output = command.args(["--seeds", seeds, "--json"]).current_dir(&dir).output();
+    let output = output.expect("squall-trial starts");
+    (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+fn guided_search_stalls_at_an_infrequent_syscall() {
+    let keys = format!(
+        "scenario = {{ protocol = 'programs', duration = '300ms', calm = '10ms' }}
+        chaos.stall = {{ every = '200ms', for = '20ms', syscalls = ['any'] }}
+        config.programs.node.command = ['{}']",
+        compiled("programs/overtake.c")
+    );
+    assert_eq!(sweep("sites-even", &keys, "uniform", "4").0, Some(0));
+    let (code, text) = sweep("sites-even", &keys, "guided", "8");
+    assert!(code == Some(1) && text.contains("overtaken") && text.contains("stall_even"), "{text}");
+}
+
 fn guided_search_crashes_between_two_rare_writes() {
-    let dir = create_empty_dir("sites-search");
     let sweep = |mode: &str, strategy: &str, seeds: &str| {
-        let scenario = format!(
-            "format = 1
-            scenario = {{ protocol = 'programs', duration = '2500ms', calm = '100ms' }}
-            cluster.nodes = 1
+        let keys = format!(
+            "scenario = {{ protocol = 'programs', duration = '2500ms', calm = '100ms' }}
             chaos.crash = {{ every = '1s', down = '1ms', unsynced = 'keep' }}
             config.programs.node.command = ['{}', '{mode}']",
             *PROGRAM
         );
-        fs::write(dir.join("counter.toml"), scenario).expect("the directory is writable");
-        let mut command = Command::new(TRIAL);
-        command.args(["sweep", "counter.toml", "--stop-after", "1", "--strategy", strategy]);
-        let output = command.args(["--seeds", seeds, "--json"]).current_dir(&dir).output();
-        let output = output.expect("squall-trial starts");
-        (output.status.code(), String::from_utf8_lossy(&output.stdout).into_owned())
+        sweep("sites-search", &keys, strategy, seeds)
     };
     assert_eq!(sweep("unsafe", "uniform", "4").0, Some(0));
     assert_eq!(sweep("safe", "guided", "8").0, Some(0));

@@ -11,7 +11,7 @@ use super::moments::{Moment, Moments};
 use super::open_settings::vary_open_settings;
 use super::series::replace_by_series;
 use super::short_calm::{ShortCalm, cut_calm};
-use super::sites::aim_at_sites;
+use super::sites::{aim_at_sites, replace_by_even_stalls};
 use super::{RunFeedback, Strategy, Task};
 use crate::FinishedRun;
 use crate::exec::threads::lock;
@@ -149,6 +149,12 @@ impl Knowledge {
         let density = if self.keeps_fault_rate { Density::Unchanged } else { density };
         let (mut plan, spare) = plan_with_density(&variant.planner, seed, density, stream)?;
         let roster = Roster::new(&plan.cluster, &self.facts.kinds);
+        if self.has_programs
+            && !self.keeps_fault_rate
+            && replace_by_even_stalls(&mut plan, &spare, &roster, stream)
+        {
+            return Ok(plan);
+        }
         match aiming {
             Aiming::Moments(count) => {
                 for _ in 0..count {

@@ -6,7 +6,7 @@
 use super::intensity::{choose, is_chaos, storm_length};
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
-use squall_engine::scenario::fault::{AtSite, Fault};
+use squall_engine::scenario::fault::{AtSite, Fault, SyscallClass};
 use squall_engine::stream::Stream;
 use squall_engine::units::Span;
 
@@ -17,7 +17,7 @@ const OVERLAPPING_KINDS: [&str; 3] = ["connection", "disk", "stall"];
 pub(super) fn aim_at_sites(plan: &mut Plan, roster: &Roster, stream: &mut Stream) {
     let storm = storm_length(plan);
     let interval = Span::millis((storm / choose(stream, [4, 16, 64])).as_nanos() / 1_000_000 + 1);
-    if !enable_stalls(plan, roster, interval) {
+    if !enable_stalls(plan, roster, "stall_rare", interval) {
         return;
     }
     let start = |fault: &Fault| Some((fault.kind().name(), fault.at?.low));
@@ -45,8 +45,34 @@ pub(super) fn aim_at_sites(plan: &mut Plan, roster: &Roster, stream: &mut Stream
     }
 }
 
-/// Returns true if any server now stalls at rare sites. `limits.stall = "0%"` rules that out.
-fn enable_stalls(plan: &mut Plan, roster: &Roster, interval: Span) -> bool {
+/// In half of the plans for a single node, replaces the chaos by many short stalls, which let
+/// threads race. Returns false if it has not; `[chaos]` must allow such a stall at any syscall.
+pub(super) fn replace_by_even_stalls(
+    plan: &mut Plan,
+    spare: &[Fault],
+    roster: &Roster,
+    stream: &mut Stream,
+) -> bool {
+    let stalls = plan.faults.iter().chain(spare).filter(|fault| {
+        is_chaos(fault)
+            && fault.added_keys().stall.as_ref().is_some_and(|it| it.syscall == SyscallClass::Any)
+    });
+    let Some(longest) = stalls.filter_map(|fault| Some(fault.length()?.high)).max() else {
+        return false;
+    };
+    if roster.nodes().count() > 1 || longest == Span::ZERO || stream.below(2) == 0 {
+        return false;
+    }
+    let length = Span::millis(choose(stream, [8, 16, 32, 64])).min(longest);
+    let is_enabled = enable_stalls(plan, roster, "stall_even", length);
+    if is_enabled {
+        plan.faults.retain(|fault| !is_chaos(fault));
+    }
+    is_enabled
+}
+
+/// Returns true if any server now has `key` in its `limits`. `limits.stall = "0%"` rules that out.
+fn enable_stalls(plan: &mut Plan, roster: &Roster, key: &str, value: Span) -> bool {
     let mut is_enabled = false;
     for kind in roster.kinds() {
         let mut nodes = roster.members_of(kind).into_iter().flatten();
@@ -57,10 +83,10 @@ fn enable_stalls(plan: &mut Plan, roster: &Roster, interval: Span) -> bool {
             continue;
         }
         is_enabled = true;
-        if program.pointer("/limits/stall_rare").is_none() {
-            program["limits"]["stall_rare"] = interval.to_string().into();
-            let key = format!("config.programs.{kind}.limits.stall_rare");
-            plan.varied.push((key, interval.to_string()));
+        if program.pointer(&format!("/limits/{key}")).is_none() {
+            program["limits"][key] = value.to_string().into();
+            let key = format!("config.programs.{kind}.limits.{key}");
+            plan.varied.push((key, value.to_string()));
         }
     }
     is_enabled
