@@ -226,6 +226,9 @@ pub(crate) struct MergeArgs {
     pub(super) out: String,
     #[command(flatten)]
     pub(super) shrinking: ShrinkingArgs,
+    /// The number of parallel runs for shrinking; by default one per core.
+    #[arg(long, value_name = "N", help_heading = heading::EXECUTION)]
+    pub(super) jobs: Option<usize>,
     /// Print JSON, like `sweep`.
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) json: bool,

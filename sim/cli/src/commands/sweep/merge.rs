@@ -11,7 +11,7 @@ use super::{code_coverage, github, output};
 use crate::catalogue::Catalogue;
 use crate::host::console::Console;
 use crate::host::exit::{CliError, Exit};
-use crate::ops::limits::available_cores;
+use crate::ops::limits::job_count;
 use crate::output::formatting::{format_number, shell_quote_path, to_single_line};
 use squall_explore::sweep::{
     Finding, Findings, OutputDir, Shard, Summary, SweepStatus, read_output_dir,
@@ -30,6 +30,7 @@ pub(crate) fn merge(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let mode = options.shrinking.time_limit()?.map_or(ShrinkMode::Disabled, ShrinkMode::Shrink);
+    let jobs = job_count(options.jobs)?;
     let shard_results = read_shard_results(catalogue, options)?;
     let mut merged = merge_summaries(&shard_results)?;
     let coverage = code_coverage::read_shards(&shard_results)?;
@@ -47,7 +48,7 @@ pub(crate) fn merge(
     for shard_result in &shard_results {
         rechecked.recheck_shard(catalogue, shard_result, &host)?;
     }
-    let finalizer = Finalizer { catalogue, host: &host, jobs: available_cores(), mode };
+    let finalizer = Finalizer { catalogue, host: &host, jobs, mode };
     let finished = finalizer.finalize(&group_findings(&rechecked), console)?;
     (merged.groups, merged.unshrunk) = (finished.groups, finished.unshrunk);
     let problems = describe_incomplete_shards(&shard_results, &merged.shards);
