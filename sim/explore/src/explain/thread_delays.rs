@@ -91,7 +91,7 @@ pub fn find_needed_delays<'b>(
 }
 
 fn can_delay_threads(plan: &Plan) -> bool {
-    const KEYS: [&str; 3] = ["preempt", "stall", "stall_even"];
+    const KEYS: [&str; 4] = ["preempt", "stall", "stall_even", "stall_rare"];
     fn enables_delays(key: &str, value: &Value) -> bool {
         match (key, value) {
             ("threads", _) if value == "shuffled" => true,
