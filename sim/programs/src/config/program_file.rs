@@ -110,7 +110,7 @@ struct ProgramFile {
     #[serde(skip_serializing_if = "Option::is_none")]
     test_templates: Option<String>,
     /// The beginnings of the HTTP targets whose responses may never come or end, such as `/events`.
-    /// Default: the targets with the word `wait`, `watch`, `poll` or `index=`.
+    /// By default they are inferred from parameters such as `watch`, and from content types.
     #[serde(skip_serializing_if = "Option::is_none")]
     long_polls: Option<Vec<String>>,
 }

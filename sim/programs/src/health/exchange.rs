@@ -6,8 +6,8 @@ use squall::prelude::NodeId;
 
 const METHODS: [&[u8]; 6] = [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
 const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
-/// The words in a request's target that announce a long poll.
-const WAITING_WORDS: [&str; 5] = ["index=", "poll", "polling", "wait", "watch"];
+/// The query parameters with which a client asks the server to wait.
+const WAITING_PARAMETERS: [&str; 3] = ["follow", "wait", "watch"];
 pub(super) const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// A longer request is not kept for a repetition.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
@@ -23,6 +23,8 @@ pub(super) enum Class {
     Get,
     /// A method and a path, with or without the query. `*` replaces each part that has a digit.
     Route(String),
+    /// A method and a whole target that has a digit.
+    Target(String),
 }
 
 fn route(method_and_target: &str) -> Class {
@@ -46,10 +48,15 @@ pub(super) fn has_target(request: &[u8], pattern: &str) -> bool {
     true
 }
 
+/// Also recognises the watches of etcd, and the blocking queries of Consul and Nomad.
 fn is_long_poll(line: &str) -> bool {
-    let lowercase = line.to_ascii_lowercase();
-    let mut found = WAITING_WORDS.iter().flat_map(|word| lowercase.match_indices(word));
-    found.any(|(at, word)| !line[at + word.len()..].starts_with(|it: char| it.is_ascii_lowercase()))
+    let (start, query) = line.split_once('?').unwrap_or((line, ""));
+    let asks_to_wait = |parameter: &str| {
+        let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
+        (WAITING_PARAMETERS.contains(&name) || name == "index" && start.starts_with("GET /v1/"))
+            && !["false", "0"].contains(&value)
+    };
+    start == "POST /v3/watch" || query.split('&').any(asks_to_wait)
 }
 
 /// Returns the first line and the headers of a request or response.
@@ -90,7 +97,7 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// `infers_polls` says whether a word such as `watch` makes the request a long poll.
+    /// `infers_polls` says whether a parameter such as `watch` makes the request a long poll.
     pub(super) fn new(
         sender: NodeId,
         sequence: u64,
@@ -107,16 +114,20 @@ impl Exchange {
             classes.extend(line.split_once('?').map(|(start, _)| route(start)));
             classes.push(route(line));
         }
+        let silent_classes = if is_awaited { classes.clone() } else { Vec::new() };
+        if is_awaited && line.contains(|it: char| it.is_ascii_digit()) {
+            classes.push(Class::Target(line.to_string()));
+        }
         Exchange {
             sender,
             sequence,
             moment: Moment::now(),
-            silent_classes: if is_awaited { classes.clone() } else { Vec::new() },
+            silent_classes,
             classes,
             missing_end: declared_size(&head).map(|size| sequence + size),
             closed: None,
             bytes: request.to_vec(),
-            response: HttpResponse::new(line.starts_with("HEAD") || !is_awaited),
+            response: HttpResponse::new(line.starts_with("HEAD") || !is_awaited, infers_polls),
             response_end: 0,
         }
     }
@@ -149,10 +160,13 @@ mod tests {
         let routes = |line: &str| Exchange::new(NodeId::node(0), 0, line.as_bytes(), true).classes;
         let expected = ["PUT /waitlist/*", "PUT /waitlist/*?op=add&id=*"];
         assert_eq!(
-            routes("PUT /waitlist/a7?op=add&id=12 HTTP/1.1")[1..],
+            routes("PUT /waitlist/a7?op=add&id=12 HTTP/1.1")[1..3],
             expected.map(|it| Class::Route(it.to_string()))
         );
-        for line in ["GET /longpoll", "GET /a?waitIndex=3", "GET /kv?index=4", "GET /Watch/a"] {
+        for line in ["GET /v1/items?page_index=2", "GET /poll/7", "GET /pods?watch=false"] {
+            assert_ne!(routes(line), [Class::Get]);
+        }
+        for line in ["GET /a?b=1&wait=5m", "GET /v1/kv?index=4", "GET /pods?watch"] {
             assert_eq!(routes(line), [Class::Get]);
         }
     }

@@ -13,6 +13,7 @@ mod panics;
 mod probes;
 mod redirected;
 mod repeats;
+mod repetition;
 mod response;
 mod service;
 mod suspects;
@@ -67,6 +68,7 @@ impl Health {
     pub(crate) fn new(config: &Config, roster: &Roster) -> Health {
         let mut health = Health::default();
         for node in roster.nodes() {
+            health.traffic.unanswered.kinds.insert(node, roster.kind_of(node));
             if let Some(program) = config.programs.get(kind_of(node, roster))
                 && let Some(targets) = &program.container().long_polls
             {

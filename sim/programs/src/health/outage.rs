@@ -31,6 +31,10 @@ impl Outage {
         }
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.moments.len()
+    }
+
     pub(super) fn first(&self) -> Option<Moment> {
         self.moments.first().copied()
     }

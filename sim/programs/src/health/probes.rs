@@ -211,7 +211,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
             return;
         };
         let Some((node, response)) = epilogue.step(limit) else { return };
-        run.health().traffic.unanswered.observe_epilogue(&mut epilogue, node, &response);
+        run.health().traffic.unanswered.observe_epilogue(run, &mut epilogue, node, &response);
         for packets in &response.packets {
             let Some(to) = run.destination(packets) else { continue };
             let unanswered = &mut run.health().traffic.unanswered;

@@ -1,14 +1,15 @@
 //! Finds the end of an HTTP/1 response in its TCP segments.
 
 use super::exchange::{HEAD_BYTES_MAX, declared_size, head_of, header};
-use super::service::RESPONSE_TIME;
-use squall::prelude::Time;
+use squall::prelude::{Span, Time};
 
 /// The rest of a longer response may be waiting for the client to read.
 const UNBLOCKED_BYTES: u64 = 16 * 1024;
 const LAST_CHUNK: &[u8] = b"\r\n0\r\n";
 /// The parts of a `Content-Type` that announce a body without an end.
-const STREAM_TYPES: [&str; 4] = ["event-stream", "ndjson", "mixed-replace", "stream="];
+const STREAM_TYPES: [&str; 2] = ["event-stream", "mixed-replace"];
+/// A body without a size that has new data after this long is a stream.
+const STREAM_TIME: Span = Span::secs(60);
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Framing {
@@ -21,10 +22,13 @@ enum Framing {
     UntilClose,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct HttpResponse {
     /// Whether the request was a `HEAD`, or a long poll whose body may never end.
     ends_with_head: bool,
+    /// Whether a `Content-Type` can announce a stream.
+    infers_streams: bool,
+    pub(super) stream_time: Span,
     framing: Framing,
     /// The head until that is complete, and then the last bytes of a chunked body.
     buffer: Vec<u8>,
@@ -35,8 +39,9 @@ pub(super) struct HttpResponse {
 }
 
 impl HttpResponse {
-    pub(super) fn new(ends_with_head: bool) -> HttpResponse {
-        HttpResponse { ends_with_head, ..HttpResponse::default() }
+    pub(super) fn new(ends_with_head: bool, infers_streams: bool) -> HttpResponse {
+        let stream_time = STREAM_TIME;
+        HttpResponse { ends_with_head, infers_streams, stream_time, ..HttpResponse::default() }
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -61,7 +66,7 @@ impl HttpResponse {
         if self.framing == Framing::Unknown {
             return;
         }
-        let is_stream = *self.began.get_or_insert(now) + RESPONSE_TIME <= now;
+        let is_stream = *self.began.get_or_insert(now) + self.stream_time <= now;
         self.is_complete = match self.framing {
             Framing::Size(size) => size <= self.size,
             Framing::Chunked => {
@@ -94,7 +99,8 @@ impl HttpResponse {
             Framing::Size(0)
         } else if let Some(size) = declared_size(&head) {
             Framing::Size(size)
-        } else if STREAM_TYPES.iter().any(|part| content_type.contains(part)) {
+        } else if self.infers_streams && STREAM_TYPES.iter().any(|part| content_type.contains(part))
+        {
             Framing::Size(0)
         } else if header(&head, "transfer-encoding").is_some() {
             Framing::Chunked
@@ -118,7 +124,7 @@ mod tests {
             "200 OK\r\nContent-Type: text/event-stream\r\n\r\n",
             "100 Continue\r\n\r\nHTTP/1.1 204 No Content\r\n\r\n",
         ] {
-            let mut response = HttpResponse::new(false);
+            let mut response = HttpResponse::new(false, true);
             for byte in format!("HTTP/1.1 {rest}").bytes() {
                 assert!(!response.is_complete, "{rest}");
                 response.append(&[byte], false, Time::ZERO);
@@ -130,7 +136,7 @@ mod tests {
     #[test]
     fn body_without_a_size_must_end_or_continue() {
         let is_complete = |ends_with_head, is_last, now| {
-            let mut response = HttpResponse::new(ends_with_head);
+            let mut response = HttpResponse::new(ends_with_head, true);
             response.append(b"HTTP/1.0 200 OK\r\n\r\n", false, Time::ZERO);
             response.append(b"x", is_last, now);
             response.is_complete
@@ -138,6 +144,6 @@ mod tests {
         assert!(!is_complete(false, false, Time::ZERO));
         assert!(is_complete(true, false, Time::ZERO));
         assert!(is_complete(false, true, Time::ZERO));
-        assert!(is_complete(false, false, Time::ZERO + RESPONSE_TIME));
+        assert!(is_complete(false, false, Time::ZERO + STREAM_TIME));
     }
 }

@@ -7,18 +7,17 @@
 use super::exchange::{Class, Exchange, has_target, is_http_request};
 use super::outage::{MIN_UNANSWERED, Outage};
 use super::probes::{LONG_POLL_TIMEOUT, RECOVERY_TIMEOUT};
+use super::repetition::{Answer, Repetition};
+use super::response::HttpResponse;
 use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
 use super::{Moment, Timeline, allow_hint};
-use crate::address::{PROBE_ADDRESS, probe_id};
 use crate::host::{Epilogue, Run};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::{NodeId, Span, Time};
 use squall::sorted::{VecMap, VecSet};
-use squall_tracer::ipc::{
-    ClientAction, ClientEvent, ClientId, ConnectionAction, Input, NetworkEvent, Packet, Response,
-    SegmentKind,
-};
+use squall_tracer::ipc::{ConnectionAction, NetworkEvent, Packet, Response, SegmentKind};
+use std::cmp::Reverse;
 use std::net::SocketAddrV4;
 
 /// A client that closes after this many times the route's latency has given up on a hang.
@@ -34,22 +33,17 @@ struct Suspect {
     since: Moment,
     /// The requests that are known to be unanswered although no fault was active.
     count: usize,
+    /// Whether the route had served updates, and the last ones then timed out without a fault.
+    is_failing_update: bool,
     /// Whether a response in the epilogue was a success, once there is one.
     has_succeeded: Option<bool>,
-}
-
-/// A request that the epilogue sends again, without a timeout.
-struct Repetition {
-    endpoint: Endpoint,
-    request: Exchange,
-    /// The connection, until the response is complete.
-    connection: Option<ClientId>,
 }
 
 #[derive(Default)]
 pub(super) struct Unanswered {
     /// The key `long_polls` of each node that has it.
     pub(super) long_polls: VecMap<NodeId, &'static [String]>,
+    pub(super) kinds: VecMap<NodeId, Option<usize>>,
     /// The time in the epilogue, once that has begun.
     epilogue_time: Option<Time>,
     /// The last request on each route in `outages`.
@@ -90,6 +84,13 @@ impl Unanswered {
         }
     }
 
+    fn exchange(&self, node: NodeId, sender: NodeId, sequence: u64, bytes: &[u8]) -> Exchange {
+        let mut request =
+            Exchange::new(sender, sequence, bytes, !self.long_polls.contains_key(&node));
+        request.moment = self.now();
+        request
+    }
+
     pub(super) fn record_received(&mut self, node: NodeId, sender: NodeId, packet: &Packet) {
         let Packet::Tcp(segment) = packet else { return };
         let endpoint = Endpoint { node, port: Some(packet.destination().port()) };
@@ -99,8 +100,13 @@ impl Unanswered {
         if self.is_long_poll(node, packet) {
             self.requests.remove(&key);
         } else if is_http_request(payload) && is_new() {
-            let infers_polls = !self.long_polls.contains_key(&node);
-            let request = Exchange::new(sender, sequence, payload, infers_polls);
+            let mut request = self.exchange(node, sender, sequence, payload);
+            // Peers keep replication streams open, which would otherwise extend every run.
+            if self.kinds.get(&node) == self.kinds.get(&sender)
+                && !self.long_polls.contains_key(&node)
+            {
+                request.response.stream_time = RESPONSE_TIME;
+            }
             for class in &request.classes {
                 self.suspect(endpoint, class).into_iter().for_each(|suspect| suspect.count += 1);
                 if *class != Class::Get {
@@ -109,6 +115,7 @@ impl Unanswered {
             }
             self.requests.insert(key, request);
         }
+        let now = self.now();
         if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::Reset) {
             self.requests.remove(&key);
         } else if let Some(request) = self.requests.get_mut(&key) {
@@ -121,7 +128,7 @@ impl Unanswered {
                 }
             }
             if segment.kind() == SegmentKind::Fin {
-                request.closed.get_or_insert_with(Moment::now);
+                request.closed.get_or_insert(now);
             }
         }
     }
@@ -130,66 +137,61 @@ impl Unanswered {
         let Packet::Tcp(segment) = packet else { return };
         let endpoint = Endpoint { node, port: Some(packet.source().port()) };
         let (key, payload) = ((endpoint, packet.destination()), packet.payload());
+        let now = self.now().at;
         let Some(request) = self.requests.get_mut(&key) else { return };
         let (bytes, was_complete) =
             (request.new_part(segment.sequence(), payload), request.response.is_complete);
-        let now = self.epilogue_time.unwrap_or_else(|| Moment::now().at);
         request.response.append(bytes, segment.kind() == SegmentKind::Fin, now);
         if !was_complete
             && (request.response.is_complete || !bytes.is_empty())
             && request.response.has_begun()
         {
-            let (mut classes, began, closed) =
-                (request.classes.clone(), request.moment, request.closed);
-            let is_success = request.response.is_success;
-            if !request.response.is_complete {
-                // A client may discard a body, so its closing the connection proves no hang.
-                for route in classes.drain(1..) {
-                    self.latencies.remove(&(endpoint, route));
-                }
-            }
-            for ((to, _), other) in self.requests.iter_mut() {
-                other.silent_classes.retain(|class| *to != endpoint || !classes.contains(class));
-            }
-            for class in classes {
-                if matches!(class, Class::Route(_))
-                    && !self.record_latency((endpoint, class.clone()), began, closed)
-                {
-                    continue;
-                }
-                if let Some(suspect) = self.suspect(endpoint, &class) {
-                    suspect.has_succeeded.get_or_insert(is_success);
-                }
-                let key = (endpoint, class);
-                self.outages.remove(&key);
-                self.last_requests.remove(&key);
-            }
+            self.record_response(key);
         }
         if matches!(segment.kind(), SegmentKind::Fin | SegmentKind::Reset) {
             self.requests.remove(&key);
         }
     }
 
-    /// Returns false if a route has responded only after the client gave up, as a handler does
-    /// that hangs until it is cancelled.
-    fn record_latency(
-        &mut self,
-        route: (Endpoint, Class),
-        began: Moment,
-        closed: Option<Moment>,
-    ) -> bool {
-        let ended = closed.unwrap_or_else(Moment::now);
-        let waited = Span::nanos(ended.at.as_nanos().saturating_sub(began.at.as_nanos()));
-        let is_epilogue = ended.event == Moment::START.event;
-        let usual = self.latencies.get(&route).copied();
-        if closed.is_some() {
-            let limit = RESOLUTION.max(usual.unwrap_or(Span::ZERO) * LATENCY_FACTOR);
-            return waited < limit && !is_epilogue;
+    fn now(&self) -> Moment {
+        self.epilogue_time.map_or_else(Moment::now, |at| Moment { at, ..Moment::START })
+    }
+
+    /// Ends the outages of the classes that a response, or its beginning, shows to be served.
+    fn record_response(&mut self, key: (Endpoint, SocketAddrV4)) {
+        let (request, endpoint, now) = (&self.requests[&key], key.0, self.now().at);
+        let (classes, began, closed) = (request.classes.clone(), request.moment.at, request.closed);
+        let HttpResponse { is_success, is_complete, .. } = request.response;
+        let ended = closed.map_or(now, |it| it.at);
+        let waited = Span::nanos(ended.as_nanos().saturating_sub(began.as_nanos()));
+        let is_timeout = !is_success && began + RESPONSE_TIME <= now;
+        let responding = if is_complete { &classes[..] } else { &classes[..1] };
+        for ((to, _), other) in self.requests.iter_mut() {
+            other.silent_classes.retain(|class| *to != endpoint || !responding.contains(class));
         }
-        if !is_epilogue && (usual.is_some() || self.latencies.len() < ROUTES_MAX) {
-            self.latencies.insert(route, waited);
+        for key in classes.into_iter().map(|class| (endpoint, class)) {
+            if matches!(key.1, Class::Route(_) | Class::Target(_)) {
+                // A client's close proves no hang if it discards a body, or if the handler goes on.
+                if !is_complete || is_success && ended + RESOLUTION <= now {
+                    self.latencies.remove(&key);
+                }
+                let usual = self.latencies.get(&key).copied();
+                let limit = RESOLUTION.max(usual.unwrap_or(Span::ZERO) * LATENCY_FACTOR);
+                // A handler that hangs until it is cancelled may then respond.
+                if !is_complete || is_timeout || closed.is_some() && waited >= limit {
+                    continue;
+                }
+                let has_room = usual.is_some() || self.latencies.len() < ROUTES_MAX;
+                if closed.is_none() && has_room && matches!(key.1, Class::Route(_)) {
+                    self.latencies.insert(key.clone(), waited);
+                }
+            }
+            if let Some(suspect) = self.suspect(endpoint, &key.1) {
+                suspect.has_succeeded.get_or_insert(is_success);
+            }
+            self.outages.remove(&key);
+            self.last_requests.remove(&key);
         }
-        true
     }
 
     /// Records that a port has served a probe's repetition of the request `get`.
@@ -228,72 +230,71 @@ impl Unanswered {
             }
         }
         // In reverse, a route with a query comes before its path, which needs no second repetition.
-        for (key, outage) in self.outages.iter().rev().filter(|((to, _), _)| *to == endpoint) {
-            let (class, unexplained) = (&key.1, outage.unexplained(timeline));
-            if let Some((first, _)) = unexplained {
+        let mut outages: Vec<_> =
+            self.outages.iter().rev().filter(|it| it.0.0 == endpoint).collect();
+        outages.sort_by_cached_key(|((_, class), outage)| {
+            matches!(class, Class::Target(_))
+                .then(|| Reverse((outage.count(), outage.first().map(|it| it.at))))
+        });
+        let limit = self.repetitions.len() + REPETITIONS_MAX;
+        for (key, outage) in outages {
+            let (class, is_target) = (&key.1, matches!(key.1, Class::Target(_)));
+            if !is_target && let Some((first, _)) = outage.unexplained(timeline) {
                 overdue.insert(class.clone(), (first, MIN_UNANSWERED));
             }
             let first = outage.first().filter(|it| it.at + RESPONSE_TIME <= timeline.end);
             let (Some(first), Some(bytes)) = (first, self.last_requests.get(key)) else { continue };
-            // A server may reject the duplicate of an update before it reaches the code that hangs.
-            let is_proven = !bytes.starts_with(b"GET")
-                && unexplained.is_some()
-                && self.latencies.contains_key(key);
-            let count = self.repetitions.iter().filter(|it| it.endpoint == endpoint).count();
-            if !is_proven && count < REPETITIONS_MAX && self.repetition(endpoint, class).is_none() {
+            // An update whose response a fault has lost may hold a lock that blocks its duplicate.
+            if is_target
+                && !bytes.starts_with(b"GET")
+                && outage.count() == 1
+                && timeline.is_disturbed(first.at, first.at + RESPONSE_TIME)
+            {
+                continue;
+            }
+            if self.repetitions.len() < limit && self.repetition(endpoint, class).is_none() {
+                let request = self.exchange(endpoint.node, endpoint.node, 0, bytes);
+                self.repetitions.push(Repetition::new(endpoint, request));
+            }
+            if self.repetition(endpoint, class).is_some() {
                 overdue.entry(class.clone()).or_insert((first, 0));
-                let request = Exchange::new(endpoint.node, 0, bytes, false);
-                self.repetitions.push(Repetition { endpoint, request, connection: None });
             }
         }
         for (class, (since, count)) in overdue {
-            self.suspects.push(Suspect { endpoint, class, since, count, has_succeeded: None });
+            let is_failing_update = count >= MIN_UNANSWERED
+                && matches!(&class, Class::Route(route) if !route.starts_with("GET"))
+                && self.latencies.contains_key(&(endpoint, class.clone()));
+            let has_succeeded = None;
+            self.suspects.push(Suspect {
+                endpoint,
+                class,
+                since,
+                count,
+                is_failing_update,
+                has_succeeded,
+            });
         }
     }
 
-    fn repetition(&self, endpoint: Endpoint, route: &Class) -> Option<&Repetition> {
-        let mut own = self.repetitions.iter().filter(|it| it.endpoint == endpoint);
-        own.find(|it| it.request.classes[1..].contains(route))
+    fn repetition(&self, endpoint: Endpoint, route: &Class) -> Option<Answer> {
+        Some(self.repetitions.iter().find(|it| it.covers(endpoint, route))?.answer)
     }
 
     pub(super) fn send_repetitions(&mut self, run: &Run, epilogue: &mut Epilogue<'_>) {
-        for Repetition { endpoint, request, connection } in &mut self.repetitions {
-            let (id, Some(port)) = (probe_id(run.next_job_id()), endpoint.port) else { continue };
-            let actions = [
-                ClientAction::Connect { from: PROBE_ADDRESS, port },
-                ClientAction::Send(request.bytes.clone()),
-            ];
-            epilogue.send(
-                endpoint.node,
-                RESOLUTION,
-                actions.map(|it| Input::Client(id, it)).into(),
-            );
-            *connection = Some(id);
-        }
+        self.repetitions.iter_mut().for_each(|it| it.send(run, epilogue));
     }
 
     /// Like [`Unanswered::observe`], and follows the repetitions.
     pub(super) fn observe_epilogue(
         &mut self,
+        run: &Run,
         epilogue: &mut Epilogue<'_>,
         node: NodeId,
         response: &Response,
     ) {
-        let now = *self.epilogue_time.insert(epilogue.now());
+        self.epilogue_time = Some(epilogue.now());
         self.observe(node, response);
-        for (id, event) in &response.clients {
-            let own = self.repetitions.iter_mut().find(|it| it.connection == Some(*id));
-            let Some(Repetition { request, connection, .. }) = own else { continue };
-            match event {
-                ClientEvent::Connected => {}
-                ClientEvent::Data(bytes) => request.response.append(bytes, false, now),
-                _ => request.response.is_complete = true,
-            }
-            if request.response.is_complete {
-                *connection = None;
-                epilogue.send(node, Span::ZERO, vec![Input::Client(*id, ClientAction::Reset)]);
-            }
-        }
+        self.repetitions.iter_mut().for_each(|it| it.observe(run, epilogue, response));
     }
 
     fn hangs(&self, suspect: &Suspect) -> bool {
@@ -301,21 +302,22 @@ impl Unanswered {
         let mut awaited = self.awaited(*endpoint).filter(|it| it.silent_classes.contains(class));
         has_succeeded.is_none()
             && match self.repetition(*endpoint, class) {
-                // A client that keeps cancelling a long poll always has a new request open.
-                Some(it) => {
-                    it.connection.is_some()
-                        || awaited.any(|it| it.moment.event != Moment::START.event)
-                }
                 None => awaited.next().is_some() || *count >= MIN_UNANSWERED,
+                Some(Answer::Pending | Answer::TimedOut) => true,
+                // A server may answer a duplicate before it reaches the code that hangs.
+                Some(Answer::Prompt) if suspect.is_failing_update => true,
+                // A client that keeps cancelling a long poll always has a new request open.
+                Some(_) => awaited.any(|it| it.moment.event != Moment::START.event),
             }
     }
 
     /// Returns the time until which the epilogue must run. A client that has given up may retry.
     pub(super) fn deadline(&self) -> Option<Span> {
-        let open = self.suspects.iter().filter(|it| {
-            self.hangs(it)
-                || it.has_succeeded.is_none() && self.repetition(it.endpoint, &it.class).is_none()
-        });
+        let open =
+            self.suspects.iter().filter(|it| match self.repetition(it.endpoint, &it.class) {
+                None => it.has_succeeded.is_none(),
+                Some(answer) => answer != Answer::TimedOut && self.hangs(it),
+            });
         let deadline = |it: &Suspect| {
             if self.hangs(it) {
                 LONG_POLL_TIMEOUT
@@ -331,15 +333,23 @@ impl Unanswered {
     }
 
     pub(super) fn warning(&self, node: NodeId, roster: &Roster) -> Option<ProtocolWarning> {
-        let suspect = self.suspects.iter().find(|it| it.endpoint.node == node && self.hangs(it))?;
+        let hanging = self.suspects.iter().filter(|it| it.endpoint.node == node && self.hangs(it));
+        let suspect = hanging.min_by_key(|it| !matches!(it.class, Class::Route(_)))?;
+        let sequel = match self.repetition(suspect.endpoint, &suspect.class) {
+            Some(Answer::TimedOut) => "except with late errors, also after the run".to_string(),
+            Some(Answer::Prompt | Answer::Slow) => {
+                "except for a duplicate after the run".to_string()
+            }
+            _ => format!("nor in the {LONG_POLL_TIMEOUT} after the run"),
+        };
         let sentence = format!(
-            "{} answered no {} on port {} from {} ms on, nor in the {LONG_POLL_TIMEOUT} after the \
-             run; if that is a long poll or a stream, name it in the program's `long_polls`, or {}",
+            "{} answered no {} on port {} from {} ms on, {sequel}; if that is a long poll or a \
+             stream, name it in the program's `long_polls`, or {}",
             roster.name(node),
             match &suspect.class {
                 Class::Update => "request other than GET".to_string(),
                 Class::Get => "GET".to_string(),
-                Class::Route(route) => format!("`{}`", route.escape_debug()),
+                Class::Route(route) | Class::Target(route) => format!("`{}`", route.escape_debug()),
             },
             suspect.endpoint.port?,
             suspect.since.at,

@@ -56,6 +56,12 @@ static void serve_bytes(const char *response, int size) {
                     if (has_changed("mute-orders")) continue;
                     if (has_changed("block-orders")) pause();
                     if (has_changed("cancel-orders")) read(connection, request, 1);
+                    if (has_changed("block-order-1") && memmem(request, 16, "/1 ", 3)) pause();
+                    if (has_changed("slow-orders")) sleep(2);
+                    if (has_changed("time-out-orders")) {
+                        sleep(30), dprintf(connection, "HTTP/1.1 503 X\r\nContent-Length: 0\r\n\r\n");
+                        continue;
+                    }
                     if (has_changed("poll-orders")) poll(&(struct pollfd){connection, POLLIN}, 1, 30000);
                     if (has_changed("chunk-orders") || has_changed("stream-orders")) {
                         dprintf(connection, "HTTP/1.1 200 X\r\nTransfer-Encoding: chunked\r\n\r\n");

@@ -40,6 +40,7 @@ tests![
     other_routes_do_not_hide_one_that_hangs,
     client_that_gives_up_does_not_hide_a_hang,
     crash_after_the_last_request_does_not_hide_a_hang,
+    other_ids_do_not_hide_one_that_hangs,
     long_polls_can_be_declared,
     stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
@@ -283,7 +284,7 @@ fn idle_node_is_named_in_any_protocol() {
     let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
     run("reply anything", "listen reply else").assert_passes(&[unread]);
     run("grpc 00", "listen grpc 05").assert_passes(&[]);
-    let unanswered = ["idle-nodes: n1 answered no GET", "idle-nodes: n2 answered no GET"];
+    let unanswered = ["idle-nodes: n1 answered no `GET /`", "idle-nodes: n2 answered no `GET /`"];
     run("sleep 1", "listen").assert_passes(&unanswered);
     let one_way =
         "test {index} = 3 || exec $S listen; sleep 1; $S notify {ip.n2} & $S notify {ip.n1}";
@@ -602,7 +603,7 @@ fn long_poll_is_not_an_outage() {
         run("mute", method).assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
     }
     for change in ["mute-posts", "poll-and-mute-posts"] {
-        run(change, "get post").assert_passes(&["idle-nodes: n1 answered no request other than"]);
+        run(change, "get post").assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
     }
 }
 
@@ -615,9 +616,9 @@ fn single_request_that_hangs_is_reported() {
         Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("single-hang", &script)
     };
     for request in ["$S post", "timeout 30 $S post"] {
-        run("mute", request).assert_passes(&["idle-nodes: n1 answered no request other than GET"]);
+        run("mute", request).assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
     }
-    run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no GET"]);
+    run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no `GET /`"]);
     run("long-poll", "$S post").assert_passes(&[]);
 }
 
@@ -651,12 +652,22 @@ fn client_that_gives_up_does_not_hide_a_hang() {
     let warning = "idle-nodes: n1 answered no `POST /orders`";
     run("block-orders", 5, 1).assert_passes(&[warning]);
     run("cancel-orders", 1, 12).assert_passes(&[warning]);
-    for change in ["cancel-orders", "chunk-orders", "half-orders"] {
+    for change in ["cancel-orders", "chunk-orders", "half-orders", "time-out-orders"] {
         run(change, 5, 6).assert_passes(&[warning]);
     }
     for change in ["poll-orders", "stream-orders", "large-orders"] {
         run(change, 5, 6).assert_passes(&[]);
     }
+    for change in ["poll-orders", "slow-orders"] {
+        run(change, 1, 12).assert_passes(&[]);
+    }
+}
+
+fn other_ids_do_not_hide_one_that_hangs() {
+    let script = "test {index} = 2 || exec $S listen then block-order-1 serve 200
+        sleep 5; $S path /orders/1 get {ip.n1} & sleep 1; exec $S path /orders/2 get {ip.n1}";
+    let run = Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("id-hang", script);
+    run.assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
 }
 
 fn crash_after_the_last_request_does_not_hide_a_hang() {
@@ -676,13 +687,13 @@ fn crash_after_the_last_request_does_not_hide_a_hang() {
 fn long_polls_can_be_declared() {
     let run = |rest: &str| {
         let script = "test {index} = 2 || exec $S listen then block-orders serve 200
-            sleep 5; $S path /orders/7/next get {ip.n1} & $S path /orders/poll get {ip.n1} &
+            sleep 5; $S path /orders/7/next get {ip.n1} & $S path /orders?watch get {ip.n1} &
             sleep 1; exec $S get {ip.n1}";
         Case { cluster: "nodes = 2, clients = 0", rest }.run("declared-poll", script)
     };
     run("").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*/next`"]);
     run("long_polls = ['/orders/*/next']")
-        .assert_passes(&["idle-nodes: n1 answered no `GET /orders/poll`"]);
+        .assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
     run("long_polls = ['/orders']").assert_passes(&[]);
 }
 
