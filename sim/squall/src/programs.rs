@@ -226,6 +226,7 @@ impl Results {
     fn gaps(&self) -> Vec<String> {
         let describe = |gap: &Value| {
             let label = if gap["vacuous"] == true { "vacuous" } else { "warning" };
+            let label = gap["severity"].as_str().unwrap_or(label);
             let mut line = format!("{label}: {}", text(&gap["problem"]));
             line.extend(gap["fix"].as_str().map(|fix| format!("; {fix}")));
             if let Some(rule) = gap["rule"].as_str() {

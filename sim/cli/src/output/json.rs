@@ -89,9 +89,14 @@ fn run_fields(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
         "phases": phases,
         "unfired": outcome.unfired,
         "unsampled": outcome.unsampled,
-        "warnings": outcome.oversights.iter().map(warning_to_json).collect::<Vec<Value>>(),
+        "warnings": warnings_to_json(&outcome.oversights, false),
+        "not_checked": warnings_to_json(&outcome.oversights, true),
         "again": rerun_command,
     })
+}
+
+fn warnings_to_json(warnings: &[ProtocolWarning], are_notes: bool) -> Value {
+    warnings.iter().filter(|it| it.is_note() == are_notes).map(warning_to_json).collect()
 }
 
 fn warning_to_json(warning: &ProtocolWarning) -> Value {

@@ -67,9 +67,7 @@ pub(crate) fn format_rows(
 /// the runs raised. Failing runs end early, so gaps in their coverage are expected.
 pub(crate) fn format_gaps(tally: &Tally, reports_failure: bool, paint: OutputStyle) -> Vec<String> {
     let gaps = if reports_failure { tally.warnings().collect() } else { tally.gaps() };
-    let lines = |gap: &Gap| {
-        format_paragraph(if gap.is_vacuous { "vacuous" } else { "warning" }, &gap.message(), paint)
-    };
+    let lines = |gap: &Gap| format_paragraph(gap.severity(), &gap.message(), paint);
     gaps.iter().flat_map(lines).collect()
 }
 
@@ -150,7 +148,13 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
 pub(crate) fn gaps_json(tally: &Tally) -> Value {
     let object = |gap: &Gap| {
         let rule = gap.waiver.map(Waiver::name);
-        json!({ "vacuous": gap.is_vacuous, "rule": rule, "problem": gap.problem, "fix": gap.fix })
+        json!({
+            "vacuous": gap.is_vacuous,
+            "severity": gap.severity(),
+            "rule": rule,
+            "problem": gap.problem,
+            "fix": gap.fix,
+        })
     };
     tally.gaps().iter().map(object).collect()
 }

@@ -268,7 +268,10 @@ fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     rows.push(("no samples", run.report.outcome.unsampled.clone()));
     let format_warning =
         |warning: &ProtocolWarning| format!("{} ({})", warning.sentence, warning.event);
-    rows.push(("warnings", run.report.outcome.oversights.iter().map(format_warning).collect()));
+    for (label, are_notes) in [("warnings", false), ("not checked", true)] {
+        let own = run.report.outcome.oversights.iter().filter(|it| it.is_note() == are_notes);
+        rows.push((label, own.map(format_warning).collect()));
+    }
     rows.push(("events", event_items(run)));
     rows.retain(|(_, items)| !items.is_empty());
     rows

@@ -37,4 +37,11 @@ pub(crate) const ADVISORY: &[&str] = &[
     "repeated-lines",
     "thread-panic",
     "unexpected-exit",
+    // What a real program did is right or wrong, depending on a key that the scenario lacks.
+    "ambiguous-exit",
+    "ambiguous-request",
 ];
+
+/// The reason codes of notes, which say what a run has not checked.
+pub(crate) const NOTES: &[&str] =
+    &["failed-requests", "open-requests", "periodic-lines", "stopped-loop", "unmatched-requests"];

@@ -2,7 +2,7 @@
 
 use super::Moment;
 use super::response::HttpResponse;
-use squall::prelude::NodeId;
+use squall::prelude::{NodeId, Span};
 
 const METHODS: [&[u8]; 6] = [b"GET /", b"HEAD /", b"POST /", b"PUT /", b"PATCH /", b"DELETE /"];
 const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
@@ -13,7 +13,10 @@ pub(super) const HEAD_BYTES_MAX: usize = 16 * 1024;
 const REQUEST_BYTES_MAX: usize = 1 << 20;
 
 pub(super) fn is_http_request(payload: &[u8]) -> bool {
+    let method = payload.iter().take_while(|it| it.is_ascii_uppercase()).count();
+    let has_version = || head_of(payload).lines().take(1).any(|it| it.contains(" HTTP/1."));
     METHODS.iter().any(|method| payload.starts_with(method))
+        || method > 0 && payload[method..].starts_with(b" /") && has_version()
 }
 
 /// A set of requests, in which a response to one shows that the others can be served.
@@ -21,26 +24,36 @@ pub(super) fn is_http_request(payload: &[u8]) -> bool {
 pub(super) enum Class {
     Update,
     Get,
-    /// A method and a path, with or without the query. `*` replaces each part that has a digit.
+    /// A method and a path, with or without the query. `*` replaces each id.
     Route(String),
     /// A method and a whole target that has a digit.
     Target(String),
 }
 
-fn route(method_and_target: &str) -> Class {
+/// Returns the method and the target of a request.
+pub(super) fn request_line(head: &str) -> &str {
+    let line = head.lines().next().unwrap_or_default();
+    line.rsplit_once(" HTTP/").map_or(line, |(start, _)| start)
+}
+
+pub(super) fn route_of(method_and_target: &str) -> String {
+    if method_and_target.starts_with("gRPC ") {
+        return method_and_target.to_string();
+    }
     let mut route = String::new();
     for piece in method_and_target.split_inclusive(SEPARATORS) {
         let (part, separator) = piece.split_at(piece.trim_end_matches(SEPARATORS).len());
-        route += if part.contains(|it: char| it.is_ascii_digit()) { "*" } else { part };
+        let is_version = matches!(part.as_bytes(), [b'v', _]) && separator == "/";
+        let is_id = !is_version && part.contains(|it: char| it.is_ascii_digit());
+        route += if is_id { "*" } else { part };
         route += separator;
     }
-    Class::Route(route)
+    route
 }
 
-/// Returns true if the target of `request` begins with `pattern`, in which `*` is any one part.
-pub(super) fn has_target(request: &[u8], pattern: &str) -> bool {
-    let head = head_of(request);
-    let mut rest = head.split(' ').nth(1).unwrap_or_default();
+/// Returns true if the target in `line` begins with `pattern`, in which `*` is any one part.
+pub(super) fn has_target(line: &str, pattern: &str) -> bool {
+    let mut rest = line.split(' ').nth(1).unwrap_or_default();
     for literal in pattern.split('*') {
         let Some(after) = rest.strip_prefix(literal) else { return false };
         rest = after.trim_start_matches(|it| !SEPARATORS.contains(&it));
@@ -49,7 +62,7 @@ pub(super) fn has_target(request: &[u8], pattern: &str) -> bool {
 }
 
 /// Also recognises the watches of etcd, and the blocking queries of Consul and Nomad.
-fn is_long_poll(line: &str) -> bool {
+pub(super) fn is_long_poll(line: &str) -> bool {
     let (start, query) = line.split_once('?').unwrap_or((line, ""));
     let asks_to_wait = |parameter: &str| {
         let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
@@ -78,6 +91,8 @@ pub(super) fn declared_size(head: &str) -> Option<u64> {
 }
 
 pub(super) struct Exchange {
+    /// The method and the target.
+    pub(super) line: String,
     pub(super) sender: NodeId,
     pub(super) sequence: u64,
     pub(super) moment: Moment,
@@ -105,20 +120,24 @@ impl Exchange {
         infers_polls: bool,
     ) -> Exchange {
         let head = head_of(request);
-        let line = head.lines().next().unwrap_or_default();
-        let line = line.rsplit_once(" HTTP/").map_or(line, |(start, _)| start);
+        let line = request_line(&head);
         let is_poll = infers_polls && is_long_poll(line);
         let is_awaited = !is_poll && header(&head, "transfer-encoding").is_none();
         let mut classes = vec![if line.starts_with("GET") { Class::Get } else { Class::Update }];
         if is_awaited {
-            classes.extend(line.split_once('?').map(|(start, _)| route(start)));
-            classes.push(route(line));
+            classes.extend(line.split_once('?').map(|(start, _)| Class::Route(route_of(start))));
+            classes.push(Class::Route(route_of(line)));
         }
         let silent_classes = if is_awaited { classes.clone() } else { Vec::new() };
         if is_awaited && line.contains(|it: char| it.is_ascii_digit()) {
             classes.push(Class::Target(line.to_string()));
         }
+        let mut response = HttpResponse::new(line.starts_with("HEAD"), infers_polls);
+        if !is_awaited {
+            response.stream_time = Span::ZERO;
+        }
         Exchange {
+            line: line.to_string(),
             sender,
             sequence,
             moment: Moment::now(),
@@ -127,9 +146,13 @@ impl Exchange {
             missing_end: declared_size(&head).map(|size| sequence + size),
             closed: None,
             bytes: request.to_vec(),
-            response: HttpResponse::new(line.starts_with("HEAD") || !is_awaited, infers_polls),
+            response,
             response_end: 0,
         }
+    }
+
+    pub(super) fn may_wait_for_client(&self) -> bool {
+        self.missing_end.is_some() || self.response.may_be_blocked()
     }
 
     /// Adds a segment of the request. Returns true if `bytes` is then the whole request.
@@ -173,9 +196,9 @@ mod tests {
 
     #[test]
     fn declared_long_polls_match_the_start_of_the_target() {
-        assert!(has_target(b"GET /jobs/a7/next?n=1 HTTP/1.1", "/jobs/*/next"));
-        assert!(has_target(b"POST /v1/events HTTP/1.1", "/v1/"));
-        assert!(!has_target(b"GET /jobs/a7/b/next HTTP/1.1", "/jobs/*/next"));
-        assert!(!has_target(b"GET /old/events HTTP/1.1", "/events"));
+        assert!(has_target("GET /jobs/a7/next?n=1 HTTP/1.1", "/jobs/*/next"));
+        assert!(has_target("POST /v1/events HTTP/1.1", "/v1/"));
+        assert!(!has_target("GET /jobs/a7/b/next HTTP/1.1", "/jobs/*/next"));
+        assert!(!has_target("GET /old/events HTTP/1.1", "/events"));
     }
 }

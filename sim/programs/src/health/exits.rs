@@ -45,14 +45,15 @@ impl Exits {
     ) -> Vec<ProtocolWarning> {
         let describe = |node: NodeId| {
             let once = |(moment, text)| (moment, text, 1);
-            let (moment, text, count) = suspects
-                .describe_server(node)
-                .map(once)
-                .or_else(|| self.describe(node, timeline))
-                .or_else(|| suspects.describe(node, timeline).map(once))?;
+            let known =
+                suspects.describe_server(node).map(once).or_else(|| self.describe(node, timeline));
+            let reason =
+                if known.is_some() { Waiver::UnexpectedExit.name() } else { "ambiguous-exit" };
+            let (moment, text, count) =
+                known.or_else(|| suspects.describe(node, timeline).map(once))?;
             let (name, hint) = (roster.name(node), allow_hint(Waiver::UnexpectedExit));
             let sentence = format!("{name} {text}; if the exit is intended, {hint}");
-            Some(moment.warning(Waiver::UnexpectedExit.name(), sentence, count))
+            Some(moment.warning(reason, sentence, count))
         };
         roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
     }

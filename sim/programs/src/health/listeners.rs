@@ -145,6 +145,16 @@ pub(super) fn check(
             health.traffic.service.record_late_response(probe.endpoint());
         }
     }
+    // A port may have nothing but long polls, so `ambiguous-request` reports its silence.
+    probes.retain(|probe| {
+        let is_ambiguous = probe.read.is_none()
+            && matches!(probe.finding, probes::Finding::Healthy | probes::Finding::Unanswered)
+            && health.traffic.unanswered.is_ambiguous(probe.endpoint());
+        if is_ambiguous {
+            health.traffic.service.excuse_silence(probe.endpoint());
+        }
+        !is_ambiguous
+    });
     let is_standby = |probe: &Probe| {
         let services = [&health.clients, &health.traffic.service];
         services.iter().any(|service| service.is_standby(probe.node, probe.role, roster))

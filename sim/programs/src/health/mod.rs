@@ -4,6 +4,7 @@
 //! The modules here collect evidence during a run, which they never influence. Most of it is judged
 //! at the end, when the times of all faults are known.
 
+mod cadence;
 mod exchange;
 mod exits;
 mod listeners;
@@ -15,6 +16,7 @@ mod redirected;
 mod repeats;
 mod repetition;
 mod response;
+mod routes;
 mod service;
 mod suspects;
 mod timeline;
@@ -31,6 +33,7 @@ use crate::host::{CommandPurpose, Run};
 use crate::log_patterns::{self, ANY_PANIC};
 use crate::process::StdoutUse;
 use repeats::Load;
+use routes::FindingKind;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
@@ -72,7 +75,7 @@ impl Health {
             if let Some(program) = config.programs.get(kind_of(node, roster))
                 && let Some(targets) = &program.container().long_polls
             {
-                health.traffic.unanswered.long_polls.insert(node, targets);
+                health.traffic.unanswered.routes.long_polls.insert(node, targets);
             }
         }
         health
@@ -160,23 +163,31 @@ pub(crate) fn update_outcome(
     }
     if is_enabled(Waiver::UnexpectedExit) && violation.is_none_or(|it| it.reason != "crash-loop") {
         warnings.extend(health.exits.warnings(roster, &timeline, &health.suspects));
+        warnings.extend(health.suspects.loop_note(roster, &timeline));
     }
     if is_enabled(Waiver::IdleNodes) {
         let idle = idle_warnings(run, &health, &timeline, &probed, outcome, is_unchecked);
-        if idle.is_empty() && is_unchecked {
-            warnings.extend(health.traffic.unread_warning(roster, load.has_drivers));
+        if is_unchecked && idle.iter().all(ProtocolWarning::is_note) {
+            let unread = health.traffic.unread_warning(roster, load.has_drivers);
+            warnings.extend(unread.or_else(|| health.traffic.unmatched_note(roster)));
         }
         warnings.extend(idle);
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
         let is_restarting = |node| health.exits.count(node) > 1;
-        warnings.extend(health.repeats.warnings(roster, &timeline, load, &is_restarting));
+        let stuck = health.repeats.warnings(roster, &timeline, load, &is_restarting);
+        if stuck.is_empty() && is_unchecked {
+            warnings.extend(health.repeats.periodic_note(roster, &timeline));
+        }
+        warnings.extend(stuck);
     }
+    warnings.retain(|it| outcome.ending == Ending::Passed || !it.is_note());
     outcome.oversights.extend(warnings);
 }
 
-/// Returns one warning for each of the first nodes that failed their requests or their probe.
+/// Returns one warning for each of the first nodes that failed their requests or their probe,
+/// and reports the routes of the other nodes whose last requests were not served.
 fn idle_warnings(
     run: &Run,
     health: &Health,
@@ -203,7 +214,22 @@ fn idle_warnings(
             idle.or_else(probe)
         }
     };
-    roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+    let mut findings = health.traffic.unanswered.findings(timeline, is_unchecked);
+    let mut warnings = Vec::new();
+    for node in roster.nodes() {
+        if let Some(warning) = describe(node) {
+            warnings.push(warning);
+            findings.retain(|it| it.endpoint.node != node);
+        }
+    }
+    warnings.truncate(MAX_WARNINGS);
+    if has_passed {
+        let report =
+            |kind: FindingKind| kind.report(&findings, roster, &health.traffic.unanswered.routes);
+        warnings.extend(report(FindingKind::Hanging).or_else(|| report(FindingKind::Open)));
+        warnings.extend(report(FindingKind::Failed));
+    }
+    warnings
 }
 
 /// Returns true if a run has checked more than that no program exits or panics. A driver does not

@@ -1,5 +1,6 @@
 //! The requests that an endpoint has failed since its last success.
 
+use super::cadence::Cadence;
 use super::service::{RESOLUTION, RESPONSE_TIME};
 use super::{Moment, Timeline};
 use squall::prelude::*;
@@ -33,6 +34,14 @@ impl Outage {
 
     pub(super) fn count(&self) -> usize {
         self.moments.len()
+    }
+
+    /// Returns true if the failures had stopped coming at their recent rate by `end`.
+    pub(super) fn has_ended(&self, end: Time) -> bool {
+        let recent = &self.moments[self.moments.len().saturating_sub(MIN_ERRORS)..];
+        let mut cadence = Cadence::new(recent.first().map_or(Time::ZERO, |it| it.at));
+        recent.iter().for_each(|it| cadence.record(it.at));
+        cadence.has_stopped(end, RESPONSE_TIME)
     }
 
     pub(super) fn first(&self) -> Option<Moment> {

@@ -177,6 +177,25 @@ impl Repeats {
         nodes.filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
+    /// Returns a note about a line that repeats to the end, but looks like a heartbeat.
+    pub(super) fn periodic_note(
+        &self,
+        roster: &Roster,
+        timeline: &Timeline,
+    ) -> Option<ProtocolWarning> {
+        let periodic = self.lines.iter().filter_map(|((_, node), line)| {
+            let (is_constant, tone) = (line.repetition(timeline)?.is_constant, tone_of(&line.text));
+            (is_constant || tone != Tone::Neutral).then_some((tone, *node, line))
+        });
+        let (_, node, line) = periodic.max_by_key(|(tone, ..)| *tone)?;
+        let sentence = format!(
+            "whether {} is meant to keep printing: {}; if it is not, name the line in `fail_on`",
+            roster.name(node),
+            line.text
+        );
+        Some(line.moment.warning("periodic-lines", sentence, 1))
+    }
+
     /// Returns true if no node repeated a line before the first fault, although there was time to:
     /// before that fault, or in a long time after it.
     fn is_new(&self, key: &str, tone: Tone, period: Span, timeline: &Timeline) -> bool {

@@ -1,7 +1,8 @@
 //! Sends an unanswered HTTP request again in the epilogue, without a timeout.
 
-use super::exchange::{Class, Exchange};
+use super::exchange::{Class, Exchange, route_of};
 use super::response::HttpResponse;
+use super::routes::Routes;
 use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
 use crate::address::{PROBE_ADDRESS, probe_id};
 use crate::host::{Epilogue, Run};
@@ -61,7 +62,13 @@ impl Repetition {
         self.attempts += 1;
     }
 
-    pub(super) fn observe(&mut self, run: &Run, epilogue: &mut Epilogue<'_>, seen: &Response) {
+    pub(super) fn observe(
+        &mut self,
+        run: &Run,
+        epilogue: &mut Epilogue<'_>,
+        seen: &Response,
+        routes: &mut Routes,
+    ) {
         let Some((id, start)) = self.attempt else { return };
         let (now, mut is_closed) = (epilogue.now(), false);
         for (_, event) in seen.clients.iter().filter(|(other, _)| *other == id) {
@@ -77,7 +84,11 @@ impl Repetition {
         }
         self.attempt = None;
         epilogue.send(self.endpoint.node, Span::ZERO, vec![Input::Client(id, ClientAction::Reset)]);
-        let is_success = self.response.is_complete && self.response.is_success;
+        let is_success = self.response.is_complete && self.response.is_success();
+        if is_success {
+            let latency = if self.response.has_ended { now.since(start) } else { Span::ZERO };
+            routes.record_success(self.endpoint, route_of(&self.request.line), latency);
+        }
         if is_success && start + RESOLUTION <= now {
             self.answer = Answer::Slow;
         } else if now < start + RESPONSE_TIME {

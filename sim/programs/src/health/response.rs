@@ -1,6 +1,7 @@
 //! Finds the end of an HTTP/1 response in its TCP segments.
 
 use super::exchange::{HEAD_BYTES_MAX, declared_size, head_of, header};
+use crate::preview;
 use squall::prelude::{Span, Time};
 
 /// The rest of a longer response may be waiting for the client to read.
@@ -24,7 +25,7 @@ enum Framing {
 
 #[derive(Clone, Default)]
 pub(super) struct HttpResponse {
-    /// Whether the request was a `HEAD`, or a long poll whose body may never end.
+    /// Whether the request was a `HEAD`.
     ends_with_head: bool,
     /// Whether a `Content-Type` can announce a stream.
     infers_streams: bool,
@@ -34,14 +35,21 @@ pub(super) struct HttpResponse {
     buffer: Vec<u8>,
     size: u64,
     began: Option<Time>,
-    pub(super) is_success: bool,
+    /// The status, if it blames the server.
+    pub(super) error: Option<String>,
+    /// Whether the response has ended, or has turned out to be a stream.
     pub(super) is_complete: bool,
+    pub(super) has_ended: bool,
 }
 
 impl HttpResponse {
     pub(super) fn new(ends_with_head: bool, infers_streams: bool) -> HttpResponse {
         let stream_time = STREAM_TIME;
         HttpResponse { ends_with_head, infers_streams, stream_time, ..HttpResponse::default() }
+    }
+
+    pub(super) fn is_success(&self) -> bool {
+        self.framing != Framing::Unknown && self.error.is_none()
     }
 
     pub(super) fn has_begun(&self) -> bool {
@@ -54,8 +62,9 @@ impl HttpResponse {
 
     /// Adds the next bytes. `is_last` says whether the server closes the connection after them.
     pub(super) fn append(&mut self, bytes: &[u8], is_last: bool, now: Time) {
-        self.is_complete |= is_last && self.framing == Framing::UntilClose;
-        if bytes.is_empty() || self.is_complete {
+        self.has_ended |= is_last && self.framing == Framing::UntilClose;
+        self.is_complete |= self.has_ended;
+        if bytes.is_empty() || self.has_ended {
             return;
         }
         self.size += bytes.len() as u64;
@@ -67,13 +76,13 @@ impl HttpResponse {
             return;
         }
         let is_stream = *self.began.get_or_insert(now) + self.stream_time <= now;
-        self.is_complete = match self.framing {
+        self.has_ended = match self.framing {
             Framing::Size(size) => size <= self.size,
-            Framing::Chunked => {
-                is_stream || self.buffer.windows(LAST_CHUNK.len()).any(|it| it == LAST_CHUNK)
-            }
-            Framing::UntilClose | Framing::Unknown => is_stream || is_last,
+            Framing::Chunked => self.buffer.windows(LAST_CHUNK.len()).any(|it| it == LAST_CHUNK),
+            Framing::UntilClose | Framing::Unknown => is_last,
         };
+        self.is_complete |=
+            self.has_ended || is_stream && !matches!(self.framing, Framing::Size(_));
         self.buffer.drain(..self.buffer.len().saturating_sub(LAST_CHUNK.len()));
     }
 
@@ -92,16 +101,20 @@ impl HttpResponse {
             self.size = self.buffer.len() as u64;
             return true;
         }
-        self.is_success = !status.starts_with('5');
-        let has_body = is_readable && status.starts_with('2') && !status.starts_with("204");
+        self.error = status.lines().next().filter(|it| it.starts_with('5')).map(preview::shorten);
+        let is_upgrade = status.starts_with("101");
+        let has_body =
+            is_readable && (is_upgrade || status.starts_with('2') && !status.starts_with("204"));
         let content_type = header(&head, "content-type").unwrap_or_default();
+        if is_upgrade
+            || self.infers_streams && STREAM_TYPES.iter().any(|part| content_type.contains(part))
+        {
+            self.stream_time = Span::ZERO;
+        }
         self.framing = if !has_body || self.ends_with_head {
             Framing::Size(0)
         } else if let Some(size) = declared_size(&head) {
             Framing::Size(size)
-        } else if self.infers_streams && STREAM_TYPES.iter().any(|part| content_type.contains(part))
-        {
-            Framing::Size(0)
         } else if header(&head, "transfer-encoding").is_some() {
             Framing::Chunked
         } else {
@@ -129,7 +142,7 @@ mod tests {
                 assert!(!response.is_complete, "{rest}");
                 response.append(&[byte], false, Time::ZERO);
             }
-            assert!(response.is_complete && response.is_success, "{rest}");
+            assert!(response.is_complete && response.is_success(), "{rest}");
         }
     }
 

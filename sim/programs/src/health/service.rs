@@ -131,6 +131,14 @@ impl Service {
         }
     }
 
+    /// Forgets an outage without errors. The comparison with the endpoint's peers remains.
+    pub(super) fn excuse_silence(&mut self, endpoint: Endpoint) {
+        let record = self.0.entry(endpoint).or_default();
+        if record.outage.last_error.is_none() {
+            record.outage = Outage::default();
+        }
+    }
+
     pub(crate) fn record_request(
         &mut self,
         endpoint: Endpoint,

@@ -2,10 +2,13 @@
 //! process takes their place. Those that remain when the program is killed or the run ends are
 //! reported.
 
+use super::cadence::Cadence;
 use super::{Moment, Timeline};
 use crate::process::{describe_exit, is_wrapper};
+use squall::engine::scenario::Roster;
+use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
-use squall::sorted::VecSet;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ExitStatus, JobId, ProcessEvent, ProcessExit};
 
 /// A process that fails sooner may be a probe in a script's retry loop.
@@ -13,6 +16,8 @@ const MAX_PROBE_TIME: Span = Span::secs(1);
 const MAX_SUSPECTS: usize = 1000;
 /// A script that runs one executable this often in a row has a loop, whatever the arguments are.
 const LOOP_RUNS: u32 = 5;
+
+const IDENTIFY_HINT: &str = "start the server with `exec`, or set `ready.port`";
 
 struct Suspect {
     node: NodeId,
@@ -32,6 +37,8 @@ pub(crate) struct Suspects {
     exits: Vec<Suspect>,
     /// The programs that have a process other than wrappers.
     working: VecSet<JobId>,
+    /// The exits of each executable in a program, and whether it has started since the last one.
+    ended: VecMap<(JobId, String), (Cadence, bool)>,
 }
 
 fn has_worker(process: &ProcessExit) -> bool {
@@ -61,6 +68,10 @@ impl Suspect {
 impl Suspects {
     pub(crate) fn add(&mut self, node: NodeId, job: JobId, process: &ProcessExit, is_server: bool) {
         let (moment, process) = (Moment::now(), process.clone());
+        let ended = self.ended.entry((job, process.name.clone()));
+        let (exits, is_running) = ended.or_insert((Cadence::new(moment.at), false));
+        exits.record(moment.at);
+        *is_running = false;
         let mut is_restarted = false;
         for earlier in self.runs_of(job, process.command).filter(|_| !is_server) {
             // A process that takes no time has no `Started` event.
@@ -90,6 +101,9 @@ impl Suspects {
         match event {
             ProcessEvent::Started(process) => {
                 self.runs_of(job, process.command).for_each(|it| it.is_restarted = true);
+                if let Some((_, is_running)) = self.ended.get_mut(&(job, process.name.clone())) {
+                    *is_running = true;
+                }
                 if !is_wrapper(&process.name) {
                     self.working.insert(job);
                     if process.is_main {
@@ -137,6 +151,7 @@ impl Suspects {
     /// Records that a fault has stopped the program of `node`. A process that cannot start will
     /// fail again after the restart.
     pub(crate) fn record_stop(&mut self, node: NodeId) {
+        self.ended.retain(|key, _| !self.exits.iter().any(|it| it.node == node && it.job == key.0));
         self.exits.retain(|it| {
             it.node != node || it.is_server || it.process.lifetime >= MAX_PROBE_TIME.as_nanos()
         });
@@ -171,9 +186,28 @@ impl Suspects {
         let (name, status) = (&suspect.process.name, describe_exit(&suspect.process.status));
         let sequel = if suspect.is_restarted { "without a fault" } else { "and was not replaced" };
         let text = format!(
-            "may have lost its server: the process `{name}` {status} {sequel}; to have that \
-             checked, start the server with `exec`, or set `ready.port`"
+            "ran `{name}`, which {status} {sequel}, and the scenario does not say whether that was \
+             its server; {IDENTIFY_HINT}"
         );
         Some((suspect.moment, text))
+    }
+
+    /// Returns a note about a command that a script ran in a loop, and then no longer.
+    pub(super) fn loop_note(
+        &self,
+        roster: &Roster,
+        timeline: &Timeline,
+    ) -> Option<ProtocolWarning> {
+        let Suspect { node, process, moment, .. } = self.exits.iter().find(|it| {
+            let cadence = self.ended.get(&(it.job, it.process.name.clone()));
+            (it.is_restarted || it.runs >= LOOP_RUNS)
+                && cadence.is_some_and(|(exits, is_running)| {
+                    !is_running && exits.has_stopped(timeline.end, MAX_PROBE_TIME)
+                })
+        })?;
+        let (node, name) = (roster.name(*node), &process.name);
+        let sentence =
+            format!("whether {node} was meant to stop rerunning `{name}`; {IDENTIFY_HINT}");
+        Some(moment.warning("stopped-loop", sentence, 1))
     }
 }

@@ -34,6 +34,8 @@ pub(super) struct Timeline {
     faults: Vec<(Time, Time)>,
     /// The planned end of the run, or the time of its violation if that is earlier.
     pub(super) end: Time,
+    /// The end of the run, after its final reads and checks.
+    pub(super) extended_end: Time,
 }
 
 impl Timeline {
@@ -48,7 +50,11 @@ impl Timeline {
             let until = fault.until.unwrap_or(if is_open { outcome.simulated } else { fault.at });
             faults.push((fault.at, until));
         }
-        Timeline { faults, end: outcome.simulated.min(planned_end) }
+        Timeline {
+            faults,
+            end: outcome.simulated.min(planned_end),
+            extended_end: outcome.simulated,
+        }
     }
 
     /// Counts the time until `calm_start` as a fault.

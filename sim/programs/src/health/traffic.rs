@@ -4,12 +4,12 @@
 //! under TLS, every response counts as a success unless it begins with a word for an error.
 //! A run that checks nothing else gets a warning about that.
 
-use super::exchange::is_http_request;
+use super::exchange::{is_http_request, is_long_poll};
 use super::outage::Outage;
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
 use super::unanswered::Unanswered;
 use super::{Moment, Timeline, allow_hint};
-use crate::preview::{Labels, Meaning};
+use crate::preview::{Labels, Meaning, RequestEvent, StreamEvent};
 use crate::process::Process;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
@@ -32,6 +32,7 @@ struct Port {
     has_unread_response: bool,
     /// Whether a response has been decoded as gRPC or PostgreSQL.
     has_decoded_response: bool,
+    is_http2: bool,
     /// Whether the port has answered a participant of another kind than its node.
     has_outside_client: bool,
     /// The errors of the whole run, other than refusals, even if successes came in between.
@@ -114,6 +115,18 @@ impl Traffic {
         Some(Moment::START.warning(Waiver::IdleNodes.name(), sentence, 1))
     }
 
+    /// Returns a note about a port whose errors squall reads, but whose requests it does not follow.
+    pub(super) fn unmatched_note(&self, roster: &Roster) -> Option<ProtocolWarning> {
+        let is_unmatched = |it: &Port| it.is_decoded() && !it.is_http && !it.is_http2;
+        let ((node, port), _) = self.ports.iter().find(|(_, port)| is_unmatched(port))?;
+        let sentence = format!(
+            "whether every request to {}:{port} got a response; add a client, a final check or an \
+             assertion",
+            roster.name(*node)
+        );
+        Some(Moment::START.warning("unmatched-requests", sentence, 1))
+    }
+
     /// Returns a warning if `node` answered some requests with errors to the end, without a fault.
     /// Errors that may be ordinary results are left to the run's checks, if it has any.
     pub(super) fn partial_outage_warning(
@@ -126,7 +139,9 @@ impl Traffic {
         let describe = |number: u16, port: &Port, errors: &Outage| {
             let ((first, last), error) =
                 errors.unexplained(timeline).zip(errors.last_error.as_ref())?;
-            let has_ended = last.at + RESPONSE_TIME < port.last_response.min(timeline.end);
+            let end = port.last_response.min(timeline.end);
+            let has_ended = last.at + RESPONSE_TIME < end
+                && (errors.has_ended(end) || timeline.is_disturbed(last.at, end));
             let is_standby = is_redirect(error)
                 || PASSIVE_ROLES.contains(&errors.role)
                 || self.service.is_standby(node, errors.role, roster);
@@ -195,6 +210,22 @@ impl Traffic {
                 self.waiting.insert((endpoint, from));
                 self.service.record_handshake(endpoint, sender, process.role());
             }
+        }
+    }
+
+    /// Records what a node has sent on an HTTP/2 stream.
+    pub(crate) fn record_stream_event(&mut self, process: &Process, sent: StreamEvent) {
+        let StreamEvent { ends: (from, to), stream, is_from_client, event } = sent;
+        let (server, client) = if is_from_client { (to, from) } else { (from, to) };
+        let Some(node) = process.run.participant_at(*server.ip()) else { return };
+        let Some(port) = self.ports.get_mut(&(node, server.port())) else { return };
+        port.is_http2 = true;
+        let key = ((Endpoint { node, port: Some(server.port()) }, client), stream);
+        if let RequestEvent::Begin(line) = event {
+            let can_warn = !(self.unanswered.infers_polls(node) && is_long_poll(&line));
+            self.unanswered.routes.begin(key, process.id, &line, can_warn, Moment::now());
+        } else {
+            self.unanswered.routes.update(key, event, Moment::now().at);
         }
     }
 

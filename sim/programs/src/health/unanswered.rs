@@ -4,27 +4,30 @@
 //! request that is open at the end may be a long poll, so the epilogue waits for it. If a
 //! client's timeout or a fault has cut the wait short, the epilogue repeats the request.
 
-use super::exchange::{Class, Exchange, has_target, is_http_request};
+use super::exchange::{
+    Class, Exchange, head_of, is_http_request, is_long_poll, request_line, route_of,
+};
 use super::outage::{MIN_UNANSWERED, Outage};
 use super::probes::{LONG_POLL_TIMEOUT, RECOVERY_TIMEOUT};
 use super::repetition::{Answer, Repetition};
-use super::response::HttpResponse;
+use super::routes::{Connection, Finding, FindingKind, ROUTES_MAX, Routes};
 use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
 use super::{Moment, Timeline, allow_hint};
 use crate::host::{Epilogue, Run};
+use crate::preview::RequestEvent;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::{NodeId, Span, Time};
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{ConnectionAction, NetworkEvent, Packet, Response, SegmentKind};
 use std::cmp::Reverse;
-use std::net::SocketAddrV4;
 
 /// A client that closes after this many times the route's latency has given up on a hang.
 const LATENCY_FACTOR: u64 = 10;
-const ROUTES_MAX: usize = 1024;
 /// More connections to one port could fill its accept queue.
 const REPETITIONS_MAX: usize = 16;
+/// How long the epilogue starts further repetitions when earlier ones end.
+const BACKLOG_TIME: Span = Span::secs(3);
 
 /// A port's requests of one class that had no response when the run ended.
 struct Suspect {
@@ -39,18 +42,34 @@ struct Suspect {
     has_succeeded: Option<bool>,
 }
 
+impl Suspect {
+    fn new(endpoint: Endpoint, class: Class, since: Moment, count: usize) -> Suspect {
+        Suspect { endpoint, class, since, count, is_failing_update: false, has_succeeded: None }
+    }
+
+    fn finding(&self, kind: FindingKind) -> Finding {
+        let Suspect { endpoint, since, .. } = *self;
+        let text = match &self.class {
+            Class::Update => "request other than GET",
+            Class::Get => "GET",
+            Class::Route(it) | Class::Target(it) => return Finding::new(endpoint, it, since, kind),
+        };
+        Finding { endpoint, text: text.to_string(), since, kind }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Unanswered {
-    /// The key `long_polls` of each node that has it.
-    pub(super) long_polls: VecMap<NodeId, &'static [String]>,
+    pub(super) routes: Routes,
     pub(super) kinds: VecMap<NodeId, Option<usize>>,
     /// The time in the epilogue, once that has begun.
     epilogue_time: Option<Time>,
     /// The last request on each route in `outages`.
     last_requests: VecMap<(Endpoint, Class), Vec<u8>>,
     repetitions: Vec<Repetition>,
-    /// By server and client.
-    requests: VecMap<(Endpoint, SocketAddrV4), Exchange>,
+    /// The requests that wait for a repetition, because their port has [`REPETITIONS_MAX`].
+    backlog: Vec<Suspect>,
+    requests: VecMap<Connection, Exchange>,
     /// Each port's requests since it last answered one of their class. Probes cover [`Class::Get`].
     outages: VecMap<(Endpoint, Class), Outage>,
     /// The latency of the last response on each route that a client has waited for.
@@ -62,15 +81,24 @@ pub(super) struct Unanswered {
 
 impl Unanswered {
     pub(super) fn record_start(&mut self, node: NodeId) {
+        self.routes.cancel(&|(to, _), _, sender| to.node == node || sender == node, self.now().at);
         self.requests.retain(|(to, _), request| to.node != node && request.sender != node);
         self.outages.retain(|key, _| key.0.node != node || self.last_requests.contains_key(key));
         self.latencies.retain(|(endpoint, _), _| endpoint.node != node);
     }
 
-    /// Returns true if `packet` begins a request that the key `long_polls` of `node` names.
+    pub(super) fn infers_polls(&self, node: NodeId) -> bool {
+        !self.routes.long_polls.contains_key(&node)
+    }
+
+    /// Returns true if `packet` begins a request that is declared as a long poll, or asks to wait.
     pub(super) fn is_long_poll(&self, node: NodeId, packet: &Packet) -> bool {
-        let mut targets = self.long_polls.get(&node).copied().into_iter().flatten();
-        targets.any(|it| is_http_request(packet.payload()) && has_target(packet.payload(), it))
+        if !is_http_request(packet.payload()) {
+            return false;
+        }
+        let head = head_of(packet.payload());
+        let line = request_line(&head);
+        self.routes.is_declared(node, line) || self.infers_polls(node) && is_long_poll(line)
     }
 
     pub(super) fn observe(&mut self, node: NodeId, response: &Response) {
@@ -85,8 +113,7 @@ impl Unanswered {
     }
 
     fn exchange(&self, node: NodeId, sender: NodeId, sequence: u64, bytes: &[u8]) -> Exchange {
-        let mut request =
-            Exchange::new(sender, sequence, bytes, !self.long_polls.contains_key(&node));
+        let mut request = Exchange::new(sender, sequence, bytes, self.infers_polls(node));
         request.moment = self.now();
         request
     }
@@ -97,17 +124,21 @@ impl Unanswered {
         let (key, payload, sequence) =
             ((endpoint, packet.source()), packet.payload(), segment.sequence());
         let is_new = || self.requests.get(&key).is_none_or(|last| last.sequence < sequence);
-        if self.is_long_poll(node, packet) {
-            self.requests.remove(&key);
-        } else if is_http_request(payload) && is_new() {
+        if is_http_request(payload) && is_new() {
             let mut request = self.exchange(node, sender, sequence, payload);
-            // Peers keep replication streams open, which would otherwise extend every run.
-            if self.kinds.get(&node) == self.kinds.get(&sender)
-                && !self.long_polls.contains_key(&node)
-            {
-                request.response.stream_time = RESPONSE_TIME;
+            if self.is_long_poll(node, packet) {
+                request.classes.truncate(1);
+                request.silent_classes.clear();
             }
-            for class in &request.classes {
+            let is_upload = request.silent_classes.is_empty() && !is_long_poll(&request.line);
+            let can_warn = is_upload || !self.infers_polls(node);
+            self.routes.begin((key, 0), sender, &request.line, can_warn, request.moment);
+            // Peers keep replication streams open, which would otherwise extend every run.
+            if self.kinds.get(&node) == self.kinds.get(&sender) && self.infers_polls(node) {
+                request.response.stream_time = request.response.stream_time.min(RESPONSE_TIME);
+            }
+            let is_awaited = !request.silent_classes.is_empty();
+            for class in if is_awaited { &request.classes[..] } else { &[] } {
                 self.suspect(endpoint, class).into_iter().for_each(|suspect| suspect.count += 1);
                 if *class != Class::Get {
                     self.outages.entry((endpoint, class.clone())).or_default().record("");
@@ -116,7 +147,12 @@ impl Unanswered {
             self.requests.insert(key, request);
         }
         let now = self.now();
+        if segment.kind() == SegmentKind::Fin {
+            self.routes.record_half_close(key, now.at);
+            self.routes.cancel(&|connection, stream, _| connection == key && stream > 0, now.at);
+        }
         if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::Reset) {
+            self.routes.cancel(&|connection, _, _| connection == key, now.at);
             self.requests.remove(&key);
         } else if let Some(request) = self.requests.get_mut(&key) {
             if !payload.is_empty()
@@ -142,13 +178,22 @@ impl Unanswered {
         let (bytes, was_complete) =
             (request.new_part(segment.sequence(), payload), request.response.is_complete);
         request.response.append(bytes, segment.kind() == SegmentKind::Fin, now);
+        let is_closed = matches!(segment.kind(), SegmentKind::Fin | SegmentKind::Reset);
+        if request.response.has_ended {
+            self.routes.update((key, 0), RequestEvent::End(request.response.error.clone()), now);
+        } else if is_closed {
+            let error = "connection closed".to_string();
+            self.routes.update((key, 0), RequestEvent::End(Some(error)), now);
+        } else if !bytes.is_empty() {
+            self.routes.update((key, 0), RequestEvent::Data, now);
+        }
         if !was_complete
             && (request.response.is_complete || !bytes.is_empty())
             && request.response.has_begun()
         {
             self.record_response(key);
         }
-        if matches!(segment.kind(), SegmentKind::Fin | SegmentKind::Reset) {
+        if is_closed {
             self.requests.remove(&key);
         }
     }
@@ -158,10 +203,11 @@ impl Unanswered {
     }
 
     /// Ends the outages of the classes that a response, or its beginning, shows to be served.
-    fn record_response(&mut self, key: (Endpoint, SocketAddrV4)) {
+    fn record_response(&mut self, key: Connection) {
         let (request, endpoint, now) = (&self.requests[&key], key.0, self.now().at);
         let (classes, began, closed) = (request.classes.clone(), request.moment.at, request.closed);
-        let HttpResponse { is_success, is_complete, .. } = request.response;
+        let (is_success, is_complete) =
+            (request.response.is_success(), request.response.is_complete);
         let ended = closed.map_or(now, |it| it.at);
         let waited = Span::nanos(ended.as_nanos().saturating_sub(began.as_nanos()));
         let is_timeout = !is_success && began + RESPONSE_TIME <= now;
@@ -196,7 +242,9 @@ impl Unanswered {
 
     /// Records that a port has served a probe's repetition of the request `get`.
     pub(super) fn record_served_probe(&mut self, endpoint: Endpoint, get: &[u8]) {
-        for class in Exchange::new(endpoint.node, 0, get, false).classes {
+        let Exchange { line, classes, .. } = Exchange::new(endpoint.node, 0, get, false);
+        self.routes.record_success(endpoint, route_of(&line), Span::ZERO);
+        for class in classes {
             for ((to, _), request) in self.requests.iter_mut() {
                 request.silent_classes.retain(|other| *to != endpoint || *other != class);
             }
@@ -216,7 +264,7 @@ impl Unanswered {
     fn awaited(&self, endpoint: Endpoint) -> impl Iterator<Item = &Exchange> {
         let is_intact = !self.silenced.contains(&endpoint);
         let own = self.requests.iter().filter(move |((to, _), _)| is_intact && *to == endpoint);
-        own.map(|(_, it)| it).filter(|it| it.missing_end.is_none() && !it.response.may_be_blocked())
+        own.map(|(_, it)| it).filter(|it| !it.may_wait_for_client())
     }
 
     /// Makes the epilogue wait for the overdue requests of a port.
@@ -258,21 +306,16 @@ impl Unanswered {
             }
             if self.repetition(endpoint, class).is_some() {
                 overdue.entry(class.clone()).or_insert((first, 0));
+            } else {
+                self.backlog.push(Suspect::new(endpoint, class.clone(), first, 0));
             }
         }
         for (class, (since, count)) in overdue {
             let is_failing_update = count >= MIN_UNANSWERED
                 && matches!(&class, Class::Route(route) if !route.starts_with("GET"))
                 && self.latencies.contains_key(&(endpoint, class.clone()));
-            let has_succeeded = None;
-            self.suspects.push(Suspect {
-                endpoint,
-                class,
-                since,
-                count,
-                is_failing_update,
-                has_succeeded,
-            });
+            self.suspects
+                .push(Suspect { is_failing_update, ..Suspect::new(endpoint, class, since, count) });
         }
     }
 
@@ -294,7 +337,32 @@ impl Unanswered {
     ) {
         self.epilogue_time = Some(epilogue.now());
         self.observe(node, response);
-        self.repetitions.iter_mut().for_each(|it| it.observe(run, epilogue, response));
+        for index in 0..self.repetitions.len() {
+            let repetition = &mut self.repetitions[index];
+            let (endpoint, before) = (repetition.endpoint, repetition.answer);
+            repetition.observe(run, epilogue, response, &mut self.routes);
+            if repetition.answer != before && epilogue.elapsed < BACKLOG_TIME {
+                self.repeat_next(run, epilogue, endpoint);
+            }
+        }
+    }
+
+    fn repeat_next(&mut self, run: &Run, epilogue: &mut Epilogue<'_>, endpoint: Endpoint) {
+        // Without the settled suspects, the cost of `deadline` does not grow with the backlog.
+        let mut suspects = std::mem::take(&mut self.suspects);
+        suspects.retain(|it| it.count > 0 || it.has_succeeded.is_some() || self.hangs(it));
+        self.suspects = suspects;
+        while let Some(index) = self.backlog.iter().position(|it| it.endpoint == endpoint) {
+            let suspect = self.backlog.remove(index);
+            if let Some(bytes) = self.last_requests.get(&(endpoint, suspect.class.clone())) {
+                let request = self.exchange(endpoint.node, endpoint.node, 0, bytes);
+                let mut repetition = Repetition::new(endpoint, request);
+                repetition.send(run, epilogue);
+                self.repetitions.push(repetition);
+                self.suspects.push(suspect);
+                return;
+            }
+        }
     }
 
     fn hangs(&self, suspect: &Suspect) -> bool {
@@ -332,9 +400,43 @@ impl Unanswered {
         self.suspects.iter().any(|it| it.endpoint == endpoint && it.has_succeeded == Some(true))
     }
 
+    /// Returns the suspects of `node` that hang: its routes, or else one other class.
+    fn hanging(&self, node: NodeId) -> Vec<&Suspect> {
+        let all = self.suspects.iter().filter(|it| it.endpoint.node == node && self.hangs(it));
+        let (mut routes, others): (Vec<_>, Vec<_>) =
+            all.partition(|it| matches!(it.class, Class::Route(_)));
+        routes.dedup_by(|later, earlier| match (&later.class, &earlier.class) {
+            (Class::Route(query), Class::Route(path)) => query.starts_with(&format!("{path}?")),
+            _ => false,
+        });
+        if routes.is_empty() { others.last().copied().into_iter().collect() } else { routes }
+    }
+
+    /// Returns true if a port hangs, unless it has a long poll that the scenario does not declare.
+    pub(super) fn is_ambiguous(&self, endpoint: Endpoint) -> bool {
+        self.infers_polls(endpoint.node)
+            && self.hanging(endpoint.node).iter().any(|it| it.endpoint == endpoint)
+    }
+
+    /// Returns the routes whose last requests were not served.
+    pub(super) fn findings(&self, timeline: &Timeline, is_unchecked: bool) -> Vec<Finding> {
+        let hanging = self.kinds.keys().flat_map(|node| self.hanging(*node));
+        let mut findings: Vec<_> = hanging.map(|it| it.finding(FindingKind::Hanging)).collect();
+        findings.extend(self.backlog.iter().map(|it| it.finding(FindingKind::Open)));
+        let is_obstructed = |connection: Connection| {
+            self.silenced.contains(&connection.0)
+                || self.requests.get(&connection).is_some_and(Exchange::may_wait_for_client)
+        };
+        findings.extend(self.routes.findings(timeline, is_unchecked, &is_obstructed));
+        findings
+    }
+
+    /// Returns a warning for a hang that cannot be a long poll.
     pub(super) fn warning(&self, node: NodeId, roster: &Roster) -> Option<ProtocolWarning> {
-        let hanging = self.suspects.iter().filter(|it| it.endpoint.node == node && self.hangs(it));
-        let suspect = hanging.min_by_key(|it| !matches!(it.class, Class::Route(_)))?;
+        if self.infers_polls(node) {
+            return None;
+        }
+        let suspect = *self.hanging(node).first()?;
         let sequel = match self.repetition(suspect.endpoint, &suspect.class) {
             Some(Answer::TimedOut) => "except with late errors, also after the run".to_string(),
             Some(Answer::Prompt | Answer::Slow) => {
@@ -346,11 +448,7 @@ impl Unanswered {
             "{} answered no {} on port {} from {} ms on, {sequel}; if that is a long poll or a \
              stream, name it in the program's `long_polls`, or {}",
             roster.name(node),
-            match &suspect.class {
-                Class::Update => "request other than GET".to_string(),
-                Class::Get => "GET".to_string(),
-                Class::Route(route) | Class::Target(route) => format!("`{}`", route.escape_debug()),
-            },
+            suspect.finding(FindingKind::Hanging).text,
             suspect.endpoint.port?,
             suspect.since.at,
             allow_hint(Waiver::IdleNodes)

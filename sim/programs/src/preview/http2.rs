@@ -1,7 +1,8 @@
 //! Describes the frames of cleartext HTTP/2 (RFC 9113), and the gRPC calls in them.
 
 use super::protobuf;
-use super::streams::{Decoder, Frame};
+use super::streams::{Decoder, Frame, RequestEvent, StreamEvent};
+use std::net::SocketAddrV4;
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_SIZE: usize = 9;
@@ -18,6 +19,7 @@ const GOAWAY: u8 = 7;
 const WINDOW_UPDATE: u8 = 8;
 const CONTINUATION: u8 = 9;
 
+const END_STREAM: u8 = 0x1;
 const END_HEADERS: u8 = 0x4;
 const PADDED: u8 = 0x8;
 const PRIORITY: u8 = 0x20;
@@ -28,6 +30,8 @@ const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED 
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
 /// The gRPC status codes that blame the server, from `DEADLINE_EXCEEDED` to `DATA_LOSS`.
 const SERVER_STATUSES: [u32; 5] = [4, 12, 13, 14, 15];
+/// `CANCELLED` and `DEADLINE_EXCEEDED`, with which a handler ends when its client stops waiting.
+const CANCELLED_STATUSES: [u32; 2] = [1, 4];
 /// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which can be ordinary results.
 const AMBIGUOUS_STATUSES: [u32; 3] = [2, 8, 9];
 /// The names of HTTP/2's error codes, in order from 0.
@@ -46,6 +50,8 @@ pub(super) struct Http2 {
     is_grpc: bool,
     /// The latest stream whose status is a failure. Its body is not a successful response.
     failed_stream: Option<u32>,
+    is_client: bool,
+    events: Vec<(u32, RequestEvent)>,
 }
 
 impl Http2 {
@@ -63,6 +69,8 @@ impl Http2 {
                 block: Vec::new(),
                 is_grpc: false,
                 failed_stream: None,
+                is_client: expects_preface,
+                events: Vec::new(),
             }
         })
     }
@@ -106,6 +114,13 @@ impl Http2 {
             (.., Some(status)) if !self.is_grpc || status != "200" => format!("HTTP/2 {status}"),
             _ => return Frame::Control("HTTP/2 HEADERS"),
         };
+        if self.is_client {
+            self.events.push((stream, RequestEvent::Begin(text.clone())));
+        } else if CANCELLED_STATUSES.contains(&grpc_status) {
+            self.events.push((stream, RequestEvent::Cancel));
+        } else if self.failed_stream == Some(stream) || AMBIGUOUS_STATUSES.contains(&grpc_status) {
+            self.events.push((stream, RequestEvent::End(Some(super::shorten(&text)))));
+        }
         let text = format!("{text} (stream {stream})");
         if AMBIGUOUS_STATUSES.contains(&grpc_status) {
             return Frame::Rejection(text);
@@ -150,7 +165,7 @@ impl Decoder for Http2 {
         let (kind, flags, payload) = (frame[3], frame[4], &frame[HEADER_SIZE..]);
         let stream = read_u32(frame, 5) & !(1 << 31);
         let error = |offset| code_name(ERRORS, read_u32(payload, offset));
-        match kind {
+        let frame = match kind {
             DATA => self.decode_data(stream, without_padding(payload, flags).unwrap_or_default()),
             HEADERS | PUSH_PROMISE | CONTINUATION => {
                 let start = match kind {
@@ -167,6 +182,20 @@ impl Decoder for Http2 {
             PING => Frame::Control("HTTP/2 PING"),
             WINDOW_UPDATE => Frame::Control("HTTP/2 WINDOW_UPDATE"),
             _ => Frame::Control("HTTP/2 frame"),
+        };
+        let event = match kind {
+            RST_STREAM => RequestEvent::Cancel,
+            DATA | HEADERS if !self.is_client && flags & END_STREAM != 0 => RequestEvent::End(None),
+            DATA if !self.is_client => RequestEvent::Data,
+            _ => return frame,
+        };
+        self.events.push((stream, event));
+        frame
+    }
+
+    fn take_events(&mut self, ends: (SocketAddrV4, SocketAddrV4), events: &mut Vec<StreamEvent>) {
+        for (stream, event) in self.events.drain(..) {
+            events.push(StreamEvent { ends, stream, is_from_client: self.is_client, event });
         }
     }
 }

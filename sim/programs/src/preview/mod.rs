@@ -7,7 +7,7 @@ mod postgres;
 mod protobuf;
 mod streams;
 
-pub(crate) use streams::{Labels, Meaning, Streams};
+pub(crate) use streams::{Labels, Meaning, RequestEvent, StreamEvent, Streams};
 
 use serde_json::Value;
 use squall::logs::{self, Level};

@@ -40,6 +40,31 @@ pub(super) trait Decoder {
     fn is_undecodable(&self, _bytes: &[u8]) -> bool {
         false
     }
+
+    /// Moves the events of the decoded frames to `events`.
+    fn take_events(&mut self, _ends: (SocketAddrV4, SocketAddrV4), _events: &mut Vec<StreamEvent>) {
+    }
+}
+
+/// A step in the life of a request.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum RequestEvent {
+    /// The request's method, or `gRPC`, and its target.
+    Begin(String),
+    /// A part of the response.
+    Data,
+    /// The end of the response, with its error if that may be the server's.
+    End(Option<String>),
+    Cancel,
+}
+
+/// A [`RequestEvent`] on an HTTP/2 stream.
+pub(crate) struct StreamEvent {
+    /// The source and the destination.
+    pub(crate) ends: (SocketAddrV4, SocketAddrV4),
+    pub(crate) stream: u32,
+    pub(crate) is_from_client: bool,
+    pub(crate) event: RequestEvent,
 }
 
 /// The description of a frame.
@@ -109,6 +134,8 @@ pub(crate) struct Streams {
     streams: VecMap<(SocketAddrV4, SocketAddrV4), Stream>,
     segments: u64,
     bodies: Bodies,
+    /// The events of the labelled packets, which the caller takes.
+    pub(crate) events: Vec<StreamEvent>,
 }
 
 impl Streams {
@@ -157,7 +184,9 @@ impl Streams {
         }
         self.segments += 1;
         stream.last_used = self.segments;
-        stream.label(sequence, payload)
+        let label = stream.label(sequence, payload);
+        stream.decoder.take_events(ends, &mut self.events);
+        label
     }
 }
 

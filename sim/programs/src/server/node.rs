@@ -82,6 +82,9 @@ impl Program {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
             self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
+            for event in self.streams.events.drain(..) {
+                self.process.run.health().traffic.record_stream_event(&self.process, event);
+            }
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             } else if let Some(address) = packets.first().map(|it| *it.destination().ip())

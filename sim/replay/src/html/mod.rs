@@ -192,7 +192,8 @@ fn render_verdict(recording: &Recording) -> String {
         None => format!("<p>The run ended {}</p>\n", escape_markup(&recording.describe_ending())),
     };
     let warnings = outcome.oversights.iter().map(|warning| {
-        format!("<p>warning: {} ({})</p>\n", escape_markup(&warning.sentence), warning.event)
+        let label = if warning.is_note() { "not checked" } else { "warning" };
+        format!("<p>{label}: {} ({})</p>\n", escape_markup(&warning.sentence), warning.event)
     });
     summary + &warnings.collect::<String>() + &details
 }

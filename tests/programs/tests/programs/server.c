@@ -17,6 +17,7 @@ static int listener = -1;
 static time_t changes_at;
 static const char *change = "";
 static const char *path = "/", *headers = "";
+static int reads_to_end;
 
 static int has_changed(const char *name) { return !strcmp(change, name) && time(NULL) >= changes_at; }
 
@@ -51,12 +52,21 @@ static void serve_bytes(const char *response, int size) {
         if (!fork()) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
+                if (has_changed("mute-calls") && memmem(request, 60, "/Order", 6)) continue;
                 if (has_changed("long-poll")) sleep(300);
                 if (memmem(request, 12, "/orders", 7)) {
                     if (has_changed("mute-orders")) continue;
                     if (has_changed("block-orders")) pause();
                     if (has_changed("cancel-orders")) read(connection, request, 1);
                     if (has_changed("block-order-1") && memmem(request, 16, "/1 ", 3)) pause();
+                    if (has_changed("overload-orders") && (time(NULL) < changes_at + 11 || memmem(request, 16, "/1 ", 3)))
+                        continue;
+                    if (has_changed("drop-orders")) break;
+                    if (has_changed("event-orders") || has_changed("stall-orders")) {
+                        dprintf(connection, "HTTP/1.1 200 X\r\nContent-Type: text/%sstream\r\n\r\n", change[0] == 'e' ? "event-" : "");
+                        for (int i = 0; i < 3; i++) sleep(1), dprintf(connection, "data: x\n\n");
+                        continue;
+                    }
                     if (has_changed("slow-orders")) sleep(2);
                     if (has_changed("time-out-orders")) {
                         sleep(30), dprintf(connection, "HTTP/1.1 503 X\r\nContent-Length: 0\r\n\r\n");
@@ -126,8 +136,12 @@ static void request(const char *method, const char *address) {
     char response[1000];
     int connection = socket(AF_INET, SOCK_STREAM, 0);
     if (!connect(connection, (struct sockaddr *)&peer, sizeof peer)) {
-        dprintf(connection, "%s %s HTTP/1.1\r\n%s\r\n", method, path, headers);
-        read(connection, response, sizeof response);
+        // Without a method, the request is HTTP/2's preface and the HEADERS frame of a gRPC call.
+        if (method) dprintf(connection, "%s %s HTTP/1.1\r\n%s\r\n", method, path, headers);
+        else
+            dprintf(connection, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n%c%c%c\1\5%c%c%c\1\x44%c%s\x5f\20application/grpc",
+                    0, 0, (int)strlen(path) + 20, 0, 0, 0, (int)strlen(path), path);
+        while (read(connection, response, sizeof response) > 0 && reads_to_end) {}
     }
     close(connection);
 }
@@ -155,6 +169,8 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "omit-body")) headers = "Content-Length: 9\r\n";
         else if (!strcmp(step, "get")) request("GET", *++steps);
         else if (!strcmp(step, "post")) request("POST", *++steps);
+        else if (!strcmp(step, "call")) request(NULL, *++steps);
+        else if (!strcmp(step, "follow")) reads_to_end = 1;
         else if (!strcmp(step, "notify")) request("vote", *++steps);
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));

@@ -3,6 +3,7 @@
 
 use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;
+use squall::engine::sim::ProtocolWarning;
 use std::sync::LazyLock;
 
 tests![
@@ -42,6 +43,12 @@ tests![
     crash_after_the_last_request_does_not_hide_a_hang,
     other_ids_do_not_hide_one_that_hangs,
     long_polls_can_be_declared,
+    undeclared_long_poll_is_neither_blamed_nor_hidden,
+    stream_that_stalls_is_reported,
+    many_timeouts_do_not_hide_a_hang,
+    frequent_successes_do_not_hide_rare_failures,
+    grpc_method_that_hangs_is_reported,
+    run_says_what_it_has_not_checked,
     stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
@@ -61,6 +68,9 @@ struct Case<'a> {
 const PLAIN: Case<'static> = Case { cluster: "nodes = 1, clients = 0", rest: "" };
 const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAIN };
 const WITH_CLIENTS: Case<'static> = Case { cluster: "nodes = 2, clients = 6", ..LISTENS };
+
+const PAIR: Case<'static> = Case { cluster: "nodes = 2, clients = 0", rest: "" };
+const WITHOUT_POLLS: Case<'static> = Case { rest: "long_polls = []", ..PAIR };
 
 impl Case<'_> {
     fn scenario(self, script: &str) -> String {
@@ -94,8 +104,14 @@ struct Run {
 
 impl Run {
     fn warnings(&self) -> Vec<String> {
+        self.reports(false)
+    }
+
+    fn reports(&self, are_notes: bool) -> Vec<String> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
         let warnings = self.outcome["oversights"].as_array().into_iter().flatten();
+        let warnings = warnings
+            .filter(|it| ProtocolWarning::is_note_reason(&text(&it["reason"])) == are_notes);
         warnings.map(|it| format!("{}: {}", text(&it["reason"]), text(&it["sentence"]))).collect()
     }
 
@@ -113,7 +129,18 @@ impl Run {
     #[track_caller]
     fn assert_passes(&self, expected: &[&str]) {
         assert_eq!(self.outcome["ending"], "passed", "{}", self.script);
-        let warnings = self.warnings();
+        self.assert_reports(&self.warnings(), expected);
+    }
+
+    /// Asserts that the run passed without a warning, and with these notes.
+    #[track_caller]
+    fn assert_notes(&self, expected: &[&str]) {
+        self.assert_passes(&[]);
+        self.assert_reports(&self.reports(true), expected);
+    }
+
+    #[track_caller]
+    fn assert_reports(&self, warnings: &[String], expected: &[&str]) {
         let matches = warnings.iter().zip(expected).all(|(actual, it)| actual.starts_with(it));
         assert!(matches && warnings.len() == expected.len(), "{}: {warnings:#?}", self.script);
     }
@@ -199,7 +226,7 @@ fn server_without_a_port_is_followed() {
         "$S peers & $S sleep 2 exit 0; wait",
         "$S peers & $S listen sleep 2 exit 0; wait",
     ] {
-        PLAIN.run("portless", script).assert_passes(&["unexpected-exit: n1 may have lost its"]);
+        PLAIN.run("portless", script).assert_passes(&["ambiguous-exit: n1 ran `"]);
         allowed.run("portless", script).assert_passes(&[]);
     }
     for script in [
@@ -270,7 +297,7 @@ fn idle_node_is_named_in_any_protocol() {
             "case {{index}} in 1) exec $S listen {first};; 2) exec $S {second};; esac
             sleep 1; $S get {{ip.n2}} & $S get {{ip.n1}}"
         );
-        Case { cluster: "nodes = 3, clients = 0", ..PLAIN }.run("protocols", &script)
+        Case { cluster: "nodes = 3, clients = 0", ..WITHOUT_POLLS }.run("protocols", &script)
     };
     for (first, second) in [
         ("reply +OK", "listen reply -LOADING"),
@@ -539,7 +566,7 @@ fn server_that_fails_after_serving_is_named() {
     let case = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
     let run = |steps: &str| {
         let client = "while sleep 1; do timeout 1 $S get {ip.n1} exit 0; done";
-        let rest = "[checks]\nallow = ['unexpected-exit']";
+        let rest = "long_polls = []\n[checks]\nallow = ['unexpected-exit']";
         let script = format!("test {{index}} = 1 && exec $S listen {steps}; {client}");
         Case { rest, ..case }.run("relapse", &script)
     };
@@ -552,7 +579,7 @@ fn server_that_fails_after_serving_is_named() {
 }
 
 fn recent_fault_does_not_excuse_a_lasting_outage() {
-    let rest = "[checks]\nallow = ['unexpected-exit']
+    let rest = "long_polls = []\n[checks]\nallow = ['unexpected-exit']
         [[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
     let run = |method: &str, restarted: &str| {
         let script = format!(
@@ -596,7 +623,7 @@ fn long_poll_is_not_an_outage() {
             for i in $(seq 16); do sleep 0.5; for m in {methods}; do $S $m {{ip.n1}} & done; done
             exec $S"
         );
-        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("long-poll", &script)
+        WITHOUT_POLLS.run("long-poll", &script)
     };
     for method in ["get", "post"] {
         run("long-poll", method).assert_passes(&[]);
@@ -613,7 +640,7 @@ fn single_request_that_hangs_is_reported() {
             "test {{index}} = 2 || exec $S listen then {change} serve 200
             while sleep 1; do {request} {{ip.n1}} exit 0; done"
         );
-        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("single-hang", &script)
+        WITHOUT_POLLS.run("single-hang", &script)
     };
     for request in ["$S post", "timeout 30 $S post"] {
         run("mute", request).assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
@@ -630,7 +657,7 @@ fn other_routes_do_not_hide_one_that_hangs() {
             for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
             done; exec $S"
         );
-        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("route-hang", &script)
+        WITHOUT_POLLS.run("route-hang", &script)
     };
     for (client, other) in [("$S", "/poll"), ("$S", "/users"), ("timeout 0.3 $S", "/users")] {
         run(client, "post", other).assert_passes(&["idle-nodes: n1 answered no `POST /orders/*`"]);
@@ -647,7 +674,7 @@ fn client_that_gives_up_does_not_hide_a_hang() {
                 timeout 0.5 $S path /orders post {{ip.n1}} exit 0; sleep 0.5
             done; exec $S post {{ip.n1}}"
         );
-        Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("abandoned-hang", &script)
+        WITHOUT_POLLS.run("abandoned-hang", &script)
     };
     let warning = "idle-nodes: n1 answered no `POST /orders`";
     run("block-orders", 5, 1).assert_passes(&[warning]);
@@ -666,7 +693,7 @@ fn client_that_gives_up_does_not_hide_a_hang() {
 fn other_ids_do_not_hide_one_that_hangs() {
     let script = "test {index} = 2 || exec $S listen then block-order-1 serve 200
         sleep 5; $S path /orders/1 get {ip.n1} & sleep 1; exec $S path /orders/2 get {ip.n1}";
-    let run = Case { cluster: "nodes = 2, clients = 0", rest: "" }.run("id-hang", script);
+    let run = WITHOUT_POLLS.run("id-hang", script);
     run.assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
 }
 
@@ -676,7 +703,7 @@ fn crash_after_the_last_request_does_not_hide_a_hang() {
             "test {{index}} = 2 || exec $S listen then {change} serve 200
             sleep 5; exec $S path /orders {method} {{ip.n1}}"
         );
-        let rest = "[[faults]]\nat = '8s'\nnodes = 'n1'\ncrash.down = '1s'";
+        let rest = "long_polls = []\n[[faults]]\nat = '8s'\nnodes = 'n1'\ncrash.down = '1s'";
         Case { cluster: "nodes = 2, clients = 0", rest }.run("killed-hang", &script)
     };
     run("block-orders", "get").assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
@@ -691,10 +718,102 @@ fn long_polls_can_be_declared() {
             sleep 1; exec $S get {ip.n1}";
         Case { cluster: "nodes = 2, clients = 0", rest }.run("declared-poll", script)
     };
-    run("").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*/next`"]);
+    run("").assert_passes(&["ambiguous-request: no response ended for `GET /orders/*/next`"]);
     run("long_polls = ['/orders/*/next']")
         .assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("long_polls = ['/orders']").assert_passes(&[]);
+    run("long_polls = ['/orders']").assert_notes(&[]);
+}
+
+/// Returns a script in which n2 runs `requests` from 5 s on, after n1 has changed its behaviour.
+fn after_change(change: &str, requests: &str) -> String {
+    format!(
+        "test {{index}} = 2 || exec $S listen then {change} serve 200\nsleep 5; {requests}\nexec $S"
+    )
+}
+
+fn undeclared_long_poll_is_neither_blamed_nor_hidden() {
+    let run = |case: Case<'_>, path: &str| {
+        let polls = format!("for i in $(seq 9); do timeout 1 $S path {path} get {{ip.n1}}; done");
+        case.run("only-polls", &after_change("cancel-orders", &polls))
+    };
+    run(PAIR, "/orders").assert_passes(&["ambiguous-request: no response ended for `GET /orders`"]);
+    run(PAIR, "/orders?watch")
+        .assert_notes(&["open-requests: whether a response was due for `GET /orders?watch`"]);
+    run(WITHOUT_POLLS, "/orders?watch").assert_passes(&["idle-nodes: n1 "]);
+}
+
+fn stream_that_stalls_is_reported() {
+    let run = |case: Case<'_>, change: &str| {
+        case.run("stalled-stream", &after_change(change, "$S follow path /orders get {ip.n1} &"))
+    };
+    run(PAIR, "stream-orders").assert_notes(&[]);
+    for change in ["event-orders", "stall-orders"] {
+        run(PAIR, change).assert_notes(&["open-requests: whether a response was due for `GET /or"]);
+        run(WITHOUT_POLLS, change).assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
+    }
+}
+
+fn many_timeouts_do_not_hide_a_hang() {
+    let run = |first: u32| {
+        let requests = format!(
+            "for i in $(seq {first} 40); do timeout 0.2 $S path /orders/$i get {{ip.n1}}; done
+            sleep 3; $S path /orders/99 get {{ip.n1}} exit 0"
+        );
+        WITHOUT_POLLS.run("backlog", &after_change("overload-orders", &requests))
+    };
+    run(1).assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
+    run(2).assert_notes(&[]);
+}
+
+fn frequent_successes_do_not_hide_rare_failures() {
+    let run = |change: &str, count: u32| {
+        let requests = format!(
+            "while sleep 0.2; do $S get {{ip.n1}} exit 0; done &
+            for i in $(seq {count}); do $S path /orders post {{ip.n1}} exit 0; sleep 3.2; done"
+        );
+        PAIR.run("rare-failure", &after_change(change, &requests))
+    };
+    run("read-only", 5).assert_passes(&["idle-nodes: n1 kept failing some"]);
+    for (change, error) in [("read-only", "500 X"), ("drop-orders", "connection closed")] {
+        run(change, 1).assert_notes(&[&format!(
+            "failed-requests: whether a request can succeed after the failures of `POST /orders` \
+             ({error})"
+        )]);
+    }
+    run("none", 1).assert_notes(&[]);
+}
+
+fn grpc_method_that_hangs_is_reported() {
+    let run = |rest: &str, calls: &str| {
+        let script = format!(
+            "test {{index}} = 2 || exec $S listen then mute-calls grpc 00
+            while sleep 0.5; do $S path /v1.S/Ping call {{ip.n1}} exit 0; done &
+            C='$S path /v1.S/Order call {{ip.n1}} exit 0'; eval \"{calls}\"; exec $S"
+        );
+        let rest = format!("fail_on = ['overdrawn']\n{rest}");
+        Case { rest: &rest, ..PAIR }.run("grpc-hang", &script)
+    };
+    let warning = "ambiguous-request: no response ended for `gRPC /v1.S/Order` on n1:80";
+    for calls in ["sleep 1; $C; sleep 4; $C", "sleep 5; for i in 1 2 3; do timeout 1 $C; done"] {
+        run("", calls).assert_passes(&[warning]);
+        run("long_polls = ['/v1.S/Order']", calls).assert_notes(&[]);
+    }
+    run("", "sleep 5; $C").assert_notes(&["open-requests: whether a response was due for `gRPC"]);
+    run("long_polls = []", "sleep 5; $C").assert_passes(&[warning]);
+    run("long_polls = []", "sleep 1; $C").assert_notes(&[]);
+}
+
+fn run_says_what_it_has_not_checked() {
+    let run = |script: &str| PLAIN.run("notes", script);
+    for worker in ["$S sleep 1 exit 0", "$S path $i exit 0; sleep 1"] {
+        let script = |count| format!("for i in $(seq {count}); do {worker}; done; sleep 999");
+        run(&script(6)).assert_notes(&["stopped-loop: whether n1 was meant to stop rerunning"]);
+        run(&script(99)).assert_notes(&[]);
+    }
+    run("while sleep 1; do echo block 7; done").assert_notes(&["periodic-lines: whether n1"]);
+    run("for i in $(seq 99); do sleep 1; echo block $i; done").assert_notes(&[]);
+    let redis = "test {index} = 2 || exec $S listen reply +OK; sleep 1; exec $S notify {ip.n1}";
+    PAIR.run("notes", redis).assert_notes(&["unmatched-requests: whether every request to n1:80"]);
 }
 
 fn stalls_do_not_use_up_default_timeouts() {

@@ -3,7 +3,7 @@
 //! verdict and affect neither the verdict nor the digest.
 
 use crate::base::ids::{EventId, NodeId, Time};
-use crate::base::warning_reasons::ADVISORY;
+use crate::base::warning_reasons::{ADVISORY, NOTES};
 use crate::config::scenario::roster::Roster;
 use crate::sim::core::Core;
 use serde::{Deserialize, Serialize};
@@ -36,7 +36,19 @@ impl ProtocolWarning {
     /// `stream-overflow`. Tests print such a warning, but do not fail.
     #[must_use]
     pub fn is_advisory(&self) -> bool {
-        ADVISORY.contains(&self.reason.as_str())
+        ADVISORY.contains(&self.reason.as_str()) || self.is_note()
+    }
+
+    /// Returns true if this only says what the run has not checked, and suggests no mistake.
+    #[must_use]
+    pub fn is_note(&self) -> bool {
+        ProtocolWarning::is_note_reason(&self.reason)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_note_reason(reason: &str) -> bool {
+        NOTES.contains(&reason)
     }
 }
 

@@ -15,7 +15,7 @@ use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
 use squall_engine::scenario::fault::Unsynced;
 use squall_engine::scenario::tables::TimeLimit;
-use squall_engine::sim::{CrashLosses, ErrorCounts, KindStats, Progress};
+use squall_engine::sim::{CrashLosses, ErrorCounts, KindStats, Progress, ProtocolWarning};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
@@ -63,6 +63,18 @@ impl Gap {
         };
         let (label, problem) = (missing.to_string(), missing.message());
         Gap { is_vacuous: true, label, problem, fix: fix.map(String::from), waiver }
+    }
+
+    /// Returns the heading of the gap in a report: `vacuous`, `warning` or `not checked`.
+    #[must_use]
+    pub fn severity(&self) -> &'static str {
+        if self.is_vacuous {
+            "vacuous"
+        } else if ProtocolWarning::is_note_reason(&self.label) {
+            "not checked"
+        } else {
+            "warning"
+        }
     }
 
     /// Returns the problem description, followed by hints on how to fix or waive it.

@@ -8,6 +8,7 @@ use crate::{Executor, FinishedRun};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
 use squall_engine::scenario::Roster;
+use squall_engine::sim::ProtocolWarning;
 use squall_engine::subject::{PlanError, RunOptions, Subject};
 use squall_engine::trace::Reader;
 
@@ -35,7 +36,7 @@ pub(crate) fn run_for_strategy(
     if let Some(short) = strategy.shorten(task, &plan)
         && let Ok(run) = host.run(subject, short, None, watchdog)
         && run.report.outcome.ending == Ending::Passed
-        && run.report.outcome.oversights.is_empty()
+        && run.report.outcome.oversights.iter().all(ProtocolWarning::is_note)
     {
         return Ok((run, Vec::new()));
     }

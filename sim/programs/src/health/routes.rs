@@ -1,0 +1,267 @@
+//! Records how the last requests to each HTTP/1, HTTP/2 and gRPC route ended.
+//!
+//! Only the key `long_polls` exempts a route here. The other checks leave out whatever a correct
+//! server may do, and this record lets the run say what they have left out.
+
+use super::cadence::Cadence;
+use super::exchange::{has_target, route_of};
+use super::outage::MIN_UNANSWERED;
+use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
+use super::{Moment, Timeline, allow_hint};
+use crate::preview::RequestEvent;
+use squall::engine::scenario::{Roster, Waiver};
+use squall::engine::sim::ProtocolWarning;
+use squall::prelude::{NodeId, Span, Time};
+use squall::sorted::VecMap;
+use std::net::SocketAddrV4;
+
+pub(super) const AMBIGUOUS_REQUEST: &str = "ambiguous-request";
+pub(super) const ROUTES_MAX: usize = 1024;
+const LISTED_MAX: usize = 6;
+/// A response that follows a cancellation this closely was caused by it.
+const REACTION_TIME: Span = Span::millis(10);
+/// How long a request must be open without a fault to get a warning.
+const HANG_TIME: Span = Span::secs(5);
+
+/// A server's port and a client's address.
+pub(super) type Connection = (Endpoint, SocketAddrV4);
+
+struct Request {
+    sender: NodeId,
+    route: String,
+    moment: Moment,
+    /// The times of the request, and of the parts of its response.
+    cadence: Cadence,
+    has_data: bool,
+    cancelled: Option<Time>,
+    /// False if the request asks the server to wait, or if the epilogue judges it.
+    can_warn: bool,
+}
+
+struct Failure {
+    moment: Moment,
+    ended: Time,
+    /// The error response, or `None` if the client stopped waiting.
+    error: Option<String>,
+    can_warn: bool,
+}
+
+/// A route whose last requests were not served.
+pub(super) struct Finding {
+    pub(super) endpoint: Endpoint,
+    /// The route, as it appears in a sentence.
+    pub(super) text: String,
+    pub(super) since: Moment,
+    pub(super) kind: FindingKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum FindingKind {
+    /// No response ended, and nothing suggests a long poll or a fault.
+    Hanging,
+    Open,
+    Failed,
+}
+
+#[derive(Default)]
+pub(super) struct Routes {
+    /// The key `long_polls` of each node that has it.
+    pub(super) long_polls: VecMap<NodeId, &'static [String]>,
+    /// The open requests, by connection and HTTP/2 stream.
+    requests: VecMap<(Connection, u32), Request>,
+    /// The failures of each route since its last success.
+    failures: VecMap<(Endpoint, String), Vec<Failure>>,
+    /// The longest latency of a success on each route.
+    latencies: VecMap<(Endpoint, String), Span>,
+}
+
+impl Routes {
+    /// Returns true if the key `long_polls` of `node` names the target of a request line.
+    pub(super) fn is_declared(&self, node: NodeId, line: &str) -> bool {
+        self.long_polls.get(&node).is_some_and(|all| all.iter().any(|it| has_target(line, it)))
+    }
+
+    pub(super) fn begin(
+        &mut self,
+        key: (Connection, u32),
+        sender: NodeId,
+        line: &str,
+        can_warn: bool,
+        moment: Moment,
+    ) {
+        if !self.is_declared(key.0.0.node, line) {
+            let (route, cadence) = (route_of(line), Cadence::new(moment.at));
+            let (has_data, cancelled) = (false, None);
+            let request = Request { sender, route, moment, cadence, has_data, cancelled, can_warn };
+            self.requests.insert(key, request);
+        }
+    }
+
+    pub(super) fn update(&mut self, key: (Connection, u32), event: RequestEvent, now: Time) {
+        let Some(mut request) = self.requests.remove(&key) else { return };
+        let (endpoint, began) = (key.0.0, request.moment.at);
+        match event {
+            RequestEvent::Begin(_) | RequestEvent::Cancel => request.cancel(self, endpoint, now),
+            RequestEvent::Data => {
+                request.cadence.record(now);
+                request.has_data = true;
+                if request.cancelled.is_none() && began + RESPONSE_TIME <= now {
+                    self.failures.remove(&(endpoint, request.route.clone()));
+                }
+                self.requests.insert(key, request);
+            }
+            RequestEvent::End(None) => {
+                let is_cause = |at| began + REACTION_TIME <= at && now < at + REACTION_TIME;
+                if !request.cancelled.is_some_and(is_cause) {
+                    self.record_success(endpoint, request.route, now.max(began).since(began));
+                }
+            }
+            RequestEvent::End(error) => request.fail(self, endpoint, error, now),
+        }
+    }
+
+    /// Records the FIN of an HTTP/1 client, after which the server may still respond.
+    pub(super) fn record_half_close(&mut self, connection: Connection, now: Time) {
+        if let Some(mut request) = self.requests.remove(&(connection, 0)) {
+            request.cancel(self, connection.0, now);
+            self.requests.insert((connection, 0), request);
+        }
+    }
+
+    /// Cancels the requests whose connection, HTTP/2 stream and sender are selected.
+    pub(super) fn cancel(&mut self, selects: &dyn Fn(Connection, u32, NodeId) -> bool, now: Time) {
+        let selected = self.requests.iter().filter(|(key, it)| selects(key.0, key.1, it.sender));
+        for key in selected.map(|(key, _)| *key).collect::<Vec<_>>() {
+            self.update(key, RequestEvent::Cancel, now);
+        }
+    }
+
+    pub(super) fn record_success(&mut self, endpoint: Endpoint, route: String, latency: Span) {
+        let key = (endpoint, route);
+        self.failures.remove(&key);
+        if self.latencies.len() < ROUTES_MAX || latency >= RESOLUTION {
+            let longest = self.latencies.entry(key).or_insert(latency);
+            *longest = latency.max(*longest);
+        }
+    }
+
+    /// One or two failures under a fault are left to the run's checks, if it has any.
+    /// `is_obstructed` selects the connections on which the server may be unable to respond.
+    pub(super) fn findings(
+        &self,
+        timeline: &Timeline,
+        is_unchecked: bool,
+        is_obstructed: &dyn Fn(Connection) -> bool,
+    ) -> Vec<Finding> {
+        let (mut findings, end) = (Vec::new(), timeline.extended_end);
+        for (((endpoint, client), _), request) in &self.requests {
+            let latency = self.latencies.get(&(*endpoint, request.route.clone()));
+            let limit = RESPONSE_TIME.max(latency.map_or(Span::ZERO, |it| *it * 2));
+            if request.cancelled.is_some() || !request.cadence.has_stopped(end, limit) {
+                continue;
+            }
+            let last = request.cadence.last;
+            let hangs = request.can_warn
+                && !is_obstructed((*endpoint, *client))
+                && (latency.is_some() || self.long_polls.contains_key(&endpoint.node))
+                && !timeline.is_disturbed(last, last + limit)
+                && last.max(timeline.quiet_since()) + HANG_TIME <= end;
+            let kind = if hangs { FindingKind::Hanging } else { FindingKind::Open };
+            findings.push(Finding::new(*endpoint, &request.route, request.moment, kind));
+        }
+        for ((endpoint, route), failures) in &self.failures {
+            let failures = || failures.iter().filter(|it| it.moment.at < end);
+            let unexplained =
+                || failures().filter(|it| !timeline.is_disturbed(it.moment.at, it.ended));
+            let Some((first, last)) = failures().next().zip(failures().next_back()) else {
+                continue;
+            };
+            let is_notable = (is_unchecked || unexplained().next().is_some())
+                && (last.error.is_some() || last.moment.at + RESOLUTION <= last.ended);
+            if !is_notable && failures().count() < MIN_UNANSWERED {
+                continue;
+            }
+            let mut finding = Finding::new(*endpoint, route, first.moment, FindingKind::Open);
+            if let Some(error) = &last.error {
+                finding.kind = FindingKind::Failed;
+                finding.text += &format!(" ({})", error.replace(['\r', '\n'], " "));
+            } else if unexplained().filter(|it| it.can_warn).count() >= MIN_UNANSWERED
+                && first.moment.at + RESPONSE_TIME <= last.ended
+            {
+                finding.kind = FindingKind::Hanging;
+            }
+            findings.push(finding);
+        }
+        findings
+    }
+}
+
+impl Request {
+    fn cancel(&mut self, routes: &mut Routes, endpoint: Endpoint, now: Time) {
+        if !self.has_data || self.cadence.has_stopped(now, RESOLUTION) {
+            self.fail(routes, endpoint, None, now);
+        }
+        self.cancelled.get_or_insert(now);
+    }
+
+    fn fail(&self, routes: &mut Routes, endpoint: Endpoint, error: Option<String>, ended: Time) {
+        if self.cancelled.is_none() {
+            let can_warn = self.can_warn && !self.has_data && error.is_none();
+            let failure = Failure { moment: self.moment, ended, error, can_warn };
+            routes.failures.entry((endpoint, self.route.clone())).or_default().push(failure);
+        }
+    }
+}
+
+impl Finding {
+    pub(super) fn new(endpoint: Endpoint, route: &str, since: Moment, kind: FindingKind) -> Self {
+        Finding { endpoint, text: format!("`{}`", route.escape_debug()), since, kind }
+    }
+}
+
+impl FindingKind {
+    /// Returns one report for the findings of this kind, which names each route once.
+    pub(super) fn report(
+        self,
+        findings: &[Finding],
+        roster: &Roster,
+        routes: &Routes,
+    ) -> Option<ProtocolWarning> {
+        let mut own: Vec<&Finding> = findings.iter().filter(|it| it.kind == self).collect();
+        own.sort_by_key(|it| (&it.text, roster.kind_of(it.endpoint.node), it.since.at));
+        own.dedup_by_key(|it| (&it.text, roster.kind_of(it.endpoint.node)));
+        let describe = |Finding { endpoint, text, since, .. }: &&Finding| {
+            let (name, port) = (roster.name(endpoint.node), endpoint.port.unwrap_or_default());
+            format!("{text} on {name}:{port} from {} ms on", since.at)
+        };
+        let mut list = own.iter().take(LISTED_MAX).map(describe).collect::<Vec<_>>().join(", ");
+        if own.len() > LISTED_MAX {
+            list += &format!(" and {} more", own.len() - LISTED_MAX);
+        }
+        let mut declare = "name the routes that may wait in the server's `long_polls`".to_string();
+        if own.iter().any(|it| !routes.long_polls.contains_key(&it.endpoint.node)) {
+            declare += ", or set that to `[]` if there are none";
+        }
+        let (reason, sentence) = match self {
+            FindingKind::Hanging => (
+                AMBIGUOUS_REQUEST,
+                format!(
+                    "no response ended for {list}; that is a hang, unless the route is meant to \
+                     wait; {declare}"
+                ),
+            ),
+            FindingKind::Open => {
+                ("open-requests", format!("whether a response was due for {list}; {declare}"))
+            }
+            FindingKind::Failed => (
+                "failed-requests",
+                format!(
+                    "whether a request can succeed after the failures of {list}; send one in a \
+                     final check, or {}",
+                    allow_hint(Waiver::IdleNodes)
+                ),
+            ),
+        };
+        Some(own.first()?.since.warning(reason, sentence, own.len()))
+    }
+}
