@@ -1,8 +1,8 @@
 //! Checks whether the host can run programs, and suggests a fix for each problem.
 
 use crate::address::address_of;
-use crate::config::Config;
-use crate::executable::{check_installed, is_on_node};
+use crate::config::{Config, Program};
+use crate::executable::{check_installed, has_script_extension, is_on_node};
 use crate::needs;
 use squall::engine::scenario::Roster;
 use squall::engine::subject::Finding;
@@ -42,8 +42,27 @@ pub(crate) fn missing_programs(config: &Config, roster: &Roster) -> Vec<Finding>
         {
             findings.push(Finding::missing(&format!("cannot run {word}"), &error.0));
         }
+        if let Some(script) = config.programs.get(kind).and_then(|it| missing_script(words, it)) {
+            let remedy = "put it beside the scenario, or on the node with `copy` or `files`";
+            findings.push(Finding::missing(&format!("there is no script {script}"), remedy));
+        }
     }
     findings
+}
+
+/// Returns the script of a program's interpreter if nothing can put it on the node. The scripts of
+/// the host have absolute paths in a plan.
+fn missing_script<'w>(words: &'w [String], program: &Program) -> Option<&'w String> {
+    const INTERPRETERS: [&str; 8] = ["bash", "java", "node", "perl", "php", "python", "ruby", "sh"];
+    let name = words.first()?.rsplit('/').next()?;
+    let script = words[1..].iter().find(|word| !word.starts_with('-'))?;
+    let is_missing = INTERPRETERS.contains(&name.trim_end_matches(|it: char| !it.is_alphabetic()))
+        && words == program.command
+        && has_script_extension(script)
+        && !script.contains([' ', '{', '$', ':', '/'])
+        && program.init.is_empty()
+        && !(program.has_image() || program.provides(script));
+    is_missing.then_some(script)
 }
 
 pub(crate) fn check_tracing() -> Finding {
@@ -82,4 +101,18 @@ fn remedy(error: &Error) -> &'static str {
         }
     }
     "run squall as root"
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn script_is_missing_unless_the_scenario_provides_it() {
+        let command = ["python3", "-S", "app.py"].map(String::from).to_vec();
+        let mut program = Program { command: command.clone(), ..Program::default() };
+        assert_eq!(missing_script(&command, &program), command.last());
+        program.files.insert("app.py".to_string(), String::new());
+        assert_eq!(missing_script(&command, &program), None);
+    }
 }

@@ -56,6 +56,14 @@ pub(super) fn read_and_check(
         return Err(CheckError::Option(String::from(problem)));
     }
     reporter.read_as = describe_input(metadata.format, &transcript, by_level);
+    if let Some(line) = transcript.unused_time_reversal {
+        let problem = "a field that looks like a time decreases, but only `at` and `time` order \
+                       the events; rename it if it is their time, or else remove it";
+        if is_concatenation(&transcript.recording.calls) {
+            return Err(FormatError::in_field(line, "at", format!("is missing: {problem}")).into());
+        }
+        reporter.read_as += &format!("\nline {line}: {problem}");
+    }
     let unknown =
         |name: &str| CheckError::UnknownLevel { name: name.to_owned(), transactions: by_level };
     if !by_level {
@@ -107,6 +115,14 @@ fn resolve_options(
         options.model = Some(canonical.to_owned());
     }
     Ok(options)
+}
+
+/// Returns true if several processes have calls, and each has all of its own in one block.
+fn is_concatenation(calls: &[Call]) -> bool {
+    let mut blocks: Vec<_> = calls.iter().map(|call| call.process).collect();
+    blocks.dedup();
+    blocks.sort_unstable();
+    blocks.len() > 1 && blocks.windows(2).all(|pair| pair[0] != pair[1])
 }
 
 fn is_transaction(entry: &Entry) -> bool {

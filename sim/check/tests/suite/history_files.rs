@@ -69,6 +69,26 @@ fn assert_verdicts(options: &CheckOptions, cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
+fn unused_times_and_results_are_reported() {
+    let check = |text: &str| run_check(text.as_bytes(), &CheckOptions::default());
+    let stamped = |operations: &[&str], times: &[u32]| {
+        let stamp =
+            |(line, time): (&str, _)| line.replace('}', &format!(", :timestamp {time}}}\n"));
+        check(&edn_history(operations).lines().zip(times).map(stamp).collect::<String>())
+    };
+    let operations = ["1 write 1 1", "0 read nil 1", "1 read nil 1"];
+    let joined = stamped(&operations[..2], &[3, 4, 1, 2]);
+    assert!(joined.contains("exit line 3: field `at`: is missing"), "{joined}");
+    let shared = stamped(&operations, &[1, 3, 2, 4, 5, 6]);
+    assert!(shared.contains("line 3: a field that") && shared.ends_with("exit 0"), "{shared}");
+    assert!(!stamped(&operations[..2], &[1, 2, 3, 4]).contains("a field that"));
+    for (increment, is_noted) in [("0 inc 1 7", true), ("0 inc nil 1", true), ("0 inc 1 1", false)]
+    {
+        assert_eq!(check(&edn_history(&[increment])).contains("are not checked"), is_noted);
+    }
+}
+
+#[test]
 fn violation_report_lists_conflicting_operations() {
     let options = CheckOptions {
         model: Some(String::from("register")),

@@ -11,13 +11,15 @@ pub(crate) struct Event {
     pub(crate) entry: Entry,
     pub(crate) index: Option<i64>,
     pub(crate) instant: Option<Instant>,
+    /// The value of [`Field::OtherTime`].
+    pub(crate) other_instant: Option<Instant>,
     /// Whether the entry is marked as a final read, which must observe all writes.
     pub(crate) is_final: bool,
 }
 
 impl From<Entry> for Event {
     fn from(entry: Entry) -> Event {
-        Event { entry, index: None, instant: None, is_final: false }
+        Event { entry, index: None, instant: None, other_instant: None, is_final: false }
     }
 }
 
@@ -32,6 +34,8 @@ pub(super) enum Field {
     Index,
     Time,
     At,
+    /// A field such as `timestamp`. It orders nothing, because it may be a database's version.
+    OtherTime,
     Final,
     // Fields of an exported run: the check settings, the client behind a process number, and the
     // original result of a `fail` entry.
@@ -72,6 +76,13 @@ impl Field {
             b"Return" | b"return" => Field::Return,
             b"Kind" => Field::Kind,
             b"Id" => Field::Id,
+            b"t" | b"ts" | b"when" | b"date" | b"clock" | b"nanos" | b"At" => Field::OtherTime,
+            _ if name.ends_with(b"_at") || name.starts_with(b"at_") => Field::OtherTime,
+            _ if name.windows(4).any(|it| it.eq_ignore_ascii_case(b"time"))
+                && !name.windows(3).any(|it| it == b"out") =>
+            {
+                Field::OtherTime
+            }
             _ => return None,
         })
     }
@@ -200,7 +211,9 @@ impl EntryFields {
         let instant = self.take_instant(line)?;
         let is_final = self.take(Field::Final) == Some(Datum::Bool(true));
         let entry = Entry { line, process, kind, function, key, value };
-        ready.push_back(Event { entry, index, instant, is_final });
+        let other_instant =
+            self.take(Field::OtherTime).and_then(|time| Instant::parse(&time, "", line).ok());
+        ready.push_back(Event { entry, index, instant, other_instant, is_final });
         Ok(())
     }
 
@@ -234,7 +247,7 @@ impl EntryFields {
         let event = |kind, key, value, instant| {
             let function = function.clone();
             let entry = Entry { line, process, kind, function, key, value };
-            Some(Event { entry, index: None, instant: Some(instant), is_final: false })
+            Some(Event { instant: Some(instant), ..entry.into() })
         };
         let invocation = event(EntryKind::Invoke, key, value, called);
         if returned == Datum::Nil {

@@ -109,6 +109,8 @@ pub struct Transcript {
     pub has_final_reads: bool,
     /// Whether the format lets a completion repeat the argument of its invocation.
     pub may_repeat_arguments: bool,
+    /// The first invocation's line at which an unused field such as `timestamp` decreases.
+    pub unused_time_reversal: Option<u64>,
     /// The `info` entries whose value is not the argument, with the calls that they end.
     unknown_completions: Vec<(Call, Datum, u64)>,
 }
@@ -162,6 +164,8 @@ struct TranscriptBuilder {
     first_instant: Option<(Instant, u64)>,
     /// The line number of the first entry that needs a timestamp and has none.
     first_untimed_line: Option<u64>,
+    last_other_instant: Option<Instant>,
+    unused_time_reversal: Option<u64>,
     unknown_completions: Vec<(Call, Datum, u64)>,
     has_final_reads: bool,
 }
@@ -193,11 +197,21 @@ impl Transcript {
             last_completions: FixedMap::default(),
             first_instant: None,
             first_untimed_line: None,
+            last_other_instant: None,
+            unused_time_reversal: None,
             unknown_completions: Vec::new(),
             has_final_reads: false,
         };
         for event in events {
-            builder.add_event(event?)?;
+            let event = event?;
+            let before = std::mem::replace(&mut builder.last_other_instant, event.other_instant);
+            if event.instant.is_none()
+                && event.entry.kind == EntryKind::Invoke
+                && event.other_instant.zip(before).is_some_and(|(now, before)| now < before)
+            {
+                builder.unused_time_reversal.get_or_insert(event.entry.line);
+            }
+            builder.add_event(event)?;
         }
         builder.check_all_timed()?;
         Ok(builder.finish(clock_error))
@@ -279,7 +293,7 @@ impl Transcript {
 
 impl TranscriptBuilder {
     fn add_event(&mut self, event: Event) -> Result<(), FormatError> {
-        let Event { entry, index, instant, is_final } = event;
+        let Event { entry, index, instant, is_final, .. } = event;
         self.has_final_reads |= is_final;
         let Entry { line, process, kind, function, key, value } = entry;
         let number = self.entry_infos.len() + 1;
@@ -457,6 +471,7 @@ impl TranscriptBuilder {
             locations,
             clock,
             has_final_reads,
+            unused_time_reversal: self.unused_time_reversal,
             may_repeat_arguments: true,
             unknown_completions,
         }

@@ -40,7 +40,7 @@ pub(crate) fn format_progress(failed: u64, done: u64, total: u64) -> String {
 pub(crate) fn format_summary(tally: &Tally, paint: OutputStyle) -> Vec<String> {
     let mut lines = vec![String::new(), format_verdict(tally, paint)];
     lines.extend(format_rows(tally, summary_rows(tally), paint));
-    lines.extend(format_gaps(tally, tally.passed < tally.runs, paint));
+    lines.extend(format_gaps(tally, tally.gaps(), tally.passed < tally.runs, paint));
     if !tally.failures.is_empty() || exit_code(tally) != Exit::Fine {
         lines.push(String::new());
     }
@@ -65,8 +65,13 @@ pub(crate) fn format_rows(
 
 /// Formats a row for each coverage gap. If `reports_failure` is true, shows only the warnings that
 /// the runs raised. Failing runs end early, so gaps in their coverage are expected.
-pub(crate) fn format_gaps(tally: &Tally, reports_failure: bool, paint: OutputStyle) -> Vec<String> {
-    let gaps = if reports_failure { tally.warnings().collect() } else { tally.gaps() };
+pub(crate) fn format_gaps(
+    tally: &Tally,
+    gaps: Vec<Gap>,
+    reports_failure: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let gaps = if reports_failure { tally.warnings().collect() } else { gaps };
     let lines = |gap: &Gap| format_paragraph(gap.severity(), &gap.message(), paint);
     gaps.iter().flat_map(lines).collect()
 }
@@ -145,7 +150,7 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
 }
 
 /// Returns the coverage gaps as a JSON array of objects.
-pub(crate) fn gaps_json(tally: &Tally) -> Value {
+pub(crate) fn gaps_json(gaps: &[Gap]) -> Value {
     let object = |gap: &Gap| {
         let rule = gap.waiver.map(Waiver::name);
         json!({
@@ -156,7 +161,7 @@ pub(crate) fn gaps_json(tally: &Tally) -> Value {
             "fix": gap.fix,
         })
     };
-    tally.gaps().iter().map(object).collect()
+    gaps.iter().map(object).collect()
 }
 
 pub(crate) fn summary_json(tally: &Tally, scenario_name: &str, (first, last): (u64, u64)) -> Value {
@@ -191,7 +196,7 @@ pub(crate) fn summary_json(tally: &Tally, scenario_name: &str, (first, last): (u
         "violated": violated,
         "reached": reached,
         "vacuous": vacuous,
-        "gaps": gaps_json(tally),
+        "gaps": gaps_json(&gaps),
         "operations": {
             "ok": ok,
             "unknown": unknown,

@@ -43,5 +43,11 @@ pub(crate) const ADVISORY: &[&str] = &[
 ];
 
 /// The reason codes of notes, which say what a run has not checked.
-pub(crate) const NOTES: &[&str] =
-    &["failed-requests", "open-requests", "periodic-lines", "stopped-loop", "unmatched-requests"];
+pub(crate) const NOTES: &[&str] = &[
+    "failed-processes",
+    "failed-requests",
+    "open-requests",
+    "periodic-lines",
+    "stopped-loop",
+    "unmatched-requests",
+];

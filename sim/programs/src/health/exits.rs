@@ -2,6 +2,7 @@
 //! explains.
 
 use super::suspects::Suspects;
+use super::workers::Workers;
 use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
@@ -19,21 +20,24 @@ pub(crate) struct UnexpectedExit {
 }
 
 #[derive(Default)]
-pub(crate) struct Exits(Vec<(Moment, UnexpectedExit)>);
+pub(crate) struct Exits {
+    unexpected: Vec<(Moment, UnexpectedExit)>,
+    pub(crate) workers: Workers,
+}
 
 impl Exits {
     pub(crate) fn record(&mut self, exit: UnexpectedExit) {
-        self.0.push((Moment::now(), exit));
+        self.unexpected.push((Moment::now(), exit));
     }
 
     pub(crate) fn discard_last(&mut self, node: NodeId) {
-        if let Some(index) = self.0.iter().rposition(|(_, exit)| exit.node == node) {
-            self.0.remove(index);
+        if let Some(index) = self.unexpected.iter().rposition(|(_, exit)| exit.node == node) {
+            self.unexpected.remove(index);
         }
     }
 
     pub(super) fn count(&self, node: NodeId) -> usize {
-        self.0.iter().filter(|(_, exit)| exit.node == node).count()
+        self.unexpected.iter().filter(|(_, exit)| exit.node == node).count()
     }
 
     /// Returns a warning for each of the first nodes that have unexplained exits.
@@ -55,12 +59,16 @@ impl Exits {
             let sentence = format!("{name} {text}; if the exit is intended, {hint}");
             Some(moment.warning(reason, sentence, count))
         };
-        roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
+        let report = |node| describe(node).or_else(|| self.workers.report(node, roster, timeline));
+        let mut reports: Vec<_> = roster.nodes().filter_map(report).collect();
+        reports.sort_by_key(|it| (it.is_note(), it.reason != Waiver::UnexpectedExit.name()));
+        reports.truncate(MAX_WARNINGS);
+        reports
     }
 
     /// Returns the first unexplained exit of `node`, a verb phrase for all, and their count.
     fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String, usize)> {
-        let mut exits = self.0.iter().filter(|(Moment { at, .. }, exit)| {
+        let mut exits = self.unexpected.iter().filter(|(Moment { at, .. }, exit)| {
             exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))
         });
         let (moment, UnexpectedExit { text, quote, .. }) = exits.next()?;

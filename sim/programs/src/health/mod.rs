@@ -20,8 +20,10 @@ mod routes;
 mod service;
 mod suspects;
 mod timeline;
+mod tracebacks;
 mod traffic;
 mod unanswered;
+mod workers;
 
 pub(crate) use exits::UnexpectedExit;
 pub(crate) use listeners::ReadyProgram;

@@ -1,5 +1,6 @@
 //! Finds the panics and uncaught exceptions that end a thread or a task, but not its process.
 
+use super::tracebacks::TracebackReader;
 use super::{MAX_WARNINGS, Moment, allow_hint};
 use crate::log_patterns::{ANY_PANIC, LogPatterns};
 use crate::process::normalize;
@@ -7,6 +8,7 @@ use crate::{preview, sanitizers};
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
+use squall::sorted::VecMap;
 use squall_tracer::ipc::UncaughtException;
 
 /// A program that fails this soon after a panic has not survived it. The margin allows shutdown
@@ -17,7 +19,7 @@ const MAX_QUOTE_CHARS: usize = 300;
 const MAX_PANICS: usize = 1000;
 
 /// How a panic was noticed.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Origin {
     Output,
     /// A redirected standard error, which a pipe may copy to the output later.
@@ -43,7 +45,10 @@ struct Panic {
 }
 
 #[derive(Default)]
-pub(crate) struct Panics(Vec<Panic>);
+pub(crate) struct Panics {
+    seen: Vec<Panic>,
+    tracebacks: VecMap<(NodeId, Origin, String), TracebackReader>,
+}
 
 impl Panics {
     pub(crate) fn scan(
@@ -55,10 +60,13 @@ impl Panics {
         is_fatal: bool,
     ) {
         let is_memory_error = sanitizers::is_memory_error(line);
-        if let Some(is_incomplete) = parse_header(line).or(is_memory_error.then_some(false)) {
+        let report = self.tracebacks.entry((node, origin, source.into())).or_default().read(line);
+        let is_whole = is_memory_error || report.is_some();
+        if let Some(is_incomplete) = parse_header(line).or(is_whole.then_some(false)) {
+            let line = report.as_deref().unwrap_or(line);
             let quote = preview::truncate(preview::without_timestamp(line).trim(), MAX_QUOTE_CHARS);
             let (source, moment) = (source.to_string(), Moment::now());
-            let is_copy = self.0.iter().any(|it| {
+            let is_copy = self.seen.iter().any(|it| {
                 (it.node, it.origin, origin) == (node, Origin::Redirected, Origin::Output)
                     && moment.at <= it.moment.at + EXIT_MARGIN
                     && it.quote.starts_with(&quote)
@@ -68,7 +76,7 @@ impl Panics {
                 self.push(Panic { origin, node, source, moment, quote, is_incomplete, is_fatal });
             }
         } else if let Some(panic) =
-            self.0.iter_mut().rfind(|it| (it.node, it.origin) == (node, origin))
+            self.seen.iter_mut().rfind(|it| (it.node, it.origin) == (node, origin))
             && panic.is_incomplete
             && panic.source == source
             && is_message(line)
@@ -79,8 +87,8 @@ impl Panics {
     }
 
     fn push(&mut self, panic: Panic) {
-        if self.0.len() < MAX_PANICS {
-            self.0.push(panic);
+        if self.seen.len() < MAX_PANICS {
+            self.seen.push(panic);
         }
     }
 
@@ -106,7 +114,7 @@ impl Panics {
     /// Forgets the exception that has just ended the process `exited` of `node`.
     pub(crate) fn discard_uncaught(&mut self, node: NodeId, exited: i32) {
         let now = Moment::now().at;
-        self.0.retain(|it| {
+        self.seen.retain(|it| {
             let is_own = matches!(it.origin, Origin::MainThread { pid, .. } if pid == exited);
             it.node != node || !is_own || it.moment.at + EXIT_MARGIN < now
         });
@@ -116,7 +124,7 @@ impl Panics {
     /// one of its other commands.
     pub(crate) fn discard_recent(&mut self, node: NodeId, of_commands: bool) {
         let now = Moment::now().at;
-        self.0.retain(|panic| {
+        self.seen.retain(|panic| {
             let is_own = panic.node == node && panic.source.is_empty() != of_commands;
             !is_own || panic.moment.at + EXIT_MARGIN < now
         });
@@ -126,7 +134,7 @@ impl Panics {
     /// and every remaining panic counts.
     pub(super) fn report_fatal(&self, node: Option<NodeId>, roster: &Roster, logs: &LogPatterns) {
         let is_candidate = |it: &&Panic| it.is_fatal && node.is_none_or(|node| node == it.node);
-        let Some(panic) = self.0.iter().find(is_candidate) else { return };
+        let Some(panic) = self.seen.iter().find(is_candidate) else { return };
         if node.is_none() || panic.moment.at + EXIT_MARGIN < Moment::now().at {
             let message = panic.describe(roster, "");
             logs.record_panic(&normalize(&panic.quote), message, panic.moment.event);
@@ -135,9 +143,9 @@ impl Panics {
 
     /// Returns a warning for each of the first different panics.
     pub(super) fn warnings(&self, roster: &Roster) -> Vec<ProtocolWarning> {
-        let keys: Vec<String> = self.0.iter().map(|panic| normalize(&panic.quote)).collect();
+        let keys: Vec<String> = self.seen.iter().map(|panic| normalize(&panic.quote)).collect();
         let mut warnings = Vec::new();
-        for (index, (panic, key)) in self.0.iter().zip(&keys).enumerate() {
+        for (index, (panic, key)) in self.seen.iter().zip(&keys).enumerate() {
             if warnings.len() == MAX_WARNINGS || keys[..index].contains(key) {
                 continue;
             }
@@ -187,8 +195,17 @@ fn parse_header(line: &str) -> Option<bool> {
         return Some(true);
     }
     let continues = line.ends_with(':') || line.starts_with("Exception ignored");
-    let is_python_thread = line.starts_with("Exception in thread ") && continues;
+    // The report can follow an unterminated line. Python's names of threads are `Thread-1 (f)`.
+    let is_python_thread = continues
+        && line.split_once("Exception in thread ").is_some_and(|(before, name)| {
+            before.is_empty() || name.starts_with("Thread-") || !has_log_level(before)
+        });
     (is_python_thread || MARKERS.iter().any(|marker| line.contains(marker))).then_some(continues)
+}
+
+fn has_log_level(prefix: &str) -> bool {
+    let lower = prefix.to_lowercase();
+    ["debug", "info", "warn", "error"].iter().any(|level| lower.contains(level))
 }
 
 /// Returns false for the blank lines and stack frames between a header and its message.
@@ -205,7 +222,7 @@ mod tests {
         output
             .lines()
             .for_each(|line| panics.scan(NodeId::node(0), "", Origin::Output, line, false));
-        panics.0.into_iter().map(|panic| panic.quote).collect()
+        panics.seen.into_iter().map(|panic| panic.quote).collect()
     }
 
     #[test]
@@ -223,6 +240,14 @@ mod tests {
                 "Exception in thread Thread-1 (f):\nTraceback (most recent call last):\n  File \
                  \"a.py\", line 1\n    f()\nKeyError: 1\nserving",
                 "Exception in thread Thread-1 (f): KeyError: 1",
+            ),
+            (
+                "loading... Exception in thread flush:\nKeyError: 1",
+                "loading... Exception in thread flush: KeyError: 1",
+            ),
+            (
+                "Process Process-1:\nTraceback (most recent call last):\nKeyError: 1",
+                "Process Process-1: KeyError: 1",
             ),
             (
                 "Task exception was never retrieved\nfuture: <Task exception=KeyError(1)>\nup",

@@ -9,7 +9,7 @@ use super::outage::Outage;
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
 use super::unanswered::Unanswered;
 use super::{Moment, Timeline, allow_hint};
-use crate::preview::{Labels, Meaning, RequestEvent, StreamEvent};
+use crate::preview::{self, Labels, Meaning, RequestEvent, StreamEvent};
 use crate::process::Process;
 use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
@@ -210,6 +210,26 @@ impl Traffic {
                 self.waiting.insert((endpoint, from));
                 self.service.record_handshake(endpoint, sender, process.role());
             }
+        }
+    }
+
+    /// Records a response to a built-in client, so that its successes do not hide server errors.
+    pub(crate) fn record_client_response(
+        &mut self,
+        process: &Process,
+        is_success: bool,
+        response: &[u8],
+    ) {
+        let Some(number) = process.run.client_port(process.id) else { return };
+        let Some(port) = self.ports.get_mut(&(process.id, number)) else { return };
+        port.last_response = Moment::now().at;
+        let blames_server = match response.strip_prefix(b"HTTP/1.").and_then(|it| it.get(2..5)) {
+            Some(status) => status[0] == b'5' && status != b"503",
+            None => is_error(response),
+        };
+        if !is_success && blames_server && process.is_ready() {
+            port.errors.record(process.role());
+            port.errors.last_error = Some(preview::describe(response).replace(['\r', '\n'], " "));
         }
     }
 

@@ -25,6 +25,7 @@ pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
 pub(crate) use launch::command as launch_command;
 pub(crate) use launch::stall_allowance;
 pub(crate) use portless::is_wrapper;
+pub(crate) use server::is_failure;
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
@@ -383,6 +384,7 @@ impl Process {
         let reply = if is_success { Reply::Success } else { Reply::Error(&describe) };
         let endpoint = Endpoint { node: self.id, port: None };
         self.run.health().clients.record_reply(endpoint, self.role(), reply);
+        self.run.health().traffic.record_client_response(self, is_success, response);
     }
 
     /// Records a response that a client cannot parse. `is_mismatch` says whether the program has

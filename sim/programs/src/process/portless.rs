@@ -10,8 +10,9 @@ use squall::prelude::Span;
 use squall_tracer::ipc::{ExitStatus, ProcessExit};
 
 const SHELLS: &str = "ash bash busybox dash ksh sh zsh";
-const SUPERVISORS: &str = "catatonit dumb-init flock runsv runsvdir runuser s6-supervise s6-svscan \
-                           setsid su sudo supervise supervisord time timeout tini xargs";
+const SUPERVISORS: &str = "catatonit daemonize dumb-init flock runsv runsvdir runuser s6-supervise \
+                           s6-svscan setsid start-stop-daem su sudo supervise supervisord time \
+                           timeout tini xargs";
 /// The tools with which a script idles or copies logs. They start no process.
 const PASSIVE_TOOLS: &str = "cat logger s6-log sleep svlogd tail tee";
 /// The tools that scripts run for their exit status or their output.

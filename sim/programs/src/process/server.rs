@@ -257,6 +257,6 @@ pub(super) fn is_crash(status: &ExitStatus) -> bool {
 }
 
 /// Returns true unless a process has succeeded or has been asked to stop.
-pub(super) fn is_failure(status: &ExitStatus) -> bool {
+pub(crate) fn is_failure(status: &ExitStatus) -> bool {
     !matches!(status, ExitStatus::Code(0 | TERMINATED)) && !is_one_of(status, &STOP_SIGNALS)
 }

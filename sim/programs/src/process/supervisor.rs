@@ -512,6 +512,8 @@ impl Supervisor {
                 let is_server = matches!(change, Some(Change::Lost(_)));
                 if is_server || self.server.identify(process, now) != Identity::Helper {
                     health.suspects.add(self.node, job, process, is_server);
+                } else if self.is_ready && change.is_none() {
+                    health.exits.workers.record_exit(self.node, process);
                 }
             }
             _ => {}

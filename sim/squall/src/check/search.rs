@@ -65,7 +65,7 @@ impl Check {
         let settings = self.build_sweep(&prepared, first..=last)?;
         let name = prepared.scenario_name();
         if kind.lacks_chaos(&settings.lanes).map_err(Failure::invalid_scenario)? {
-            vacuity::warn(name, &format!("`{}` adds no faults without [chaos]", kind.name()));
+            vacuity::warn(name, &format!("`{}` has no [chaos] to vary", kind.name()));
         }
         let mut strategy =
             kind.build_strategy(&settings.lanes).map_err(Failure::invalid_scenario)?;

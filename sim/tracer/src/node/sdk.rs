@@ -199,6 +199,11 @@ impl SdkFiles {
         }
     }
 
+    /// Returns true if an SDK may believe that `fd` is its file.
+    pub(crate) fn may_write_to(&self, fd: Fd) -> bool {
+        fd.0 > 2 && self.writers.iter().any(|(_, other)| *other == fd)
+    }
+
     pub(crate) fn is_named(&self, file: FileKey) -> bool {
         self.named.contains(&file)
     }

@@ -170,9 +170,10 @@ fn write_from(
     if offset.is_none() && cx.progress.held.is_some() {
         return stream::send(cx, fd, buffers, message_flags(flags));
     }
+    let is_captured = sdk::capture_stale_write(cx, fd, buffers);
     let file = cx.target_file(fd)?;
     diagnostics::capture_write(cx, fd, file, buffers);
-    if sdk::capture_write(cx, fd, file, buffers)? {
+    if !is_captured && sdk::capture_write(cx, fd, file, buffers)? {
         cx.made_progress();
         return ok(buffers.len());
     }

@@ -76,6 +76,35 @@ pub(super) fn recover_open(cx: &mut Context<'_>, path: &[u8], flags: i32, errno:
     }
 }
 
+/// Reports an assertion that an SDK writes to its descriptor after the program has closed or reused
+/// that, as daemons do. Returns true if the write is such an assertion.
+pub(super) fn capture_stale_write(cx: &mut Context<'_>, fd: Fd, buffers: &Buffers) -> bool {
+    if cx.progress.has_blocked || !cx.node.sdk_files.may_write_to(fd) {
+        return false;
+    }
+    let head = cx.tracee.gather(buffers, 0, HEAD_SIZE).unwrap_or_default();
+    if !record_kind(&head).is_some_and(|kind| kind.starts_with(b"assert\"")) {
+        return false;
+    }
+    let file = cx.copy(fd).ok().and_then(|copy| fstat(copy).ok()).map(|stat| key_of(&stat));
+    let files = &cx.node.sdk_files;
+    let is_known =
+        |it| files.is_named(it) || files.is_detected(Destination::File(it)) || is_assigned(cx, it);
+    if file.is_some_and(is_known) || files.streaming_jobs.contains(&cx.node.job_of(cx.pid)) {
+        return false;
+    }
+    let mut bytes = cx.tracee.gather(buffers, 0, usize::MAX).unwrap_or_default();
+    // Some SDKs send the line break in a write of its own.
+    if !bytes.ends_with(b"\n") {
+        bytes.push(b'\n');
+    }
+    // Another program may have the same descriptor for a fixture.
+    let is_sdk = file.is_none() || may_have_sdk(cx);
+    let stream = if is_sdk { Stream::DetectedSdk } else { Stream::StraySdk };
+    cx.node.add_sdk_output(cx.tid, stream, &bytes);
+    true
+}
+
 /// Reports the records in a write. Returns true if the write is complete and must not be executed.
 pub(super) fn capture_write(
     cx: &mut Context<'_>,

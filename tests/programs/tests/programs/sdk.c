@@ -14,6 +14,9 @@ int main(int count, char **steps) {
     while (*++steps) {
         if (!strcmp(*steps, "unset")) unsetenv(VARIABLE);
         else if (!strcmp(*steps, "set")) setenv(VARIABLE, *++steps, 1);
+        else if (!strcmp(*steps, "close")) setlinebuf(output), close(fileno(output));
+        else if (!strcmp(*steps, "reuse")) setlinebuf(output), close(fileno(output)), fopen("log", "w");
+        else if (!strcmp(*steps, "daemon")) { if (fork()) pause(); }
         else if (!strcmp(*steps, "start")) {
             if (stat(LIBRARY, &status) && getenv(VARIABLE)) output = fopen(getenv(VARIABLE), "w");
         } else if (output) fprintf(output, "%s\n", *steps);

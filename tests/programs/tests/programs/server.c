@@ -93,7 +93,7 @@ static void serve_bytes(const char *response, int size) {
                 else if (!strncmp(change, "grpc-", 5) && has_changed(change) && request[0] == 'P') {
                     memcpy(mempcpy(request, response, size - 2), change + 5, 2);
                     write(connection, request, size);
-                } else if (has_changed("500") || (has_changed("read-only") && request[0] == 'P'))
+                } else if (has_changed("500") || (has_changed("flaky") && time(NULL) % 2) || (has_changed("read-only") && request[0] == 'P'))
                     dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
                 else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
                 else if (!has_changed("mute")) write(connection, response, size);

@@ -173,6 +173,9 @@ fn buffered_records_arrive_at_once() {
     for prefix in ["", "ANTITHESIS_SDK_LOCAL_OUTPUT=/tmp/own"] {
         assert_eq!(run(prefix, "start")["cause"], "once", "{prefix}");
     }
+    for steps in ["start close", "start reuse", "start daemon close"] {
+        assert_eq!(run("", steps)["cause"], "once", "{steps}");
+    }
     for steps in ["unset start", "set own start"] {
         assert!(has_warning(&run("", steps), "unread-assertions"), "{steps}");
     }

@@ -336,7 +336,6 @@ fn helpers_and_recycled_workers_may_exit() {
     for script in [
         "exec $S listen daemon daemon worker",
         "exec $S listen respawn sleep 1 exit 0",
-        "exec $S listen respawn sleep 1 exit 1",
         "exec $S respawn listen sleep 3 exit 0",
         "$S admin sleep 1 exit 0 & $S listen &",
         "$S listen & sleep 1; kill $!; sleep 2; exec $S listen",
@@ -349,6 +348,11 @@ fn helpers_and_recycled_workers_may_exit() {
 fn crashed_workers_are_counted() {
     let counted = "unexpected-exit: n1 had 3 unexpected exits: the first time, it had a process";
     LISTENS.run("crashes", "exec $S listen respawn sleep 6 segv").assert_passes(&[counted]);
+    let workers = |seconds: u32| {
+        LISTENS.run("crashes", &format!("exec $S listen respawn sleep {seconds} exit 1"))
+    };
+    workers(3).assert_passes(&["unexpected-exit: n1 had 6 worker processes that failed"]);
+    workers(15).assert_notes(&["failed-processes: whether it matters that"]);
     let once = "unexpected-exit: n1 had 1 unexpected exit";
     LISTENS.run("crashes", "$S listen sleep 2 exit 1; sleep 1; $S listen").assert_passes(&[once]);
     LISTENS.run("crashes", "$S sleep 1 exit 1 & $S listen &").assert_passes(&[once]);
@@ -781,6 +785,9 @@ fn frequent_successes_do_not_hide_rare_failures() {
         )]);
     }
     run("none", 1).assert_notes(&[]);
+    Case { cluster: "nodes = 1, clients = 1", ..LISTENS }
+        .run("rare-failure", "exec $S listen then flaky serve 200")
+        .assert_passes(&["idle-nodes: n1 kept failing some"]);
 }
 
 fn grpc_method_that_hangs_is_reported() {

@@ -157,6 +157,28 @@ fn killed_sweep_is_resumed() {
 }
 
 #[test]
+fn shards_leave_coverage_to_the_merge() {
+    for setting in [
+        "scenario.expect.violated=panic",
+        "faults=[{when={mark='never',required=true},nodes='n1',crash={}},\
+         {at='1ms',for='1ms',nodes='n1',pause={}}]",
+    ] {
+        let [first, second, merged] = ["gap-1", "gap-2", "gap-merged"].map(TempDir::new);
+        for (part, shard) in [(&first, 1), (&second, 2)] {
+            let arguments = format!("office/quiet --seeds 8 --set {setting} --shard {shard}/2");
+            let output = run_sweep(part, &arguments);
+            assert_eq!(output.exit, 0, "{}{}", output.out, output.err);
+            assert!(output.out.contains("fails"), "{}", output.out);
+        }
+        let [first, second, out] = [&first, &second, &merged].map(|dir| dir.path().display());
+        assert_eq!(run_squall(&format!("merge {first} {second} --out {out}")).exit, 1);
+        assert_eq!(run_squall(&format!("merge {first} --out {out}")).exit, 4);
+        let junit = fs::read_to_string(merged.path().join("junit.xml")).expect("path exists");
+        assert!(junit.contains("<error type=\"incomplete\""), "{junit}");
+    }
+}
+
+#[test]
 fn merged_shards_equal_unsharded_sweep() {
     let unsharded = TempDir::new("whole");
     run_sweep(&unsharded, "office/panics office/quiet --seeds 3..24");
@@ -302,7 +324,7 @@ fn guided_sweep_without_chaos_warns() {
     let dir = TempDir::new("guided-without-chaos");
     let warns = |scenario: &str| {
         let output = run_sweep(&dir, &format!("{scenario} --strategy guided --seeds 20"));
-        output.err.contains("--strategy guided adds no faults without [chaos]")
+        output.err.contains("--strategy guided has no [chaos] to vary")
     };
     assert!(warns("office/storm"));
     assert!(!warns("office/storm --set chaos.crash.every=1s --set chaos.crash.down=100ms"));

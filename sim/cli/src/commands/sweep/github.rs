@@ -1,6 +1,7 @@
 //! Reports a sweep to GitHub Actions, with an annotation for each failure group and a step summary.
 
 use super::exhaustive::describe_coverage;
+use super::output::{coverage_gaps, lacks_expected_violation};
 use super::report::{ReportOptions, baseline_warnings, format_rerun_command, plan_file_path};
 use crate::host::console::Console;
 use crate::host::exit::CliError;
@@ -58,7 +59,9 @@ pub(super) fn report_to_github(
 /// Returns the coverage gaps of all scenarios.
 fn gaps(summary: &Summary) -> impl Iterator<Item = (&VariantSummary, Gap)> {
     let variants = summary.lanes.iter();
-    variants.flat_map(|variant| variant.tally.gaps().into_iter().map(move |gap| (variant, gap)))
+    variants.flat_map(|variant| {
+        coverage_gaps(summary, variant).into_iter().map(move |gap| (variant, gap))
+    })
 }
 
 fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
@@ -68,7 +71,7 @@ fn new_groups(summary: &Summary) -> impl Iterator<Item = &Finding> {
 /// Returns the scenarios whose expected violation did not occur.
 fn missing(summary: &Summary) -> impl Iterator<Item = &VariantSummary> {
     let decided = summary.lanes.iter().filter(|variant| !variant.tally.is_cut_short());
-    decided.filter(|variant| variant.tally.lacks_expected_violation())
+    decided.filter(|variant| lacks_expected_violation(summary, variant))
 }
 
 fn format_step_summary(

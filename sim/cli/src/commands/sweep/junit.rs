@@ -6,7 +6,7 @@
 use super::exhaustive::describe_coverage;
 use super::output::has_unmet_expectations;
 use squall_check::markup::escape_markup;
-use squall_explore::sweep::{Summary, VariantSummary};
+use squall_explore::sweep::{Summary, SweepStatus, VariantSummary};
 use squall_explore::{Failures, Gap, RunVerdict};
 use std::fmt::Write;
 
@@ -85,7 +85,7 @@ fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCa
             failure_test_case(summary, variant, &name, (symptom, failures))
         })
         .collect();
-    if has_unmet_expectations(variant) {
+    if has_unmet_expectations(summary, variant) {
         let missing: Vec<String> = match variant.tally.lacks_expected_violation() {
             true => vec!["the expected violation did not occur".to_string()],
             false => variant.tally.gaps().iter().map(Gap::message).collect(),
@@ -102,6 +102,12 @@ fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCa
     if variant.tally.is_cut_short() {
         let covered = describe_coverage(summary, variant).join("; ");
         let failure_text = ["undecided".to_string(), covered, run_count(variant.tally.runs)];
+        let status = CaseStatus::Error;
+        cases.push(TestCase { name: name.clone(), seconds: 0.0, status, failure_text });
+    }
+    if summary.state == SweepStatus::Interrupted && !variant.tally.is_cut_short() {
+        let message = "the sweep was interrupted, or shards are missing".to_string();
+        let failure_text = ["incomplete".to_string(), message, run_count(variant.tally.runs)];
         let status = CaseStatus::Error;
         cases.push(TestCase { name: name.clone(), seconds: 0.0, status, failure_text });
     }

@@ -152,7 +152,7 @@ fn build_strategy<'a>(
 ) -> Result<Box<dyn Strategy + 'a>, CliError> {
     if kind.lacks_chaos(variants)? {
         let name = kind.name();
-        console.eprint_line(&format!("squall: --strategy {name} adds no faults without [chaos]"));
+        console.eprint_line(&format!("squall: --strategy {name} has no [chaos] to vary"));
     }
     Ok(kind.build_strategy(variants)?)
 }

@@ -14,6 +14,8 @@ use crate::ops::determinism::Cause;
 use crate::ops::repro_file;
 use crate::output::formatting::{format_count, shell_quote_path};
 use serde_json::{Value, json};
+use squall_engine::scenario::Waiver;
+use squall_explore::Gap;
 use squall_explore::sweep::{
     Finding, OutputDir, Progress, SUMMARY_VERSION, Shard, Summary, SweepEnvironment, SweepParams,
     SweepStatus, Variant, VariantSummary,
@@ -67,7 +69,7 @@ impl SummaryBuilder<'_> {
 pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
     let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
     let failure_exits = new_groups.map(|group| Exit::from(group.judgement));
-    let any_unmet = summary.lanes.iter().any(has_unmet_expectations);
+    let any_unmet = summary.lanes.iter().any(|it| has_unmet_expectations(summary, it));
     let base_exit = if any_unmet {
         Exit::Violated
     } else if exhaustive::is_cut_short(summary) {
@@ -80,10 +82,33 @@ pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
 
 /// Returns true if a scenario variant has runs, and they were vacuous or did not produce the
 /// expected violation.
-pub(super) fn has_unmet_expectations(variant: &VariantSummary) -> bool {
+pub(super) fn has_unmet_expectations(summary: &Summary, variant: &VariantSummary) -> bool {
     variant.tally.runs > 0
         && !variant.tally.is_cut_short()
-        && (variant.tally.lacks_expected_violation() || variant.tally.is_vacuous())
+        && (lacks_expected_violation(summary, variant)
+            || coverage_gaps(summary, variant).iter().any(|gap| gap.is_vacuous))
+}
+
+/// Another shard may have found the violation.
+pub(super) fn lacks_expected_violation(summary: &Summary, variant: &VariantSummary) -> bool {
+    exhaustive::has_all_shards(summary) && variant.tally.lacks_expected_violation()
+}
+
+/// Another shard may close a gap, so a shard is vacuous only if its runs tested nothing.
+pub(super) fn coverage_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<Gap> {
+    use Waiver::{NoClients, NoFaults, NoOperations, NoPackets, NoReads, NoWrites};
+    let mut gaps = variant.tally.gaps();
+    for gap in gaps.iter_mut().filter(|gap| gap.is_vacuous) {
+        let is_untested = matches!(
+            gap.waiver,
+            Some(NoClients | NoFaults | NoOperations | NoPackets | NoReads | NoWrites)
+        );
+        if !is_untested && !exhaustive::has_all_shards(summary) {
+            gap.is_vacuous = false;
+            gap.fix = Some("`squall merge` fails if that is so in all shards".to_string());
+        }
+    }
+    gaps
 }
 
 /// Returns the directories to hide in the reports of a sweep whose output directory is `out`.
@@ -180,7 +205,7 @@ fn coverage_json(summary: &Summary) -> Value {
             "cell": variant_json.cell,
             "seen": variant_json.tally.coverage,
             "never": never,
-            "gaps": crate::output::tally::gaps_json(&variant_json.tally),
+            "gaps": crate::output::tally::gaps_json(&coverage_gaps(summary, variant_json)),
         })
     };
     json!({

@@ -2,7 +2,9 @@
 
 use super::code_coverage::CoverageSummary;
 use super::exhaustive;
-use super::output::{has_unmet_expectations, sweep_exit_code};
+use super::output::{
+    coverage_gaps, has_unmet_expectations, lacks_expected_violation, sweep_exit_code,
+};
 use super::shrinking::Variants;
 use crate::host::console::{Console, OutputStyle};
 use crate::host::exit::{CliError, Exit};
@@ -118,7 +120,7 @@ fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {
                 let covered = exhaustive::describe_coverage(summary, variant)
                     .into_iter()
                     .map(|line| format!("    {line}"));
-                let head = format_variant_line(variant, width, paint);
+                let head = format_variant_line(summary, variant, width, paint);
                 std::iter::once(head).chain(covered).chain(gaps)
             };
             variants.iter().flat_map(lines).collect()
@@ -146,6 +148,10 @@ fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> Stri
             format!("{head} in {} of {total}{resumed}", format_number(runs))
         }
         Exit::Undecided => format!("{}: {total}", paint.warning("undecided")),
+        Exit::Fine if missing_violations > 0 => {
+            let head = paint.warning("passed without the expected violation");
+            format!("{head}: {total}; `squall merge` fails unless another shard has it")
+        }
         Exit::Fine if expected > 0 => {
             let head = paint.success("VIOLATED as expected");
             format!("{head}: in {} of {total}", format_number(expected))
@@ -284,6 +290,7 @@ fn format_variant_gaps(
     let has_failed = variant.tally.passed < variant.tally.runs;
     tally::format_gaps(
         &variant.tally,
+        coverage_gaps(summary, variant),
         has_failed && new_groups.any(|group| group.scenario == variant.scenario),
         paint,
     )
@@ -305,7 +312,12 @@ fn variant_name(variant: &VariantSummary) -> String {
 }
 
 /// Formats the one-line result of a variant in a sweep over several variants.
-fn format_variant_line(variant: &VariantSummary, width: usize, paint: OutputStyle) -> String {
+fn format_variant_line(
+    summary: &Summary,
+    variant: &VariantSummary,
+    width: usize,
+    paint: OutputStyle,
+) -> String {
     let tally = &variant.tally;
     let runs = format_count(tally.runs, "run");
     let failed = tally.runs - tally.passed - tally.as_expected;
@@ -313,10 +325,10 @@ fn format_variant_line(variant: &VariantSummary, width: usize, paint: OutputStyl
         () if tally.runs == 0 => paint.warning("not run"),
         () if failed > 0 => paint.failure(&format!("{} failed", format_number(failed))),
         () if tally.is_cut_short() => paint.warning("undecided"),
-        () if tally.lacks_expected_violation() => {
+        () if lacks_expected_violation(summary, variant) => {
             paint.failure("the expected violation did not occur")
         }
-        () if has_unmet_expectations(variant) => paint.failure("vacuous"),
+        () if has_unmet_expectations(summary, variant) => paint.failure("vacuous"),
         () if tally.as_expected > 0 => {
             paint.success(&format!("VIOLATED as expected in {}", format_number(tally.as_expected)))
         }
@@ -458,8 +470,9 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
         summary.lanes.iter().map(|variant| field(&variant.tally)).fold(0, u64::saturating_add)
     };
     let gaps = summary.lanes.iter().filter(|variant| !variant.tally.gaps().is_empty());
-    let gaps: serde_json::Map<String, Value> =
-        gaps.map(|variant| (variant_name(variant), tally::gaps_json(&variant.tally))).collect();
+    let gaps: serde_json::Map<String, Value> = gaps
+        .map(|variant| (variant_name(variant), tally::gaps_json(&coverage_gaps(summary, variant))))
+        .collect();
     let mut crashes: Option<CrashLosses> = None;
     for losses in summary.lanes.iter().filter_map(|variant| variant.tally.crash_losses()) {
         crashes.get_or_insert_default().merge(losses);
