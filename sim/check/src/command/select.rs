@@ -56,14 +56,7 @@ pub(super) fn read_and_check(
         return Err(CheckError::Option(String::from(problem)));
     }
     reporter.read_as = describe_input(metadata.format, &transcript, by_level);
-    if let Some(line) = transcript.unused_time_reversal {
-        let problem = "a field that looks like a time decreases, but only `at` and `time` order \
-                       the events; rename it if it is their time, or else remove it";
-        if is_concatenation(&transcript.recording.calls) {
-            return Err(FormatError::in_field(line, "at", format!("is missing: {problem}")).into());
-        }
-        reporter.read_as += &format!("\nline {line}: {problem}");
-    }
+    reporter.read_as += &describe_unused_times(&transcript)?;
     let unknown =
         |name: &str| CheckError::UnknownLevel { name: name.to_owned(), transactions: by_level };
     if !by_level {
@@ -115,6 +108,18 @@ fn resolve_options(
         options.model = Some(canonical.to_owned());
     }
     Ok(options)
+}
+
+/// Returns a line about an unused field that contradicts the order of the events, or else nothing.
+/// In joined logs the order of the lines means nothing, so there that is an error.
+fn describe_unused_times(transcript: &Transcript) -> Result<String, FormatError> {
+    let Some(line) = transcript.unused_time_reversal else { return Ok(String::new()) };
+    let problem = "a field that looks like a time decreases, but only `at` and `time` order the \
+                   events; rename it if it is their time, or else remove it";
+    if is_concatenation(&transcript.recording.calls) {
+        return Err(FormatError::in_field(line, "at", format!("is missing: {problem}")));
+    }
+    Ok(format!("\nline {line}: {problem}"))
 }
 
 /// Returns true if several processes have calls, and each has all of its own in one block.

@@ -266,8 +266,14 @@ fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     rows.push(("measures", measure_items(run)));
     rows.push(("by node", per_node_items(&run.report.outcome.stats)));
     rows.push(("no samples", run.report.outcome.unsampled.clone()));
-    let format_warning =
-        |warning: &ProtocolWarning| format!("{} ({})", warning.sentence, warning.event);
+    let format_warning = |warning: &ProtocolWarning| {
+        let ProtocolWarning { reason, sentence, event, .. } = warning;
+        if warning.is_note() || reason.starts_with("ambiguous-") {
+            format!("{reason}: {sentence} ({event})")
+        } else {
+            format!("{sentence} ({event})")
+        }
+    };
     for (label, are_notes) in [("warnings", false), ("not checked", true)] {
         let own = run.report.outcome.oversights.iter().filter(|it| it.is_note() == are_notes);
         rows.push((label, own.map(format_warning).collect()));

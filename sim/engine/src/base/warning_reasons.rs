@@ -44,7 +44,7 @@ pub(crate) const ADVISORY: &[&str] = &[
 
 /// The reason codes of notes, which say what a run has not checked.
 pub(crate) const NOTES: &[&str] = &[
-    "failed-processes",
+    "ended-processes",
     "failed-requests",
     "open-requests",
     "periodic-lines",

@@ -51,14 +51,16 @@ pub(super) fn route_of(method_and_target: &str) -> String {
     route
 }
 
-/// Returns true if the target in `line` begins with `pattern`, in which `*` is any one part.
+/// Returns true if the target in `line` begins with the parts of `pattern`; `*` is any one part.
 pub(super) fn has_target(line: &str, pattern: &str) -> bool {
     let mut rest = line.split(' ').nth(1).unwrap_or_default();
+    let mut ends_part = true;
     for literal in pattern.split('*') {
         let Some(after) = rest.strip_prefix(literal) else { return false };
         rest = after.trim_start_matches(|it| !SEPARATORS.contains(&it));
+        ends_part = rest == after || literal.is_empty() || literal.ends_with(SEPARATORS);
     }
-    true
+    ends_part
 }
 
 /// Also recognises the watches of etcd, and the blocking queries of Consul and Nomad.
@@ -199,6 +201,7 @@ mod tests {
         assert!(has_target("GET /jobs/a7/next?n=1 HTTP/1.1", "/jobs/*/next"));
         assert!(has_target("POST /v1/events HTTP/1.1", "/v1/"));
         assert!(!has_target("GET /jobs/a7/b/next HTTP/1.1", "/jobs/*/next"));
+        assert!(!has_target("GET /items/1 HTTP/1.1", "/item"));
         assert!(!has_target("GET /old/events HTTP/1.1", "/events"));
     }
 }

@@ -8,6 +8,8 @@ use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 
+pub(super) const AMBIGUOUS_EXIT: &str = "ambiguous-exit";
+
 /// The exit of a program that its restart policy allows, or the failure of one of its processes.
 pub(crate) struct UnexpectedExit {
     pub(crate) node: NodeId,
@@ -52,7 +54,7 @@ impl Exits {
             let known =
                 suspects.describe_server(node).map(once).or_else(|| self.describe(node, timeline));
             let reason =
-                if known.is_some() { Waiver::UnexpectedExit.name() } else { "ambiguous-exit" };
+                if known.is_some() { Waiver::UnexpectedExit.name() } else { AMBIGUOUS_EXIT };
             let (moment, text, count) =
                 known.or_else(|| suspects.describe(node, timeline).map(once))?;
             let (name, hint) = (roster.name(node), allow_hint(Waiver::UnexpectedExit));

@@ -83,12 +83,18 @@ impl Health {
         health
     }
 
+    pub(crate) fn record_ready(&mut self, node: NodeId) {
+        self.repeats.record_ready(node);
+        self.traffic.unanswered.routes.ready_at.entry(node).or_insert(Moment::now().at);
+    }
+
     /// Records that the program of `node` restarts.
     pub(crate) fn record_start(&mut self, node: NodeId) {
         self.clients.record_start(node);
         self.traffic.service.record_start(node);
         self.traffic.unanswered.record_start(node);
         self.suspects.record_stop(node);
+        self.exits.workers.record_restart(node);
     }
 
     /// Observes a tracer request for `node`, and takes the redirected output from its response.

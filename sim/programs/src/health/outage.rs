@@ -32,6 +32,11 @@ impl Outage {
         }
     }
 
+    pub(super) fn record_error(&mut self, role: &'static str, error: &str) {
+        self.record(role);
+        self.last_error = Some(error.replace(['\r', '\n'], " "));
+    }
+
     pub(super) fn count(&self) -> usize {
         self.moments.len()
     }

@@ -35,7 +35,7 @@ pub(super) struct HttpResponse {
     buffer: Vec<u8>,
     size: u64,
     began: Option<Time>,
-    /// The status, if it blames the server.
+    /// The status, if the server has failed or has shed the request.
     pub(super) error: Option<String>,
     /// Whether the response has ended, or has turned out to be a stream.
     pub(super) is_complete: bool,
@@ -101,7 +101,8 @@ impl HttpResponse {
             self.size = self.buffer.len() as u64;
             return true;
         }
-        self.error = status.lines().next().filter(|it| it.starts_with('5')).map(preview::shorten);
+        let is_error = |it: &&str| it.starts_with('5') || it.starts_with("429");
+        self.error = status.lines().next().filter(is_error).map(preview::shorten);
         let is_upgrade = status.starts_with("101");
         let has_body =
             is_readable && (is_upgrade || status.starts_with('2') && !status.starts_with("204"));

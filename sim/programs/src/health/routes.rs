@@ -15,7 +15,6 @@ use squall::prelude::{NodeId, Span, Time};
 use squall::sorted::VecMap;
 use std::net::SocketAddrV4;
 
-pub(super) const AMBIGUOUS_REQUEST: &str = "ambiguous-request";
 pub(super) const ROUTES_MAX: usize = 1024;
 const LISTED_MAX: usize = 6;
 /// A response that follows a cancellation this closely was caused by it.
@@ -46,6 +45,14 @@ struct Failure {
     can_warn: bool,
 }
 
+#[derive(Default)]
+struct Failures {
+    /// The failures since the route's last success.
+    latest: Vec<Failure>,
+    /// The earlier requests whose clients stopped waiting.
+    timeouts: Vec<Failure>,
+}
+
 /// A route whose last requests were not served.
 pub(super) struct Finding {
     pub(super) endpoint: Endpoint,
@@ -67,10 +74,11 @@ pub(super) enum FindingKind {
 pub(super) struct Routes {
     /// The key `long_polls` of each node that has it.
     pub(super) long_polls: VecMap<NodeId, &'static [String]>,
+    /// When each node first became ready. Earlier requests may fail.
+    pub(super) ready_at: VecMap<NodeId, Time>,
     /// The open requests, by connection and HTTP/2 stream.
     requests: VecMap<(Connection, u32), Request>,
-    /// The failures of each route since its last success.
-    failures: VecMap<(Endpoint, String), Vec<Failure>>,
+    failures: VecMap<(Endpoint, String), Failures>,
     /// The longest latency of a success on each route.
     latencies: VecMap<(Endpoint, String), Span>,
 }
@@ -106,8 +114,12 @@ impl Routes {
                 request.cadence.record(now);
                 request.has_data = true;
                 if request.cancelled.is_none() && began + RESPONSE_TIME <= now {
-                    self.failures.remove(&(endpoint, request.route.clone()));
+                    self.clear_failures(&(endpoint, request.route.clone()));
                 }
+                self.requests.insert(key, request);
+            }
+            RequestEvent::Upload => {
+                request.can_warn &= now < began + RESPONSE_TIME;
                 self.requests.insert(key, request);
             }
             RequestEvent::End(None) => {
@@ -136,9 +148,15 @@ impl Routes {
         }
     }
 
+    fn clear_failures(&mut self, route: &(Endpoint, String)) {
+        if let Some(Failures { latest, timeouts }) = self.failures.get_mut(route) {
+            timeouts.extend(latest.drain(..).filter(|it| it.error.is_none()));
+        }
+    }
+
     pub(super) fn record_success(&mut self, endpoint: Endpoint, route: String, latency: Span) {
         let key = (endpoint, route);
-        self.failures.remove(&key);
+        self.clear_failures(&key);
         if self.latencies.len() < ROUTES_MAX || latency >= RESOLUTION {
             let longest = self.latencies.entry(key).or_insert(latency);
             *longest = latency.max(*longest);
@@ -167,32 +185,74 @@ impl Routes {
                 && !timeline.is_disturbed(last, last + limit)
                 && last.max(timeline.quiet_since()) + HANG_TIME <= end;
             let kind = if hangs { FindingKind::Hanging } else { FindingKind::Open };
-            findings.push(Finding::new(*endpoint, &request.route, request.moment, kind));
+            let since = Moment { at: last, ..request.moment };
+            findings.push(Finding::new(*endpoint, &request.route, since, kind));
         }
-        for ((endpoint, route), failures) in &self.failures {
-            let failures = || failures.iter().filter(|it| it.moment.at < end);
-            let unexplained =
-                || failures().filter(|it| !timeline.is_disturbed(it.moment.at, it.ended));
-            let Some((first, last)) = failures().next().zip(failures().next_back()) else {
-                continue;
-            };
-            let is_notable = (is_unchecked || unexplained().next().is_some())
-                && (last.error.is_some() || last.moment.at + RESOLUTION <= last.ended);
-            if !is_notable && failures().count() < MIN_UNANSWERED {
-                continue;
+        for (route, failures) in &self.failures {
+            findings.extend(failures.judge_latest(route, timeline, is_unchecked));
+            if let Some(latency) = self.latencies.get(route) {
+                let can_warn = self.long_polls.contains_key(&route.0.node);
+                findings.extend(failures.judge_timeouts(route, timeline, *latency, can_warn));
             }
-            let mut finding = Finding::new(*endpoint, route, first.moment, FindingKind::Open);
-            if let Some(error) = &last.error {
-                finding.kind = FindingKind::Failed;
-                finding.text += &format!(" ({})", error.replace(['\r', '\n'], " "));
-            } else if unexplained().filter(|it| it.can_warn).count() >= MIN_UNANSWERED
-                && first.moment.at + RESPONSE_TIME <= last.ended
-            {
-                finding.kind = FindingKind::Hanging;
-            }
-            findings.push(finding);
         }
         findings
+    }
+}
+
+impl Failure {
+    fn is_unexplained(&self, timeline: &Timeline) -> bool {
+        self.moment.at < timeline.extended_end && !timeline.is_disturbed(self.moment.at, self.ended)
+    }
+}
+
+impl Failures {
+    fn judge_latest(
+        &self,
+        (endpoint, route): &(Endpoint, String),
+        timeline: &Timeline,
+        is_unchecked: bool,
+    ) -> Option<Finding> {
+        let failures = || self.latest.iter().filter(|it| it.moment.at < timeline.extended_end);
+        let unexplained = || failures().filter(|it| it.is_unexplained(timeline));
+        let (first, last) = (failures().next()?, failures().next_back()?);
+        let is_notable = (is_unchecked || unexplained().next().is_some())
+            && (last.error.is_some() || last.moment.at + RESOLUTION <= last.ended);
+        if !is_notable && failures().count() < MIN_UNANSWERED {
+            return None;
+        }
+        let mut finding = Finding::new(*endpoint, route, first.moment, FindingKind::Open);
+        if let Some(error) = &last.error {
+            finding.kind = FindingKind::Failed;
+            finding.text += &format!(" ({})", error.replace(['\r', '\n'], " "));
+        } else if unexplained().filter(|it| it.can_warn).count() >= MIN_UNANSWERED
+            && first.moment.at + RESPONSE_TIME <= last.ended
+        {
+            finding.kind = FindingKind::Hanging;
+        }
+        Some(finding)
+    }
+
+    /// Reports the timeouts between successes that took much longer than `latency`.
+    fn judge_timeouts(
+        &self,
+        (endpoint, route): &(Endpoint, String),
+        timeline: &Timeline,
+        latency: Span,
+        can_warn: bool,
+    ) -> Option<Finding> {
+        let limit = RESOLUTION.max(latency * 2);
+        let is_overdue =
+            |it: &&Failure| it.is_unexplained(timeline) && it.moment.at + limit <= it.ended;
+        let overdue: Vec<_> = self.timeouts.iter().filter(is_overdue).collect();
+        let recent = overdue.last_chunk::<MIN_UNANSWERED>()?;
+        let mut cadence = Cadence::new(recent[0].ended);
+        recent.iter().for_each(|it| cadence.record(it.ended));
+        let hangs =
+            can_warn && recent[0].can_warn && !cadence.has_stopped(timeline.end, RESPONSE_TIME);
+        let kind = if hangs { FindingKind::Hanging } else { FindingKind::Open };
+        let mut finding = Finding::new(*endpoint, route, overdue[0].moment, kind);
+        finding.text += " (some requests)";
+        Some(finding)
     }
 }
 
@@ -205,10 +265,12 @@ impl Request {
     }
 
     fn fail(&self, routes: &mut Routes, endpoint: Endpoint, error: Option<String>, ended: Time) {
-        if self.cancelled.is_none() {
-            let can_warn = self.can_warn && !self.has_data && error.is_none();
+        let was_ready = routes.ready_at.get(&endpoint.node).is_some_and(|at| *at <= self.moment.at);
+        if self.cancelled.is_none() && was_ready {
+            let may_stream = self.has_data && !routes.long_polls.contains_key(&endpoint.node);
+            let can_warn = self.can_warn && !may_stream && error.is_none();
             let failure = Failure { moment: self.moment, ended, error, can_warn };
-            routes.failures.entry((endpoint, self.route.clone())).or_default().push(failure);
+            routes.failures.entry((endpoint, self.route.clone())).or_default().latest.push(failure);
         }
     }
 }
@@ -241,10 +303,12 @@ impl FindingKind {
         let mut declare = "name the routes that may wait in the server's `long_polls`".to_string();
         if own.iter().any(|it| !routes.long_polls.contains_key(&it.endpoint.node)) {
             declare += ", or set that to `[]` if there are none";
+        } else {
+            declare += ", or wait for a slow response in a final check";
         }
         let (reason, sentence) = match self {
             FindingKind::Hanging => (
-                AMBIGUOUS_REQUEST,
+                "ambiguous-request",
                 format!(
                     "no response ended for {list}; that is a hang, unless the route is meant to \
                      wait; {declare}"

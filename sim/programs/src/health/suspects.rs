@@ -17,7 +17,8 @@ const MAX_SUSPECTS: usize = 1000;
 /// A script that runs one executable this often in a row has a loop, whatever the arguments are.
 const LOOP_RUNS: u32 = 5;
 
-const IDENTIFY_HINT: &str = "start the server with `exec`, or set `ready.port`";
+const IDENTIFY_HINT: &str = "start the server with `exec` or set `ready.port`, and check a \
+                             worker's results in a final check";
 
 struct Suspect {
     node: NodeId,

@@ -56,6 +56,8 @@ pub(crate) struct Traffic {
     ports: VecMap<(NodeId, u16), Port>,
     /// The addresses with a request that the endpoint has not answered, while it is not serving.
     waiting: VecSet<(Endpoint, SocketAddrV4)>,
+    /// The connections with an unanswered long poll, for which 504 may mean that nothing happened.
+    polling: VecSet<(Endpoint, SocketAddrV4)>,
 }
 
 fn segment_kind(packet: &Packet) -> Option<SegmentKind> {
@@ -115,7 +117,7 @@ impl Traffic {
         Some(Moment::START.warning(Waiver::IdleNodes.name(), sentence, 1))
     }
 
-    /// Returns a note about a port whose errors squall reads, but whose requests it does not follow.
+    /// Returns a note about a port on which squall reads errors, but does not follow requests.
     pub(super) fn unmatched_note(&self, roster: &Roster) -> Option<ProtocolWarning> {
         let is_unmatched = |it: &Port| it.is_decoded() && !it.is_http && !it.is_http2;
         let ((node, port), _) = self.ports.iter().find(|(_, port)| is_unmatched(port))?;
@@ -182,7 +184,11 @@ impl Traffic {
             }
             let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
             let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
-            if !is_relevant || !process.is_ready() || self.unanswered.is_long_poll(node, packet) {
+            if self.unanswered.is_long_poll(node, packet) {
+                self.polling.insert((endpoint, from));
+                continue;
+            }
+            if !is_relevant || !process.is_ready() {
                 continue;
             }
             let is_first = matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0);
@@ -228,18 +234,24 @@ impl Traffic {
             None => is_error(response),
         };
         if !is_success && blames_server && process.is_ready() {
-            port.errors.record(process.role());
-            port.errors.last_error = Some(preview::describe(response).replace(['\r', '\n'], " "));
+            port.errors.record_error(process.role(), &preview::describe(response));
         }
     }
 
     /// Records what a node has sent on an HTTP/2 stream.
     pub(crate) fn record_stream_event(&mut self, process: &Process, sent: StreamEvent) {
-        let StreamEvent { ends: (from, to), stream, is_from_client, event } = sent;
+        let StreamEvent { ends: (from, to), stream, is_from_client, has_failed, event } = sent;
         let (server, client) = if is_from_client { (to, from) } else { (from, to) };
         let Some(node) = process.run.participant_at(*server.ip()) else { return };
         let Some(port) = self.ports.get_mut(&(node, server.port())) else { return };
         port.is_http2 = true;
+        // `record_sent` takes a segment with both data and a stream's error as a success.
+        if has_failed
+            && let RequestEvent::End(Some(error)) = &event
+            && process.is_ready()
+        {
+            port.errors.record_error(process.role(), error);
+        }
         let key = ((Endpoint { node, port: Some(server.port()) }, client), stream);
         if let RequestEvent::Begin(line) = event {
             let can_warn = !(self.unanswered.infers_polls(node) && is_long_poll(&line));
@@ -280,7 +292,10 @@ impl Traffic {
                     continue;
                 }
                 (Some(meaning), _) => meaning != Meaning::Data,
-                (None, Some(digit)) => *digit == b'5',
+                (None, Some(digit)) => {
+                    let is_poll = self.polling.remove(&(endpoint, to));
+                    *digit == b'5' && !(is_poll && payload.get(9..12) == Some(b"504"))
+                }
                 (None, None) if state.is_http => continue,
                 (None, None) => {
                     let is_reply =
@@ -303,8 +318,7 @@ impl Traffic {
                     let is_rejection = labels.meaning(index) == Some(Meaning::Rejection);
                     let errors =
                         if is_rejection { &mut state.rejections } else { &mut state.errors };
-                    errors.record(process.role());
-                    errors.last_error = Some(describe().replace(['\r', '\n'], " "));
+                    errors.record_error(process.role(), &describe());
                 }
                 self.service.record_reply(endpoint, process.role(), Reply::Error(&describe));
             }

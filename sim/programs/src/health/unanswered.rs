@@ -149,7 +149,8 @@ impl Unanswered {
         let now = self.now();
         if segment.kind() == SegmentKind::Fin {
             self.routes.record_half_close(key, now.at);
-            self.routes.cancel(&|connection, stream, _| connection == key && stream > 0, now.at);
+        } else if !payload.is_empty() {
+            self.routes.update((key, 0), RequestEvent::Upload, now.at);
         }
         if matches!(segment.kind(), SegmentKind::Syn | SegmentKind::Reset) {
             self.routes.cancel(&|connection, _, _| connection == key, now.at);
@@ -174,11 +175,15 @@ impl Unanswered {
         let endpoint = Endpoint { node, port: Some(packet.source().port()) };
         let (key, payload) = ((endpoint, packet.destination()), packet.payload());
         let now = self.now().at;
+        let is_closed = matches!(segment.kind(), SegmentKind::Fin | SegmentKind::Reset);
+        if is_closed {
+            let is_own = |it: Connection| it == key || it.1 == packet.source();
+            self.routes.cancel(&|connection, stream, _| stream > 0 && is_own(connection), now);
+        }
         let Some(request) = self.requests.get_mut(&key) else { return };
         let (bytes, was_complete) =
             (request.new_part(segment.sequence(), payload), request.response.is_complete);
         request.response.append(bytes, segment.kind() == SegmentKind::Fin, now);
-        let is_closed = matches!(segment.kind(), SegmentKind::Fin | SegmentKind::Reset);
         if request.response.has_ended {
             self.routes.update((key, 0), RequestEvent::End(request.response.error.clone()), now);
         } else if is_closed {
@@ -218,13 +223,15 @@ impl Unanswered {
         for key in classes.into_iter().map(|class| (endpoint, class)) {
             if matches!(key.1, Class::Route(_) | Class::Target(_)) {
                 // A client's close proves no hang if it discards a body, or if the handler goes on.
-                if !is_complete || is_success && ended + RESOLUTION <= now {
+                let has_gone_on = is_success && ended + RESOLUTION <= now;
+                if !is_complete || has_gone_on {
                     self.latencies.remove(&key);
                 }
                 let usual = self.latencies.get(&key).copied();
                 let limit = RESOLUTION.max(usual.unwrap_or(Span::ZERO) * LATENCY_FACTOR);
                 // A handler that hangs until it is cancelled may then respond.
-                if !is_complete || is_timeout || closed.is_some() && waited >= limit {
+                let is_slow = has_gone_on && matches!(key.1, Class::Target(_));
+                if !is_complete || is_timeout || closed.is_some() && waited >= limit && !is_slow {
                     continue;
                 }
                 let has_room = usual.is_some() || self.latencies.len() < ROUTES_MAX;
@@ -422,7 +429,13 @@ impl Unanswered {
     pub(super) fn findings(&self, timeline: &Timeline, is_unchecked: bool) -> Vec<Finding> {
         let hanging = self.kinds.keys().flat_map(|node| self.hanging(*node));
         let mut findings: Vec<_> = hanging.map(|it| it.finding(FindingKind::Hanging)).collect();
-        findings.extend(self.backlog.iter().map(|it| it.finding(FindingKind::Open)));
+        for Suspect { endpoint, class, since, .. } in &self.backlog {
+            if let Class::Route(line) | Class::Target(line) = class
+                && self.outages.contains_key(&(*endpoint, class.clone()))
+            {
+                findings.push(Finding::new(*endpoint, &route_of(line), *since, FindingKind::Open));
+            }
+        }
         let is_obstructed = |connection: Connection| {
             self.silenced.contains(&connection.0)
                 || self.requests.get(&connection).is_some_and(Exchange::may_wait_for_client)

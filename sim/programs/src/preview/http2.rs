@@ -30,8 +30,9 @@ const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED 
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
 /// The gRPC status codes that blame the server, from `DEADLINE_EXCEEDED` to `DATA_LOSS`.
 const SERVER_STATUSES: [u32; 5] = [4, 12, 13, 14, 15];
-/// `CANCELLED` and `DEADLINE_EXCEEDED`, with which a handler ends when its client stops waiting.
-const CANCELLED_STATUSES: [u32; 2] = [1, 4];
+const CANCELLED: u32 = 1;
+/// A handler can end with this status just before its client cancels the call.
+const DEADLINE_EXCEEDED: u32 = 4;
 /// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which can be ordinary results.
 const AMBIGUOUS_STATUSES: [u32; 3] = [2, 8, 9];
 /// The names of HTTP/2's error codes, in order from 0.
@@ -116,9 +117,12 @@ impl Http2 {
         };
         if self.is_client {
             self.events.push((stream, RequestEvent::Begin(text.clone())));
-        } else if CANCELLED_STATUSES.contains(&grpc_status) {
+        } else if grpc_status == DEADLINE_EXCEEDED {
             self.events.push((stream, RequestEvent::Cancel));
-        } else if self.failed_stream == Some(stream) || AMBIGUOUS_STATUSES.contains(&grpc_status) {
+        } else if self.failed_stream == Some(stream)
+            || grpc_status == CANCELLED
+            || AMBIGUOUS_STATUSES.contains(&grpc_status)
+        {
             self.events.push((stream, RequestEvent::End(Some(super::shorten(&text)))));
         }
         let text = format!("{text} (stream {stream})");
@@ -186,7 +190,8 @@ impl Decoder for Http2 {
         let event = match kind {
             RST_STREAM => RequestEvent::Cancel,
             DATA | HEADERS if !self.is_client && flags & END_STREAM != 0 => RequestEvent::End(None),
-            DATA if !self.is_client => RequestEvent::Data,
+            DATA if self.is_client => RequestEvent::Upload,
+            DATA => RequestEvent::Data,
             _ => return frame,
         };
         self.events.push((stream, event));
@@ -195,7 +200,8 @@ impl Decoder for Http2 {
 
     fn take_events(&mut self, ends: (SocketAddrV4, SocketAddrV4), events: &mut Vec<StreamEvent>) {
         for (stream, event) in self.events.drain(..) {
-            events.push(StreamEvent { ends, stream, is_from_client: self.is_client, event });
+            let (is_from_client, has_failed) = (self.is_client, self.failed_stream == Some(stream));
+            events.push(StreamEvent { ends, stream, is_from_client, has_failed, event });
         }
     }
 }

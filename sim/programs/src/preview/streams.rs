@@ -51,6 +51,8 @@ pub(super) trait Decoder {
 pub(crate) enum RequestEvent {
     /// The request's method, or `gRPC`, and its target.
     Begin(String),
+    /// A part of the request's body.
+    Upload,
     /// A part of the response.
     Data,
     /// The end of the response, with its error if that may be the server's.
@@ -64,6 +66,8 @@ pub(crate) struct StreamEvent {
     pub(crate) ends: (SocketAddrV4, SocketAddrV4),
     pub(crate) stream: u32,
     pub(crate) is_from_client: bool,
+    /// Whether the stream's status blames the server.
+    pub(crate) has_failed: bool,
     pub(crate) event: RequestEvent,
 }
 

@@ -410,7 +410,7 @@ impl Process {
         let mut health = self.run.health();
         health.listeners.set_program(self.id, program);
         if program.is_some() {
-            health.repeats.record_ready(self.id);
+            health.record_ready(self.id);
         }
     }
 

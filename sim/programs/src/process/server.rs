@@ -114,6 +114,12 @@ impl Server {
         }
     }
 
+    /// Returns the time since the server became ready, or zero if it has not.
+    pub(super) fn uptime(&self, now: Now) -> Span {
+        let ready_at = self.evidence.as_ref().and_then(|it| it.ready_at);
+        Span::nanos(ready_at.map_or(0, |at| now.monotonic.saturating_sub(at)))
+    }
+
     /// Judges the exit of a process by the evidence other than its ports.
     pub(super) fn identify(&self, process: &ProcessExit, now: Now) -> Identity {
         let is_named = !self.ports.is_empty();

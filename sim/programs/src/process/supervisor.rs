@@ -502,6 +502,11 @@ impl Supervisor {
     fn record_evidence(&self, run: &Run, now: Now, event: &ProcessEvent, change: Option<&Change>) {
         let (mut health, job) = (run.health(), self.job.id);
         health.suspects.observe(job, event);
+        if let ProcessEvent::Started(process) = event
+            && !process.is_main
+        {
+            health.exits.workers.record_start(self.node, process.command, self.server.uptime(now));
+        }
         match (event, change) {
             (_, Some(Change::Replaced)) => health.suspects.discard_server(job),
             (ProcessEvent::Uncaught(exception), _) => {
@@ -513,7 +518,7 @@ impl Supervisor {
                 if is_server || self.server.identify(process, now) != Identity::Helper {
                     health.suspects.add(self.node, job, process, is_server);
                 } else if self.is_ready && change.is_none() {
-                    health.exits.workers.record_exit(self.node, process);
+                    health.exits.workers.record_exit(self.node, process, self.server.uptime(now));
                 }
             }
             _ => {}

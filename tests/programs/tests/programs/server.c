@@ -61,6 +61,7 @@ static void serve_bytes(const char *response, int size) {
                     if (has_changed("block-order-1") && memmem(request, 16, "/1 ", 3)) pause();
                     if (has_changed("overload-orders") && (time(NULL) < changes_at + 11 || memmem(request, 16, "/1 ", 3)))
                         continue;
+                    if (has_changed("mute-writes") && memmem(request, 32, "Write", 5)) continue;
                     if (has_changed("drop-orders")) break;
                     if (has_changed("event-orders") || has_changed("stall-orders")) {
                         dprintf(connection, "HTTP/1.1 200 X\r\nContent-Type: text/%sstream\r\n\r\n", change[0] == 'e' ? "event-" : "");
@@ -170,6 +171,7 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "get")) request("GET", *++steps);
         else if (!strcmp(step, "post")) request("POST", *++steps);
         else if (!strcmp(step, "call")) request(NULL, *++steps);
+        else if (!strcmp(step, "write")) headers = "Write: 1\r\n";
         else if (!strcmp(step, "follow")) reads_to_end = 1;
         else if (!strcmp(step, "notify")) request("vote", *++steps);
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));

@@ -46,6 +46,8 @@ tests![
     undeclared_long_poll_is_neither_blamed_nor_hidden,
     stream_that_stalls_is_reported,
     many_timeouts_do_not_hide_a_hang,
+    successes_on_the_same_route_do_not_hide_timeouts,
+    declared_long_poll_may_time_out,
     frequent_successes_do_not_hide_rare_failures,
     grpc_method_that_hangs_is_reported,
     run_says_what_it_has_not_checked,
@@ -352,7 +354,16 @@ fn crashed_workers_are_counted() {
         LISTENS.run("crashes", &format!("exec $S listen respawn sleep {seconds} exit 1"))
     };
     workers(3).assert_passes(&["unexpected-exit: n1 had 6 worker processes that failed"]);
-    workers(15).assert_notes(&["failed-processes: whether it matters that"]);
+    let rest = "ready.port = 80\n[[faults]]\nat = '1s'\nfor = '1ms'\nnodes = 'n1'\npause = {}";
+    let consumer = |status: u32| {
+        let script = format!("$S sleep 3 exit {status} & exec $S listen");
+        Case { rest, ..PLAIN }.run("consumer", &script)
+    };
+    consumer(1).assert_passes(&["ambiguous-exit: n1 ran a process from its start"]);
+    consumer(0).assert_notes(&["ended-processes: "]);
+    let validators = "while sleep 1; do $S exit 1; done & exec $S listen";
+    LISTENS.run("validators", validators).assert_notes(&["ended-processes: "]);
+    workers(15).assert_notes(&["ended-processes: whether it matters that"]);
     let once = "unexpected-exit: n1 had 1 unexpected exit";
     LISTENS.run("crashes", "$S listen sleep 2 exit 1; sleep 1; $S listen").assert_passes(&[once]);
     LISTENS.run("crashes", "$S sleep 1 exit 1 & $S listen &").assert_passes(&[once]);
@@ -766,7 +777,24 @@ fn many_timeouts_do_not_hide_a_hang() {
         WITHOUT_POLLS.run("backlog", &after_change("overload-orders", &requests))
     };
     run(1).assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
-    run(2).assert_notes(&[]);
+    run(2).assert_notes(&["open-requests: whether a response was due for `GET /orders/*` (some"]);
+}
+
+fn successes_on_the_same_route_do_not_hide_timeouts() {
+    let requests = "for i in $(seq 18); do sleep 0.3
+        timeout 0.5 $S path /orders write post {ip.n1} exit 0; $S path /orders post {ip.n1} exit 0
+        done &";
+    let script = after_change("mute-writes", requests);
+    WITHOUT_POLLS
+        .run("some-hang", &script)
+        .assert_passes(&["ambiguous-request: no response ended for `POST /orders` (some"]);
+}
+
+fn declared_long_poll_may_time_out() {
+    let script = "test {index} = 2 || exec $S listen serve 504
+        while sleep 1; do $S path /next get {ip.n1} exit 0; done";
+    Case { rest: "long_polls = ['/next']", ..PAIR }.run("poll-504", script).assert_notes(&[]);
+    WITHOUT_POLLS.run("poll-504", script).assert_passes(&["idle-nodes: n1 served nothing"]);
 }
 
 fn frequent_successes_do_not_hide_rare_failures() {

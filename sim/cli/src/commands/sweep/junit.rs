@@ -105,7 +105,10 @@ fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCa
         let status = CaseStatus::Error;
         cases.push(TestCase { name: name.clone(), seconds: 0.0, status, failure_text });
     }
-    if summary.state == SweepStatus::Interrupted && !variant.tally.is_cut_short() {
+    if summary.state == SweepStatus::Interrupted
+        && variant.tally.runs > 0
+        && !variant.tally.is_cut_short()
+    {
         let message = "the sweep was interrupted, or shards are missing".to_string();
         let failure_text = ["incomplete".to_string(), message, run_count(variant.tally.runs)];
         let status = CaseStatus::Error;
