@@ -119,7 +119,8 @@ impl Routes {
                 self.requests.insert(key, request);
             }
             RequestEvent::Upload => {
-                request.can_warn &= now < began + RESPONSE_TIME;
+                // A server need not respond before a streaming upload has ended.
+                request.can_warn &= request.has_data || now < began + RESPONSE_TIME;
                 self.requests.insert(key, request);
             }
             RequestEvent::End(None) => {

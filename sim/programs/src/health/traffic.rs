@@ -33,6 +33,8 @@ struct Port {
     /// Whether a response has been decoded as gRPC or PostgreSQL.
     has_decoded_response: bool,
     is_http2: bool,
+    /// Whether the port has answered 504, as some long polls do.
+    has_timeouts: bool,
     /// Whether the port has answered a participant of another kind than its node.
     has_outside_client: bool,
     /// The errors of the whole run, other than refusals, even if successes came in between.
@@ -150,9 +152,11 @@ impl Traffic {
             if has_ended || is_standby {
                 return None;
             }
+            let declare =
+                if port.has_timeouts { "name the route in `long_polls`, or " } else { "" };
             let sentence = format!(
                 "{} kept failing some requests on port {number} without a fault, from {} ms on; it \
-                 answered `{error}`; if that is intended, {}",
+                 answered `{error}`; if that is intended, {declare}{}",
                 roster.name(node),
                 first.at,
                 allow_hint(Waiver::IdleNodes)
@@ -294,7 +298,9 @@ impl Traffic {
                 (Some(meaning), _) => meaning != Meaning::Data,
                 (None, Some(digit)) => {
                     let is_poll = self.polling.remove(&(endpoint, to));
-                    *digit == b'5' && !(is_poll && payload.get(9..12) == Some(b"504"))
+                    let is_timeout = payload.get(9..12) == Some(b"504");
+                    state.has_timeouts |= is_timeout && !is_poll;
+                    *digit == b'5' && !(is_poll && is_timeout)
                 }
                 (None, None) if state.is_http => continue,
                 (None, None) => {

@@ -160,7 +160,7 @@ fn killed_sweep_is_resumed() {
 fn shards_leave_coverage_to_the_merge() {
     for setting in [
         "scenario.expect.violated=panic",
-        "faults=[{when={event='crash',required=true},nodes='n1',crash={}},\
+        "faults=[{when={event='written',nth=999999,required=true},nodes='n1',crash={}},\
          {at='1ms',for='1ms',nodes='n1',pause={}}]",
     ] {
         let [first, second, merged] = ["gap-1", "gap-2", "gap-merged"].map(TempDir::new);
