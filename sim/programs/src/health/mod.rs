@@ -185,8 +185,8 @@ pub(crate) fn update_outcome(
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
         let is_restarting = |node| health.exits.count(node) > 1;
         let stuck = health.repeats.warnings(roster, &timeline, load, &is_restarting);
-        if stuck.is_empty() && is_unchecked {
-            warnings.extend(health.repeats.periodic_note(roster, &timeline));
+        if stuck.is_empty() {
+            warnings.extend(health.repeats.periodic_note(roster, &timeline, is_unchecked));
         }
         warnings.extend(stuck);
     }

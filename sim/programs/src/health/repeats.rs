@@ -16,6 +16,9 @@ use squall::sorted::VecMap;
 /// Lines that are printed within this time of each other count as one occurrence.
 const RESOLUTION: Span = Span::millis(100);
 const MIN_OCCURRENCES: usize = 5;
+/// Requests cause lines at random times. The absence of such a line before the faults is no chance
+/// if this many were to be expected.
+const MIN_RANDOM_OCCURRENCES: usize = 15;
 /// The shortest time without faults from which anything is concluded.
 const MIN_QUIET: Span = Span::secs(2);
 /// A line must repeat for this long, or for half of the time since the last fault.
@@ -99,6 +102,8 @@ struct Repetition {
     period: Span,
     /// Whether the line's numbers have stayed the same.
     is_constant: bool,
+    /// Whether the pauses are those of a timer, with jitter or backoff.
+    is_regular: bool,
 }
 
 #[derive(Default)]
@@ -155,13 +160,16 @@ impl Repeats {
         let describe = |node: NodeId| {
             let own = self.lines.iter().filter(|((_, other), _)| *other == node);
             let suspects = own.filter_map(|((key, _), line)| {
-                let Repetition { count, period, is_constant } = line.repetition(timeline)?;
+                let Repetition { count, period, is_constant, is_regular } =
+                    line.repetition(timeline)?;
                 let tone = tone_of(&line.text);
+                let expected =
+                    if is_idle || is_regular { MIN_OCCURRENCES } else { MIN_RANDOM_OCCURRENCES };
                 let is_suspect = tone == Tone::Recovery
                     || is_idle && (tone == Tone::Error || line.has_sped_up(period, timeline))
                     || is_constant && (tone == Tone::Work || is_idle && tone == Tone::Trouble)
                     || is_constant && !load.has_drivers && line.was_counting(timeline)
-                    || self.is_new(key, tone, period, timeline);
+                    || self.is_new(key, tone, period * expected as u64, timeline);
                 is_suspect.then_some(((tone, count), line))
             });
             let ((_, count), line) = suspects.max_by_key(|(rank, _)| *rank)?;
@@ -177,15 +185,20 @@ impl Repeats {
         nodes.filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
-    /// Returns a note about a line that repeats to the end, but looks like a heartbeat.
+    /// Returns a note about a line that repeats to the end, but may be routine. If the run has
+    /// checks, the line must have begun with the faults.
     pub(super) fn periodic_note(
         &self,
         roster: &Roster,
         timeline: &Timeline,
+        is_unchecked: bool,
     ) -> Option<ProtocolWarning> {
-        let periodic = self.lines.iter().filter_map(|((_, node), line)| {
-            let (is_constant, tone) = (line.repetition(timeline)?.is_constant, tone_of(&line.text));
-            (is_constant || tone != Tone::Neutral).then_some((tone, *node, line))
+        let periodic = self.lines.iter().filter_map(|((key, node), line)| {
+            let Repetition { period, is_constant, .. } = line.repetition(timeline)?;
+            let tone = tone_of(&line.text);
+            let is_open = is_unchecked && (is_constant || tone != Tone::Neutral)
+                || self.is_new(key, tone, period * MIN_OCCURRENCES as u64, timeline);
+            is_open.then_some((tone, *node, line))
         });
         let (_, node, line) = periodic.max_by_key(|(tone, ..)| *tone)?;
         let sentence = format!(
@@ -198,7 +211,7 @@ impl Repeats {
 
     /// Returns true if no node repeated a line before the first fault, although there was time to:
     /// before that fault, or in a long time after it.
-    fn is_new(&self, key: &str, tone: Tone, period: Span, timeline: &Timeline) -> bool {
+    fn is_new(&self, key: &str, tone: Tone, needed: Span, timeline: &Timeline) -> bool {
         let Some(first_fault) = timeline.first_fault() else { return false };
         let alike = self.lines.iter().filter(|((other, _), _)| other == key);
         let Some(&began) = alike.filter_map(|(_, line)| line.times.get(1)).min() else {
@@ -206,7 +219,7 @@ impl Repeats {
         };
         // Routine lines, such as those for requests, begin only when the programs are ready.
         let all_ready = self.ready_at.values().copied().max().filter(|_| tone == Tone::Neutral);
-        let needed = (period * MIN_OCCURRENCES as u64).max(MIN_QUIET);
+        let needed = needed.max(MIN_QUIET);
         let start = all_ready.unwrap_or(Time::ZERO);
         first_fault <= began
             && (start + needed <= first_fault || start + needed.max(WARM_UP) <= began)
@@ -244,7 +257,11 @@ impl Line {
         let period = last.since(first) / (times.len() as u64 - 1);
         let is_long = last.since(first) >= LONG_ENOUGH.min(end.since(start) / 2);
         let is_constant = self.changes.last().is_none_or(|at| *at <= first);
-        let repetition = Repetition { count: times.len(), period, is_constant };
+        let is_regular = times.windows(3).all(|it| {
+            let (pause, next) = (it[1].since(it[0]), it[2].since(it[1]));
+            pause <= next * 2 && next * 2 <= pause * 5
+        });
+        let repetition = Repetition { count: times.len(), period, is_constant, is_regular };
         (is_long && end.since(last) <= period * 3).then_some(repetition)
     }
 }

@@ -76,6 +76,7 @@ pub(super) struct Routes {
     pub(super) long_polls: VecMap<NodeId, &'static [String]>,
     /// When each node first became ready. Earlier requests may fail.
     pub(super) ready_at: VecMap<NodeId, Time>,
+    first_successes: VecMap<Endpoint, Time>,
     /// The open requests, by connection and HTTP/2 stream.
     requests: VecMap<(Connection, u32), Request>,
     failures: VecMap<(Endpoint, String), Failures>,
@@ -126,6 +127,7 @@ impl Routes {
             RequestEvent::End(None) => {
                 let is_cause = |at| began + REACTION_TIME <= at && now < at + REACTION_TIME;
                 if !request.cancelled.is_some_and(is_cause) {
+                    self.first_successes.entry(endpoint).or_insert(now);
                     self.record_success(endpoint, request.route, now.max(began).since(began));
                 }
             }
@@ -164,7 +166,8 @@ impl Routes {
         }
     }
 
-    /// One or two failures under a fault are left to the run's checks, if it has any.
+    /// One or two failures under a fault, or before their port's first success, are left to the
+    /// run's checks, if it has any.
     /// `is_obstructed` selects the connections on which the server may be unable to respond.
     pub(super) fn findings(
         &self,
@@ -190,7 +193,8 @@ impl Routes {
             findings.push(Finding::new(*endpoint, &request.route, since, kind));
         }
         for (route, failures) in &self.failures {
-            findings.extend(failures.judge_latest(route, timeline, is_unchecked));
+            let served_at = self.first_successes.get(&route.0).copied().unwrap_or(Time::ZERO);
+            findings.extend(failures.judge_latest(route, timeline, served_at, is_unchecked));
             if let Some(latency) = self.latencies.get(route) {
                 let can_warn = self.long_polls.contains_key(&route.0.node);
                 findings.extend(failures.judge_timeouts(route, timeline, *latency, can_warn));
@@ -211,12 +215,13 @@ impl Failures {
         &self,
         (endpoint, route): &(Endpoint, String),
         timeline: &Timeline,
+        served_at: Time,
         is_unchecked: bool,
     ) -> Option<Finding> {
         let failures = || self.latest.iter().filter(|it| it.moment.at < timeline.extended_end);
         let unexplained = || failures().filter(|it| it.is_unexplained(timeline));
         let (first, last) = (failures().next()?, failures().next_back()?);
-        let is_notable = (is_unchecked || unexplained().next().is_some())
+        let is_notable = (is_unchecked || unexplained().any(|it| served_at <= it.moment.at))
             && (last.error.is_some() || last.moment.at + RESOLUTION <= last.ended);
         if !is_notable && failures().count() < MIN_UNANSWERED {
             return None;

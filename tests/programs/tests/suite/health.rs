@@ -471,6 +471,14 @@ fn line_that_repeats_after_the_faults_is_reported() {
     crashes.run("repeats", &repeat("saved snapshot", 99)).assert_passes(&[]);
     crashes.run("repeats", &after_crash(repeat("copying segment", 99))).assert_passes(&[repeated]);
     PLAIN.run("repeats", &repeat("heartbeat", 99)).assert_passes(&[]);
+    let under_load = |pauses: &str| {
+        let lines =
+            format!("while :; do for s in {pauses}; do sleep $s; echo conflict; done; done");
+        let script = format!("(test -e up && {lines}; touch up) & exec $S listen serve 200");
+        Case { cluster: "nodes = 1, clients = 1", rest }.run("repeats", &script)
+    };
+    under_load("0.8 1.2").assert_passes(&[repeated]);
+    under_load("0.2 1.9 0.6").assert_notes(&["periodic-lines: "]);
     // After a failover, another node prints the leader's line.
     let failover = format!(
         "test -e up && exec $S; touch up; test {{index}} = 1 || sleep 7; {}",
