@@ -194,10 +194,17 @@ impl Routes {
         }
         for (route, failures) in &self.failures {
             let served_at = self.first_successes.get(&route.0).copied().unwrap_or(Time::ZERO);
-            findings.extend(failures.judge_latest(route, timeline, served_at, is_unchecked));
-            if let Some(latency) = self.latencies.get(route) {
+            let latency = self.latencies.get(route).copied();
+            findings.extend(failures.judge_latest(
+                route,
+                timeline,
+                served_at,
+                latency,
+                is_unchecked,
+            ));
+            if let Some(latency) = latency {
                 let can_warn = self.long_polls.contains_key(&route.0.node);
-                findings.extend(failures.judge_timeouts(route, timeline, *latency, can_warn));
+                findings.extend(failures.judge_timeouts(route, timeline, latency, can_warn));
             }
         }
         findings
@@ -216,6 +223,7 @@ impl Failures {
         (endpoint, route): &(Endpoint, String),
         timeline: &Timeline,
         served_at: Time,
+        latency: Option<Span>,
         is_unchecked: bool,
     ) -> Option<Finding> {
         let failures = || self.latest.iter().filter(|it| it.moment.at < timeline.extended_end);
@@ -232,6 +240,7 @@ impl Failures {
             finding.text += &format!(" ({})", error.replace(['\r', '\n'], " "));
         } else if unexplained().filter(|it| it.can_warn).count() >= MIN_UNANSWERED
             && first.moment.at + RESPONSE_TIME <= last.ended
+            && latency.is_none_or(|it| last.moment.at + it <= last.ended)
         {
             finding.kind = FindingKind::Hanging;
         }

@@ -53,6 +53,7 @@ static void serve_bytes(const char *response, int size) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
                 if (has_changed("mute-calls") && memmem(request, 60, "/Order", 6)) continue;
+                if (has_changed("mute-calls") && memmem(request, 60, "/Slow", 5)) sleep(3);
                 if (has_changed("long-poll")) sleep(300);
                 if (memmem(request, 12, "/orders", 7)) {
                     if (has_changed("mute-orders")) continue;

@@ -844,6 +844,9 @@ fn grpc_method_that_hangs_is_reported() {
     run("", "sleep 5; $C").assert_notes(&["open-requests: whether a response was due for `gRPC"]);
     run("long_polls = []", "sleep 5; $C").assert_passes(&[warning]);
     run("long_polls = []", "sleep 1; $C").assert_notes(&[]);
+    let slow = "$S path /v1.S/Slow call {ip.n1} exit 0";
+    run("long_polls = []", &format!("sleep 5; {slow}; for i in 1 2 3; do timeout 1 {slow}; done"))
+        .assert_notes(&["open-requests: "]);
 }
 
 fn run_says_what_it_has_not_checked() {
