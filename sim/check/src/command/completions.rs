@@ -71,19 +71,6 @@ pub(super) fn check_arguments(
         }
     }
     let mut notes = Vec::new();
-    let has_sum = |call: &&Call| {
-        let Outcome::Ok { value, .. } = &call.outcome else { return false };
-        let last = |datum: &Datum| datum.list().and_then(<[_]>::last).unwrap_or(datum).clone();
-        let is_increment = matches!(call.function.as_str(), "inc" | "increment")
-            || call.function == "add" && call.value == Datum::Nil;
-        is_increment && matches!(last(value), Datum::Number(_)) && *value != call.value
-    };
-    if let Some(Call { function, line, .. }) = transcript.recording.calls.iter().find(has_sum) {
-        notes.push(format!(
-            "the results of `{function}` (line {line}) are not checked, because they may be old or \
-             new values; only reads are"
-        ));
-    }
     for (function, (total, differing)) in REPEATING.iter().zip(counts) {
         if differing.len() >= OWN_RESULTS_MIN && 2 * differing.len() > total {
             notes.push(format!(

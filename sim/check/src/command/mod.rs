@@ -7,6 +7,7 @@
 mod batch;
 mod completions;
 mod consistency;
+mod counter;
 mod drain;
 mod echo;
 mod erased;

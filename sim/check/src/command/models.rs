@@ -1,6 +1,7 @@
 //! The built-in models of `squall check`: their names, how they are inferred from a file's
 //! operations, and how calls are normalised for them.
 
+use super::counter::{self, ReturningCounter};
 use super::echo::Echo;
 use super::initial;
 use super::mutex::Mutex;
@@ -68,6 +69,12 @@ const fn file_model(
     FileModel { name, about, kind, functions, check }
 }
 
+const fn counter_variant<M: Codec<State = i64>>() -> FileModel {
+    file_model(M::NAME, M::ABOUT, COUNTER_KIND, &[], check_erased::<M>)
+}
+
+const COUNTER_KIND: ModelKind = ModelKind::Numbers("add");
+
 const REGISTER: &[&str] =
     &["read", "get", "r", "write", "put", "set", "w", "append", "cas", "delete", "del", "remove"];
 
@@ -82,7 +89,7 @@ const KAFKA: &[&str] =
 
 /// All non-transactional models. If several match a file, inference picks the first, unless the
 /// results of reads identify another.
-const FILE_MODELS: [FileModel; 27] = [
+const FILE_MODELS: [FileModel; 30] = [
     file_model(
         "kv",
         TextKv::ABOUT,
@@ -125,13 +132,14 @@ const FILE_MODELS: [FileModel; 27] = [
         &[],
         check_erased::<MultiRegister>,
     ),
-    file_model(
-        "counter",
-        Counter::ABOUT,
-        ModelKind::Numbers("add"),
-        COUNTER,
-        check_erased::<Counter>,
-    ),
+    file_model("counter", Counter::ABOUT, COUNTER_KIND, COUNTER, check_erased::<Counter>),
+    counter_variant::<ReturningCounter<true>>(),
+    counter_variant::<ReturningCounter<false>>(),
+    FileModel {
+        name: counter::READS,
+        about: "counter whose increments may return anything",
+        ..counter_variant::<Counter>()
+    },
     file_model(
         "set",
         Set::ABOUT,
@@ -348,16 +356,21 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
                  initial entries with --initial, or use --model kv if the values are strings";
             Err(FormatError::in_field(first, "f", problem).into())
         }
-        // Counters and sets both use `add` and `read`, so the type of the read result decides.
+        // Counters and sets both use `add` and `read`, so the results decide.
         [counter, set, ..] if counter.name == "counter" => {
-            Ok(if any_read_matches(false, |result| matches!(result, Datum::Number(_))) {
-                counter
-            } else {
-                set
-            })
+            let is_counter = any_read_matches(false, |result| matches!(result, Datum::Number(_)))
+                || !any_read_matches(false, is_list) && recording.calls.iter().any(has_sum);
+            Ok(if is_counter { counter } else { set })
         }
         [first, ..] => Ok(first),
     }
+}
+
+/// Returns true if a call returned a number that is neither its argument nor a flag.
+fn has_sum(call: &Call) -> bool {
+    let Outcome::Ok { value, .. } = &call.outcome else { return false };
+    let result = value.list().and_then(<[_]>::last).unwrap_or(value);
+    *value != call.value && matches!(result, Datum::Number(..0 | 2..))
 }
 
 /// Returns a note if a call read the same element of a set twice, which Jepsen accepts too.
@@ -432,7 +445,7 @@ impl FileModel {
 
     /// Returns true if services of this kind often guarantee only eventual convergence.
     pub(super) fn is_often_eventually_consistent(&self) -> bool {
-        matches!(self.name, "counter" | "growing-set")
+        matches!(self.name, "counter" | counter::READS | "growing-set")
     }
 
     /// Returns true if the model supports `--initial`.
@@ -509,6 +522,7 @@ impl FileModel {
             "kafka" => return completions::check_steps(transcript).map(|()| Vec::new()),
             "log" => "append",
             "lease" => "acquire",
+            _ if self.kind == COUNTER_KIND => "add",
             _ => "",
         };
         completions::check_arguments(transcript, is_keyed, exempt)

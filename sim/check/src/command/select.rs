@@ -5,7 +5,7 @@ use super::models::{self, FileModel, KV_EMPTY_DELETES, PreparedTranscript, canon
 use super::operations::CheckInput;
 use super::reporter::Reporter;
 use super::{
-    CheckError, CheckOptions, CheckResult, ConsistencyModel, NilMeans, check_with_model,
+    CheckError, CheckOptions, CheckResult, ConsistencyModel, NilMeans, check_with_model, counter,
     format_count, format_thousands, initial, transactions,
 };
 use crate::Budget;
@@ -212,6 +212,8 @@ fn check_operations(
     };
     let is_inferred = options.model.is_none() && prepared.names.is_empty();
     let brief = CheckOptions { brief: true, verify: false, html: false, ..options.clone() };
+    let model = counter::select_variant(&CheckInput { options: &brief, ..case }, reporter)?;
+    let case = CheckInput { model, ..case };
     let alternative_model = if is_inferred { model.ambiguous_alternative() } else { None };
     let alternative = alternative_model.map(|model| CheckInput { model, options: &brief, ..case });
     let relaxed = model.relaxed_model().map(|model| CheckInput { model, options: &brief, ..case });

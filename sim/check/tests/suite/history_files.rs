@@ -69,7 +69,7 @@ fn assert_verdicts(options: &CheckOptions, cases: &[(&str, &str, &str)]) {
 }
 
 #[test]
-fn unused_times_and_results_are_reported() {
+fn unused_times_are_reported() {
     let check = |text: &str| run_check(text.as_bytes(), &CheckOptions::default());
     let stamped = |operations: &[&str], times: &[u32]| {
         let stamp =
@@ -82,9 +82,28 @@ fn unused_times_and_results_are_reported() {
     let shared = stamped(&operations, &[1, 3, 2, 4, 5, 6]);
     assert!(shared.contains("line 3: a field that") && shared.ends_with("exit 0"), "{shared}");
     assert!(!stamped(&operations[..2], &[1, 2, 3, 4]).contains("a field that"));
-    for (increment, is_noted) in [("0 inc 1 7", true), ("0 inc nil 1", true), ("0 inc 1 1", false)]
-    {
-        assert_eq!(check(&edn_history(&[increment])).contains("are not checked"), is_noted);
+}
+
+#[test]
+fn results_of_increments_are_checked() {
+    let check = |operations: &str, model: Option<&str>, text: &str, code: u8| {
+        let history = edn_history(&operations.split(", ").collect::<Vec<_>>());
+        let options = CheckOptions { model: model.map(String::from), ..CheckOptions::default() };
+        let output = run_check(history.as_bytes(), &options);
+        let has_code = code == 2 || output.ends_with(&format!("exit {code}"));
+        assert!(output.contains(text) && has_code, "{operations}: {output}");
+    };
+    check("0 inc 1 1, 1 inc 1 1, 0 read nil 2", None, "as counter\n", 0);
+    check("0 add 5 5, 1 add 3 8, 0 read nil 8", None, "as counter-new", 0);
+    check("0 inc nil 0, 1 inc nil 1", None, "as counter-old", 0);
+    check("0 add 1 1, 1 add 1 2, 0 add 1 2", None, "as counter-new", 1);
+    check("0 inc 1 1, 1 inc 1 3, 0 inc 1 2, 0 read nil 3", None, "as counter-new", 1);
+    check("0 inc 2 0, 1 inc 2 2, 0 inc 2 6", None, "as counter-old", 1);
+    check("0 inc 1 70, 1 inc 1 90, 0 read nil 1", None, "as counter:", 1);
+    for unclear in ["0 inc 1 7, 1 inc 1 7", "0 inc nil 1, 1 inc nil 1", "0 add 1 70, 1 add 1 90"] {
+        check(unclear, None, "exit line 1: field `value`: the results of", 2);
+        check(unclear, Some("counter-new"), "as counter-new", 1);
+        check(unclear, Some("counter-reads"), "as counter-reads", 0);
     }
 }
 

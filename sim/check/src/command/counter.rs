@@ -1,0 +1,175 @@
+//! Counters whose increments return the new value, as `INCR` does, or the old one.
+
+use super::models::{FileModel, select_model};
+use super::operations::CheckInput;
+use super::reporter::Reporter;
+use super::{CheckError, CheckVerdict, ConsistencyModel, check_with_model};
+use crate::codec::{Codec, CodecError, Decoded, EncodedOperation, FailMeans};
+use crate::format::{Call, Datum, FormatError, Outcome};
+use crate::internal::FixedMap;
+use crate::{Completion, Counter, CounterAnswer, CounterOp, Growth, Model};
+
+pub(super) const NEW: &str = "counter-new";
+pub(super) const OLD: &str = "counter-old";
+pub(super) const READS: &str = "counter-reads";
+
+pub(super) struct ReturningCounter<const RETURNS_NEW: bool>;
+
+impl<const RETURNS_NEW: bool> ReturningCounter<RETURNS_NEW> {
+    fn result(state: i64, operation: CounterOp) -> i64 {
+        match operation {
+            CounterOp::Add(amount) if RETURNS_NEW => state.wrapping_add(amount),
+            _ => state,
+        }
+    }
+}
+
+impl<const RETURNS_NEW: bool> Model for ReturningCounter<RETURNS_NEW> {
+    type Operation = CounterOp;
+    type Answer = CounterAnswer;
+    type State = i64;
+
+    fn initial() -> i64 {
+        0
+    }
+
+    fn step(state: &i64, operation: &CounterOp, answer: Option<&CounterAnswer>) -> Option<i64> {
+        match answer {
+            Some(CounterAnswer::Value(it)) if *it != Self::result(*state, *operation) => None,
+            _ => Counter::step(state, operation, None),
+        }
+    }
+
+    fn refusal(state: &i64, operation: &CounterOp, _: &CounterAnswer) -> Option<String> {
+        Some(format!("the result would be {}", Self::result(*state, *operation)))
+    }
+
+    fn read_only(operation: &CounterOp, answer: &CounterAnswer) -> bool {
+        Counter::read_only(operation, answer)
+    }
+
+    fn growth<'o>(
+        operation: &'o CounterOp,
+        answer: Option<&'o CounterAnswer>,
+    ) -> Option<Growth<'o>> {
+        Counter::growth(operation, answer)
+    }
+}
+
+impl<const RETURNS_NEW: bool> Codec for ReturningCounter<RETURNS_NEW> {
+    const NAME: &'static str = if RETURNS_NEW { NEW } else { OLD };
+    const ABOUT: &'static str = if RETURNS_NEW {
+        "counter whose increments return the new value"
+    } else {
+        "counter whose increments return the old value"
+    };
+
+    fn decode(call: &Call, fail: FailMeans) -> Result<Option<Decoded<Self>>, CodecError> {
+        let mut decoded = Counter::decode(call, fail)?;
+        if let Some((_, Completion::Ok { answer, .. })) = &mut decoded
+            && let Some(result) = result_of(call)
+        {
+            *answer = CounterAnswer::Value(result);
+        }
+        Ok(decoded)
+    }
+
+    fn encode(operation: &CounterOp, answer: Option<&CounterAnswer>) -> EncodedOperation {
+        let mut encoded = Counter::encode(operation, answer);
+        encoded.answer = match answer {
+            Some(CounterAnswer::Value(result)) => Datum::Number(*result),
+            _ => Datum::Nil,
+        };
+        encoded
+    }
+}
+
+/// Returns a call's numeric result, which may be quoted or follow the argument in a pair.
+fn result_of(call: &Call) -> Option<i64> {
+    let Outcome::Ok { value, .. } = &call.outcome else { return None };
+    let result = match value.list() {
+        Some([argument, result]) if *argument == call.value => result,
+        _ => value,
+    };
+    if let Datum::Number(number) = result { Some(*number) } else { result.text()?.parse().ok() }
+}
+
+fn amount_of(call: &Call) -> i64 {
+    if let Datum::Number(amount) = call.value { amount } else { 1 }
+}
+
+fn has_own_result(call: &Call) -> bool {
+    call.function != "read" && result_of(call).is_some_and(|it| Datum::Number(it) != call.value)
+}
+
+/// Returns how many increments begin at a value that is known to have existed, or 0 if none begins
+/// at the initial value. Revisions and status codes score low.
+fn count_linked(increments: &[(&Call, i64)], initial: i64, returns_new: bool) -> usize {
+    let old = |(call, result): &(&Call, i64)| {
+        if returns_new { result.wrapping_sub(amount_of(call)) } else { *result }
+    };
+    let mut values: FixedMap<(&Option<Datum>, i64), ()> = FixedMap::default();
+    for it in increments {
+        values.insert((&it.0.key, old(it).wrapping_add(amount_of(it.0))), ());
+    }
+    let is_linked =
+        |it: &&(&Call, i64)| old(it) == initial || values.contains_key(&(&it.0.key, old(it)));
+    let has_start = increments.iter().any(|it| old(it) == initial);
+    if has_start { increments.iter().filter(is_linked).count() } else { 0 }
+}
+
+/// Returns the variant of the model `counter` that checks the results of the increments in `case`,
+/// or the model of `case` if there are none. Results whose meaning is unclear are an error.
+pub(super) fn select_variant(
+    case: &CheckInput<'_>,
+    reporter: &mut Reporter<'_>,
+) -> Result<&'static FileModel, CheckError> {
+    let recording = &case.transcript.recording;
+    let is_ordered =
+        matches!(case.consistency, ConsistencyModel::Linearizable | ConsistencyModel::Sequential);
+    if [NEW, OLD].contains(&case.model.name) && !is_ordered {
+        let problem = format!("{} needs --level linearizable or sequential", case.model.name);
+        return Err(CheckError::Option(problem));
+    }
+    if case.model.name != Counter::NAME {
+        return Ok(case.model);
+    }
+    let own: Vec<&Call> = recording.calls.iter().filter(|it| has_own_result(it)).collect();
+    let Some(Call { function, line, .. }) = own.first() else { return Ok(case.model) };
+    let updates = recording.calls.iter().filter(|it| it.function != "read");
+    let increments: Vec<_> = updates.filter_map(|it| Some((it, result_of(it)?))).collect();
+    let are_mostly_own = 2 * own.len() >= increments.len();
+    if !is_ordered && are_mostly_own {
+        reporter.read_as += &format!("\nthis level allows any result of `{function}`");
+        return Ok(case.model);
+    }
+    let initial = case.setup.iter().map(amount_of).fold(0, i64::wrapping_add);
+    let mut variants = [NEW, OLD].map(|it| (it, count_linked(&increments, initial, it == NEW)));
+    variants.sort_by_key(|(_, linked)| std::cmp::Reverse(*linked));
+    let is_violated = |name| -> Result<bool, CheckError> {
+        let case = CheckInput { model: select_model(Some(name), recording)?, ..*case };
+        Ok(check_with_model(&case, &mut Reporter::new(None))?.said == CheckVerdict::Violated)
+    };
+    for (name, _) in variants {
+        if is_ordered && !is_violated(name)? {
+            return select_model(Some(name), recording);
+        }
+    }
+    let (closest, linked) = variants[0];
+    if are_mostly_own && is_violated(READS)? {
+        return Ok(case.model);
+    }
+    let is_constant = increments.iter().all(|it| it.1 == increments[0].1);
+    if are_mostly_own && !is_constant && 2 * linked > increments.len() {
+        reporter.read_as += &format!(
+            "\nthe results of `{function}` look like values; to ignore them, use --model {READS}"
+        );
+        return select_model(Some(closest), recording);
+    }
+    let problem = format!(
+        "the results of `{function}` are not its arguments, nor the new or old values of a counter \
+         that starts at {initial} (--initial); check them with --model {NEW} or {OLD}, or ignore \
+         them with --model {READS}"
+    );
+    Err(FormatError::in_field(*line, "value", problem).into())
+}
