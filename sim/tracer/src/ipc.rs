@@ -553,6 +553,8 @@ pub struct Connection {
     pub peer: SocketAddrV4,
     /// Whether this node opened the connection.
     pub outgoing: bool,
+    /// Whether data has kept arriving for some seconds since the program last read any.
+    pub is_unread: bool,
 }
 
 /// A warning for the user about a program's behaviour.

@@ -48,6 +48,7 @@ pub(crate) const NOTES: &[&str] = &[
     "failed-requests",
     "open-requests",
     "periodic-lines",
+    "stopped-clients",
     "stopped-loop",
     "unmatched-requests",
 ];

@@ -1,6 +1,6 @@
 //! Tracks the ports on which programs should accept connections, and judges their probes.
 
-use super::probes::{self, Probe, VIOLATION_TIMEOUT};
+use super::probes::{self, Finding, Probe, VIOLATION_TIMEOUT};
 use super::service::PASSIVE_ROLES;
 use super::{Health, Moment, Timeline, allow_hint};
 use crate::assertions::FirstFailure;
@@ -117,6 +117,7 @@ pub(super) fn check(
         return Vec::new();
     }
     if is_calm && can_warn {
+        health.traffic.consumers.judge(run, timeline);
         for probe in &mut probes {
             let endpoint = probe.endpoint();
             if !PASSIVE_ROLES.contains(&probe.role) {
@@ -138,7 +139,7 @@ pub(super) fn check(
     let mut health = run.health();
     for probe in &probes {
         let has_late_response = match probe.failed_get {
-            Some(_) => probe.finding == probes::Finding::Healthy,
+            Some(_) => probe.finding == Finding::Healthy,
             None => health.traffic.unanswered.has_late_response(probe.endpoint()),
         };
         if has_late_response {
@@ -148,7 +149,7 @@ pub(super) fn check(
     // A port may have nothing but long polls, so `ambiguous-request` reports its silence.
     probes.retain(|probe| {
         let is_ambiguous = probe.read.is_none()
-            && matches!(probe.finding, probes::Finding::Healthy | probes::Finding::Unanswered)
+            && matches!(probe.finding, Finding::Healthy | Finding::Unanswered | Finding::Error(_))
             && health.traffic.unanswered.is_ambiguous(probe.endpoint());
         if is_ambiguous {
             health.traffic.service.excuse_silence(probe.endpoint());

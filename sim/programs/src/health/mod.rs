@@ -5,13 +5,16 @@
 //! at the end, when the times of all faults are known.
 
 mod cadence;
+mod consumers;
 mod exchange;
 mod exits;
 mod listeners;
 mod network;
 mod outage;
 mod panics;
+mod polls;
 mod probes;
+mod queues;
 mod redirected;
 mod repeats;
 mod repetition;
@@ -93,6 +96,7 @@ impl Health {
         self.clients.record_start(node);
         self.traffic.service.record_start(node);
         self.traffic.unanswered.record_start(node);
+        self.traffic.consumers.record_start(node);
         self.suspects.record_stop(node);
         self.exits.workers.record_restart(node);
     }
@@ -236,6 +240,7 @@ fn idle_warnings(
             |kind: FindingKind| kind.report(&findings, roster, &health.traffic.unanswered.routes);
         warnings.extend(report(FindingKind::Hanging).or_else(|| report(FindingKind::Open)));
         warnings.extend(report(FindingKind::Failed));
+        warnings.extend(health.traffic.consumers.reports(roster));
     }
     warnings
 }

@@ -203,6 +203,7 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
     loop {
         let timeout = probes.iter().filter(|it| !it.is_satisfied()).map(Probe::timeout).max();
         let timeout = timeout.max(run.health().traffic.unanswered.deadline());
+        let timeout = timeout.max(run.health().traffic.consumers.deadline());
         let limit = if is_unreachable(probes) {
             VIOLATION_TIMEOUT
         } else if let Some(timeout) = timeout {
@@ -214,8 +215,11 @@ pub(super) fn run(run: &Run, mut epilogue: Epilogue<'_>, probes: &mut [Probe]) {
         run.health().traffic.unanswered.observe_epilogue(run, &mut epilogue, node, &response);
         for packets in &response.packets {
             let Some(to) = run.destination(packets) else { continue };
-            let unanswered = &mut run.health().traffic.unanswered;
-            packets.iter().for_each(|packet| unanswered.record_received(to, node, packet));
+            let traffic = &mut run.health().traffic;
+            for packet in packets {
+                traffic.unanswered.record_received(to, node, packet);
+                traffic.consumers.record_late_request(packet.payload());
+            }
         }
         for probe in probes.iter_mut().filter(|probe| probe.node == node) {
             let Some(finding) = probe.observe(&response) else { continue };

@@ -16,7 +16,7 @@ use squall::sorted::VecMap;
 use std::net::SocketAddrV4;
 
 pub(super) const ROUTES_MAX: usize = 1024;
-const LISTED_MAX: usize = 6;
+pub(super) const LISTED_MAX: usize = 6;
 /// A response that follows a cancellation this closely was caused by it.
 const REACTION_TIME: Span = Span::millis(10);
 /// How long a request must be open without a fault to get a warning.

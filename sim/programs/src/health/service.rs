@@ -2,6 +2,7 @@
 //! those that kept failing requests after their last success.
 
 use super::outage::Outage;
+use super::polls::Poll;
 use super::{Moment, Timeline, allow_hint};
 use squall::engine::scenario::protocol_info::LEADER_ROLES;
 use squall::engine::scenario::{Roster, Waiver};
@@ -85,6 +86,8 @@ struct Record {
     is_serving: bool,
     failures: Failures,
     outage: Outage,
+    /// Whether the latest error may have been the timeout of a long poll that is not declared.
+    may_be_polled: bool,
     /// The nodes to which this node has connected on the same port. Some protocols, such as
     /// ZooKeeper's election, answer on a connection in the other direction.
     called: VecSet<NodeId>,
@@ -226,6 +229,33 @@ impl Service {
         }
     }
 
+    /// Records whether the latest error of an endpoint has ended a long poll.
+    pub(super) fn record_cause(&mut self, endpoint: Endpoint, poll: Poll) {
+        self.0.entry(endpoint).or_default().may_be_polled = poll == Poll::Unknown;
+    }
+
+    /// Returns the warning that replaces `idle-nodes` if an endpoint's errors may end long polls.
+    pub(super) fn poll_warning(
+        &self,
+        endpoint: Endpoint,
+        error: &str,
+        roster: &Roster,
+        since: Moment,
+    ) -> Option<ProtocolWarning> {
+        if !self.0.get(&endpoint)?.may_be_polled {
+            return None;
+        }
+        let sentence = format!(
+            "{}:{} let requests wait and then answered `{error}`, from {} ms on; that is an \
+             outage, unless they are long polls; name the routes that may wait in the server's \
+             `long_polls`, or set that to `[]` if there are none",
+            roster.name(endpoint.node),
+            endpoint.port?,
+            since.at
+        );
+        Some(since.warning("ambiguous-request", sentence, 1))
+    }
+
     /// Returns a warning if `node` has served nothing since its start, unlike a peer.
     pub(super) fn idle_warning(
         &self,
@@ -280,7 +310,9 @@ impl Service {
                 Span::millis(last.at.since(first.at).as_nanos() / 1_000_000),
                 allow_hint(Waiver::IdleNodes)
             );
-            Some(first.warning(Waiver::IdleNodes.name(), sentence, 1))
+            let error = outage.last_error.as_ref();
+            let poll = error.and_then(|it| self.poll_warning(*endpoint, it, roster, first));
+            Some(poll.unwrap_or_else(|| first.warning(Waiver::IdleNodes.name(), sentence, 1)))
         })
     }
 
@@ -361,7 +393,10 @@ impl Service {
              {answer}; declare a standby with `roles`, or {}",
             allow_hint(Waiver::IdleNodes)
         );
-        Some(request.moment.warning(Waiver::IdleNodes.name(), sentence, count))
+        let since = request.moment;
+        let poll =
+            last_error.as_ref().and_then(|it| self.poll_warning(endpoint, it, roster, since));
+        Some(poll.unwrap_or_else(|| since.warning(Waiver::IdleNodes.name(), sentence, count)))
     }
 }
 

@@ -4,8 +4,10 @@
 //! under TLS, every response counts as a success unless it begins with a word for an error.
 //! A run that checks nothing else gets a warning about that.
 
-use super::exchange::{is_http_request, is_long_poll};
+use super::consumers::Consumers;
+use super::exchange::{head_of, is_http_request, request_line};
 use super::outage::Outage;
+use super::polls::{Poll, Polls};
 use super::service::{Endpoint, PASSIVE_ROLES, RESPONSE_TIME, Reply, Service, is_redirect};
 use super::unanswered::Unanswered;
 use super::{Moment, Timeline, allow_hint};
@@ -58,8 +60,8 @@ pub(crate) struct Traffic {
     ports: VecMap<(NodeId, u16), Port>,
     /// The addresses with a request that the endpoint has not answered, while it is not serving.
     waiting: VecSet<(Endpoint, SocketAddrV4)>,
-    /// The connections with an unanswered long poll, for which 504 may mean that nothing happened.
-    polling: VecSet<(Endpoint, SocketAddrV4)>,
+    polls: Polls,
+    pub(super) consumers: Consumers,
 }
 
 fn segment_kind(packet: &Packet) -> Option<SegmentKind> {
@@ -85,6 +87,7 @@ impl Traffic {
     /// Records the ports that `node` has opened, and what it has sent even while it was paused.
     pub(crate) fn observe(&mut self, node: NodeId, response: &Response) {
         self.unanswered.observe(node, response);
+        self.consumers.observe(node, response);
         let datagram_ports = response.processes.iter().filter_map(|(_, event)| match event {
             ProcessEvent::Bound(bound) if !bound.is_tcp => Some(bound.address.port()),
             _ => None,
@@ -152,6 +155,10 @@ impl Traffic {
             if has_ended || is_standby {
                 return None;
             }
+            let endpoint = Endpoint { node, port: Some(number) };
+            if let Some(warning) = self.service.poll_warning(endpoint, error, roster, first) {
+                return Some(warning);
+            }
             let declare =
                 if port.has_timeouts { "name the route in `long_polls`, or " } else { "" };
             let sentence = format!(
@@ -185,18 +192,22 @@ impl Traffic {
                 (Endpoint { node, port: Some(port) }, self.ports.contains_key(&(node, port)));
             if is_open && let Some(sender) = process.run.participant_at(*from.ip()) {
                 self.unanswered.record_received(node, sender, packet);
+                self.consumers.record_received((sender, node), packet, (labels, index), roster);
             }
             let is_syn = segment_kind(packet) == Some(SegmentKind::Syn);
             let is_relevant = if is_open { !packet.payload().is_empty() } else { is_syn };
-            if self.unanswered.is_long_poll(node, packet) {
-                self.polling.insert((endpoint, from));
-                continue;
+            let is_http = is_http_request(packet.payload());
+            if is_http {
+                let poll = self.unanswered.classify(node, request_line(&head_of(packet.payload())));
+                self.polls.begin(((endpoint, from), 0), poll);
+                if poll == Poll::Yes {
+                    continue;
+                }
             }
             if !is_relevant || !process.is_ready() {
                 continue;
             }
             let is_first = matches!(packet, Packet::Tcp(segment) if segment.sequence() == 0);
-            let is_http = is_http_request(packet.payload());
             if is_open && (is_http || is_first && self.service.has_served(endpoint)) {
                 self.service.expect_response(endpoint, process.role());
                 if is_plain_get(packet.payload()) {
@@ -230,6 +241,7 @@ impl Traffic {
         is_success: bool,
         response: &[u8],
     ) {
+        self.consumers.record_demand(process.id);
         let Some(number) = process.run.client_port(process.id) else { return };
         let Some(port) = self.ports.get_mut(&(process.id, number)) else { return };
         port.last_response = Moment::now().at;
@@ -242,7 +254,7 @@ impl Traffic {
         }
     }
 
-    /// Records what a node has sent on an HTTP/2 stream.
+    /// Records what a node has sent on an HTTP/2 stream. Call this before `record_sent`.
     pub(crate) fn record_stream_event(&mut self, process: &Process, sent: StreamEvent) {
         let StreamEvent { ends: (from, to), stream, is_from_client, has_failed, event } = sent;
         let (server, client) = if is_from_client { (to, from) } else { (from, to) };
@@ -257,9 +269,20 @@ impl Traffic {
             port.errors.record_error(process.role(), error);
         }
         let key = ((Endpoint { node, port: Some(server.port()) }, client), stream);
+        self.consumers.record_stream_event(key, process.id, &event, &process.run.roster);
+        match event {
+            RequestEvent::Cancel if has_failed => {
+                if let poll @ (Poll::Unknown | Poll::Yes) = self.polls.end(key, b"504") {
+                    self.polls.last_errors.insert(key.0, poll);
+                }
+            }
+            RequestEvent::Cancel | RequestEvent::End(_) => _ = self.polls.end(key, b""),
+            _ => {}
+        }
         if let RequestEvent::Begin(line) = event {
-            let can_warn = !(self.unanswered.infers_polls(node) && is_long_poll(&line));
-            self.unanswered.routes.begin(key, process.id, &line, can_warn, Moment::now());
+            let poll = self.unanswered.classify(node, &line);
+            self.polls.begin(key, poll);
+            self.unanswered.routes.begin(key, process.id, &line, poll != Poll::Yes, Moment::now());
         } else {
             self.unanswered.routes.update(key, event, Moment::now().at);
         }
@@ -283,24 +306,26 @@ impl Traffic {
             if payload.is_empty() || !is_awaited && !payload.starts_with(b"HTTP/1.") {
                 continue;
             }
-            let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2));
+            let status = payload.strip_prefix(b"HTTP/1.").and_then(|rest| rest.get(2..5));
             state.is_http |= status.is_some();
             state.has_decoded_response |= labels.meaning(index).is_some();
             state.has_outside_client |= process
                 .run
                 .participant_at(*to.ip())
                 .is_none_or(|client| roster.kind_of(client) != roster.kind_of(node));
+            let poll = match status {
+                Some(status) => self.polls.end(((endpoint, to), 0), status),
+                None => self.polls.last_errors.remove(&(endpoint, to)).unwrap_or_default(),
+            };
             let has_failed = match (labels.meaning(index), status) {
                 (Some(Meaning::Control), _) => {
                     self.service.record_greeting(endpoint);
                     continue;
                 }
                 (Some(meaning), _) => meaning != Meaning::Data,
-                (None, Some(digit)) => {
-                    let is_poll = self.polling.remove(&(endpoint, to));
-                    let is_timeout = payload.get(9..12) == Some(b"504");
-                    state.has_timeouts |= is_timeout && !is_poll;
-                    *digit == b'5' && !(is_poll && is_timeout)
+                (None, Some(status)) => {
+                    state.has_timeouts |= status == b"504" && poll == Poll::No;
+                    status[0] == b'5'
                 }
                 (None, None) if state.is_http => continue,
                 (None, None) => {
@@ -312,7 +337,7 @@ impl Traffic {
                 }
             };
             state.last_response = Moment::now().at;
-            if !has_failed {
+            if !has_failed || poll == Poll::Yes {
                 if !self.service.is_serving(endpoint) {
                     self.waiting.retain(|(other, _)| *other != endpoint);
                 }
@@ -320,13 +345,14 @@ impl Traffic {
             } else if process.is_ready() {
                 let describe = || labels.describe(index, packet);
                 // A standby or a server that sheds load answers 503 on purpose.
-                if status.is_none() || payload.get(9..12) != Some(b"503") {
+                if status != Some(b"503") {
                     let is_rejection = labels.meaning(index) == Some(Meaning::Rejection);
                     let errors =
                         if is_rejection { &mut state.rejections } else { &mut state.errors };
                     errors.record_error(process.role(), &describe());
                 }
                 self.service.record_reply(endpoint, process.role(), Reply::Error(&describe));
+                self.service.record_cause(endpoint, poll);
             }
         }
     }

@@ -4,10 +4,9 @@
 //! request that is open at the end may be a long poll, so the epilogue waits for it. If a
 //! client's timeout or a fault has cut the wait short, the epilogue repeats the request.
 
-use super::exchange::{
-    Class, Exchange, head_of, is_http_request, is_long_poll, request_line, route_of,
-};
+use super::exchange::{Class, Exchange, is_http_request, is_long_poll, route_of};
 use super::outage::{MIN_UNANSWERED, Outage};
+use super::polls::Poll;
 use super::probes::{LONG_POLL_TIMEOUT, RECOVERY_TIMEOUT};
 use super::repetition::{Answer, Repetition};
 use super::routes::{Connection, Finding, FindingKind, ROUTES_MAX, Routes};
@@ -91,14 +90,15 @@ impl Unanswered {
         !self.routes.long_polls.contains_key(&node)
     }
 
-    /// Returns true if `packet` begins a request that is declared as a long poll, or asks to wait.
-    pub(super) fn is_long_poll(&self, node: NodeId, packet: &Packet) -> bool {
-        if !is_http_request(packet.payload()) {
-            return false;
+    /// Returns whether a request line is declared as a long poll, or asks the server to wait.
+    pub(super) fn classify(&self, node: NodeId, line: &str) -> Poll {
+        if self.routes.is_declared(node, line) || self.infers_polls(node) && is_long_poll(line) {
+            Poll::Yes
+        } else if self.infers_polls(node) {
+            Poll::Unknown
+        } else {
+            Poll::No
         }
-        let head = head_of(packet.payload());
-        let line = request_line(&head);
-        self.routes.is_declared(node, line) || self.infers_polls(node) && is_long_poll(line)
     }
 
     pub(super) fn observe(&mut self, node: NodeId, response: &Response) {
@@ -126,7 +126,7 @@ impl Unanswered {
         let is_new = || self.requests.get(&key).is_none_or(|last| last.sequence < sequence);
         if is_http_request(payload) && is_new() {
             let mut request = self.exchange(node, sender, sequence, payload);
-            if self.is_long_poll(node, packet) {
+            if self.classify(node, &request.line) == Poll::Yes {
                 request.classes.truncate(1);
                 request.silent_classes.clear();
             }

@@ -81,10 +81,10 @@ impl Program {
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
-            self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
             for event in self.streams.events.drain(..) {
                 self.process.run.health().traffic.record_stream_event(&self.process, event);
             }
+            self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             } else if let Some(address) = packets.first().map(|it| *it.destination().ip())

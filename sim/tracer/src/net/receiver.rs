@@ -3,6 +3,9 @@
 use super::MSS;
 use std::collections::{BTreeMap, VecDeque};
 
+/// See [`Receiver::is_unread`], in nanoseconds.
+const UNREAD_TIME: u64 = 3_000_000_000;
+
 #[derive(Clone, Debug, Default)]
 pub(super) struct Receiver {
     /// The received bytes that the program has not read. They end at the sequence number `next`.
@@ -17,11 +20,18 @@ pub(super) struct Receiver {
     /// Whether the FIN and everything before it have arrived.
     pub(super) finished: bool,
     pub(super) last_arrival: u64,
+    /// The first arrival of new data since the program last read.
+    unread_since: Option<u64>,
 }
 
 impl Receiver {
     pub(super) fn available(&self) -> usize {
         self.buffer.len()
+    }
+
+    /// Returns true if data has kept arriving for [`UNREAD_TIME`] without a read.
+    pub(super) fn is_unread(&self) -> bool {
+        self.unread_since.is_some_and(|since| since + UNREAD_TIME <= self.last_arrival)
     }
 
     pub(super) fn next(&self) -> u64 {
@@ -48,6 +58,9 @@ impl Receiver {
             let (sequence, payload) = entry.remove_entry();
             self.append(sequence, &payload);
         }
+        if !self.buffer.is_empty() {
+            self.unread_since.get_or_insert(now);
+        }
         self.finished = self.fin == Some(self.next);
         unexpected || self.next.saturating_sub(self.advertised_ack) >= 2 * MSS as u64
     }
@@ -64,6 +77,7 @@ impl Receiver {
 
     pub(super) fn consume(&mut self, count: usize) {
         self.buffer.drain(..count);
+        self.unread_since = None;
     }
 
     fn possible_window_end(&self, capacity: usize) -> u64 {

@@ -288,10 +288,11 @@ impl Stack {
     /// connection's state.
     pub(super) fn track_connection(&mut self, id: SocketId) {
         let socket = &self.sockets[id];
-        let connection = Connection { peer: socket.remote(), outgoing: socket.outgoing };
+        let is_unread = socket.receiver.is_unread();
+        let connection = Connection { peer: socket.remote(), outgoing: socket.outgoing, is_unread };
         let external = !self.is_own(*connection.peer.ip());
         self.connections_changed |= if socket.is_established() && external {
-            self.connections.insert(id, connection).is_none()
+            self.connections.insert(id, connection) != Some(connection)
         } else {
             self.connections.remove(&id).is_some()
         };

@@ -201,12 +201,16 @@ impl Stack {
     /// Removes bytes that [`Stack::peek`] has returned.
     pub(crate) fn consume(&mut self, id: SocketId, count: usize) {
         let socket = &mut self.sockets[id];
+        let was_unread = socket.receiver.is_unread();
         socket.receiver.consume(count);
         if socket.state == State::Open
             && socket.receiver.needs_window_update(socket.options.receive_buffer)
         {
             self.request_ack(id, true);
             self.deliver_loopback();
+        }
+        if was_unread {
+            self.track_connection(id);
         }
     }
 

@@ -175,6 +175,9 @@ impl Stack {
             self.track_connection(id);
             self.notify(id, STATE_CHANGE);
         } else if receiver.next() > old_next {
+            if receiver.is_unread() {
+                self.track_connection(id);
+            }
             self.notify(id, IN);
         }
         if segment.nagle && !urgent && !fin {

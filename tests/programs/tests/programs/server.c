@@ -17,7 +17,9 @@ static int listener = -1;
 static time_t changes_at;
 static const char *change = "";
 static const char *path = "/", *headers = "";
-static int reads_to_end;
+static int reads_to_end, delay;
+// The step `to` names the server for the step `redis`.
+static const char *redis_address;
 
 static int has_changed(const char *name) { return !strcmp(change, name) && time(NULL) >= changes_at; }
 
@@ -52,6 +54,7 @@ static void serve_bytes(const char *response, int size) {
         if (!fork()) {
             close(listener);
             while (read(connection, request, sizeof request) > 0) {
+                if (delay) sleep(delay);
                 if (has_changed("mute-calls") && memmem(request, 60, "/Order", 6)) continue;
                 if (has_changed("mute-calls") && memmem(request, 60, "/Slow", 5)) sleep(3);
                 if (has_changed("long-poll")) sleep(300);
@@ -148,6 +151,27 @@ static void request(const char *method, const char *address) {
     close(connection);
 }
 
+// Sends a Redis command once a second, on a connection that stays open.
+static void send_commands(int count, const char *name, const char *key) {
+    static int connection;
+    struct sockaddr_in peer = {AF_INET, htons(80), {inet_addr(redis_address)}};
+    if (!connection) connect(connection = socket(AF_INET, SOCK_STREAM, 0), (struct sockaddr *)&peer, sizeof peer);
+    for (char response[1000]; count--; sleep(1)) {
+        dprintf(connection, "*2\r\n$%zu\r\n%s\r\n$%zu\r\n%s\r\n", strlen(name), name, strlen(key), key);
+        read(connection, response, sizeof response);
+    }
+}
+
+// Sends a message once a second to each client.
+static void publish(void) {
+    for (char request[1000];;) {
+        int connection = accept(listener, NULL, NULL);
+        if (fork()) continue;
+        for (; send(connection, "+x\r\n", 4, MSG_NOSIGNAL) > 0; sleep(1)) recv(connection, request, sizeof request, MSG_DONTWAIT);
+        exit(0);
+    }
+}
+
 int main(int count, char **steps) {
     while (*++steps) {
         const char *step = *steps;
@@ -175,6 +199,10 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "write")) headers = "Write: 1\r\n";
         else if (!strcmp(step, "follow")) reads_to_end = 1;
         else if (!strcmp(step, "notify")) request("vote", *++steps);
+        else if (!strcmp(step, "delay")) delay = atoi(*++steps);
+        else if (!strcmp(step, "to")) redis_address = *++steps;
+        else if (!strcmp(step, "redis")) send_commands(atoi(steps[1]), steps[2], steps[3]), steps += 3;
+        else if (!strcmp(step, "publish")) publish();
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));
         else if (!strcmp(step, "abort")) abort();

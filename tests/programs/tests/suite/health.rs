@@ -36,20 +36,6 @@ tests![
     server_that_fails_after_serving_is_named,
     recent_fault_does_not_excuse_a_lasting_outage,
     working_requests_and_other_checks_do_not_hide_errors,
-    long_poll_is_not_an_outage,
-    single_request_that_hangs_is_reported,
-    other_routes_do_not_hide_one_that_hangs,
-    client_that_gives_up_does_not_hide_a_hang,
-    crash_after_the_last_request_does_not_hide_a_hang,
-    other_ids_do_not_hide_one_that_hangs,
-    long_polls_can_be_declared,
-    undeclared_long_poll_is_neither_blamed_nor_hidden,
-    stream_that_stalls_is_reported,
-    many_timeouts_do_not_hide_a_hang,
-    successes_on_the_same_route_do_not_hide_timeouts,
-    declared_long_poll_may_time_out,
-    frequent_successes_do_not_hide_rare_failures,
-    grpc_method_that_hangs_is_reported,
     run_says_what_it_has_not_checked,
     stalls_do_not_use_up_default_timeouts,
     grpc_status_that_may_be_a_result_is_left_to_the_checks,
@@ -61,18 +47,18 @@ pub(crate) static SERVER: LazyLock<String> = LazyLock::new(|| compiled("programs
 
 /// A scenario whose nodes run a shell script, in which `$S` is the test server. Texts are TOML.
 #[derive(Clone, Copy)]
-struct Case<'a> {
-    cluster: &'a str,
+pub(crate) struct Case<'a> {
+    pub(crate) cluster: &'a str,
     /// Keys of `[config.programs.node]`, which further tables may follow.
-    rest: &'a str,
+    pub(crate) rest: &'a str,
 }
 
 const PLAIN: Case<'static> = Case { cluster: "nodes = 1, clients = 0", rest: "" };
-const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAIN };
+pub(crate) const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAIN };
 const WITH_CLIENTS: Case<'static> = Case { cluster: "nodes = 2, clients = 6", ..LISTENS };
 
-const PAIR: Case<'static> = Case { cluster: "nodes = 2, clients = 0", rest: "" };
-const WITHOUT_POLLS: Case<'static> = Case { rest: "long_polls = []", ..PAIR };
+pub(crate) const PAIR: Case<'static> = Case { cluster: "nodes = 2, clients = 0", rest: "" };
+pub(crate) const WITHOUT_POLLS: Case<'static> = Case { rest: "long_polls = []", ..PAIR };
 
 impl Case<'_> {
     fn scenario(self, script: &str) -> String {
@@ -92,14 +78,14 @@ impl Case<'_> {
         )
     }
 
-    fn run(self, test: &str, script: &str) -> Run {
+    pub(crate) fn run(self, test: &str, script: &str) -> Run {
         let outcome =
             run_ok(&format!("health-{test}"), 1, &self.scenario(script))["outcome"].take();
         Run { script: script.to_string(), outcome }
     }
 }
 
-struct Run {
+pub(crate) struct Run {
     script: String,
     outcome: Value,
 }
@@ -129,14 +115,14 @@ impl Run {
     /// Asserts that the run passed with exactly one warning for each of `expected`, which are the
     /// beginnings of the warnings.
     #[track_caller]
-    fn assert_passes(&self, expected: &[&str]) {
+    pub(crate) fn assert_passes(&self, expected: &[&str]) {
         assert_eq!(self.outcome["ending"], "passed", "{}", self.script);
         self.assert_reports(&self.warnings(), expected);
     }
 
     /// Asserts that the run passed without a warning, and with these notes.
     #[track_caller]
-    fn assert_notes(&self, expected: &[&str]) {
+    pub(crate) fn assert_notes(&self, expected: &[&str]) {
         self.assert_passes(&[]);
         self.assert_reports(&self.reports(true), expected);
     }
@@ -637,216 +623,6 @@ fn working_requests_and_other_checks_do_not_hide_errors() {
     run("", "post {ip.n1} get {ip.n1}").assert_passes(&["idle-nodes: n1 kept failing some"]);
     let until_calm = "[[faults]]\nat = '1s'\nnodes = 'n1'\nlag.by = '1ms'";
     run(until_calm, "post {ip.n1}").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
-}
-
-fn long_poll_is_not_an_outage() {
-    let run = |change: &str, methods: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            for i in $(seq 16); do sleep 0.5; for m in {methods}; do $S $m {{ip.n1}} & done; done
-            exec $S"
-        );
-        WITHOUT_POLLS.run("long-poll", &script)
-    };
-    for method in ["get", "post"] {
-        run("long-poll", method).assert_passes(&[]);
-        run("mute", method).assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
-    }
-    for change in ["mute-posts", "poll-and-mute-posts"] {
-        run(change, "get post").assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
-    }
-}
-
-fn single_request_that_hangs_is_reported() {
-    let run = |change: &str, request: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            while sleep 1; do {request} {{ip.n1}} exit 0; done"
-        );
-        WITHOUT_POLLS.run("single-hang", &script)
-    };
-    for request in ["$S post", "timeout 30 $S post"] {
-        run("mute", request).assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
-    }
-    run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no `GET /`"]);
-    run("long-poll", "$S post").assert_passes(&[]);
-}
-
-fn other_routes_do_not_hide_one_that_hangs() {
-    let run = |client: &str, method: &str, other: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then mute-orders serve 200
-            for i in $(seq 30); do sleep 1; $S path {other} {method} {{ip.n1}} exit 0; done &
-            for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
-            done; exec $S"
-        );
-        WITHOUT_POLLS.run("route-hang", &script)
-    };
-    for (client, other) in [("$S", "/poll"), ("$S", "/users"), ("timeout 0.3 $S", "/users")] {
-        run(client, "post", other).assert_passes(&["idle-nodes: n1 answered no `POST /orders/*`"]);
-    }
-    run("$S", "get", "/health").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*`"]);
-    run("$S omit-body", "post", "/users").assert_passes(&[]);
-}
-
-fn client_that_gives_up_does_not_hide_a_hang() {
-    let run = |change: &str, delay: u32, count: u32| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            sleep {delay}; for i in $(seq {count}); do
-                timeout 0.5 $S path /orders post {{ip.n1}} exit 0; sleep 0.5
-            done; exec $S post {{ip.n1}}"
-        );
-        WITHOUT_POLLS.run("abandoned-hang", &script)
-    };
-    let warning = "idle-nodes: n1 answered no `POST /orders`";
-    run("block-orders", 5, 1).assert_passes(&[warning]);
-    run("cancel-orders", 1, 12).assert_passes(&[warning]);
-    for change in ["cancel-orders", "chunk-orders", "half-orders", "time-out-orders"] {
-        run(change, 5, 6).assert_passes(&[warning]);
-    }
-    for change in ["poll-orders", "stream-orders", "large-orders"] {
-        run(change, 5, 6).assert_passes(&[]);
-    }
-    for change in ["poll-orders", "slow-orders"] {
-        run(change, 1, 12).assert_passes(&[]);
-    }
-}
-
-fn other_ids_do_not_hide_one_that_hangs() {
-    let script = "test {index} = 2 || exec $S listen then block-order-1 serve 200
-        sleep 5; $S path /orders/1 get {ip.n1} & sleep 1; exec $S path /orders/2 get {ip.n1}";
-    let run = WITHOUT_POLLS.run("id-hang", script);
-    run.assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
-}
-
-fn crash_after_the_last_request_does_not_hide_a_hang() {
-    let run = |change: &str, method: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            sleep 5; exec $S path /orders {method} {{ip.n1}}"
-        );
-        let rest = "long_polls = []\n[[faults]]\nat = '8s'\nnodes = 'n1'\ncrash.down = '1s'";
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("killed-hang", &script)
-    };
-    run("block-orders", "get").assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("block-orders", "post").assert_passes(&["idle-nodes: n1 answered no `POST /orders`"]);
-    run("poll-orders", "post").assert_passes(&[]);
-}
-
-fn long_polls_can_be_declared() {
-    let run = |rest: &str| {
-        let script = "test {index} = 2 || exec $S listen then block-orders serve 200
-            sleep 5; $S path /orders/7/next get {ip.n1} & $S path /orders?watch get {ip.n1} &
-            sleep 1; exec $S get {ip.n1}";
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("declared-poll", script)
-    };
-    run("").assert_passes(&["ambiguous-request: no response ended for `GET /orders/*/next`"]);
-    run("long_polls = ['/orders/*/next']")
-        .assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("long_polls = ['/orders']").assert_notes(&[]);
-}
-
-/// Returns a script in which n2 runs `requests` from 5 s on, after n1 has changed its behaviour.
-fn after_change(change: &str, requests: &str) -> String {
-    format!(
-        "test {{index}} = 2 || exec $S listen then {change} serve 200\nsleep 5; {requests}\nexec $S"
-    )
-}
-
-fn undeclared_long_poll_is_neither_blamed_nor_hidden() {
-    let run = |case: Case<'_>, path: &str| {
-        let polls = format!("for i in $(seq 9); do timeout 1 $S path {path} get {{ip.n1}}; done");
-        case.run("only-polls", &after_change("cancel-orders", &polls))
-    };
-    run(PAIR, "/orders").assert_passes(&["ambiguous-request: no response ended for `GET /orders`"]);
-    run(PAIR, "/orders?watch")
-        .assert_notes(&["open-requests: whether a response was due for `GET /orders?watch`"]);
-    run(WITHOUT_POLLS, "/orders?watch").assert_passes(&["idle-nodes: n1 "]);
-}
-
-fn stream_that_stalls_is_reported() {
-    let run = |case: Case<'_>, change: &str| {
-        case.run("stalled-stream", &after_change(change, "$S follow path /orders get {ip.n1} &"))
-    };
-    run(PAIR, "stream-orders").assert_notes(&[]);
-    for change in ["event-orders", "stall-orders"] {
-        run(PAIR, change).assert_notes(&["open-requests: whether a response was due for `GET /or"]);
-        run(WITHOUT_POLLS, change).assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    }
-}
-
-fn many_timeouts_do_not_hide_a_hang() {
-    let run = |first: u32| {
-        let requests = format!(
-            "for i in $(seq {first} 40); do timeout 0.2 $S path /orders/$i get {{ip.n1}}; done
-            sleep 3; $S path /orders/99 get {{ip.n1}} exit 0"
-        );
-        WITHOUT_POLLS.run("backlog", &after_change("overload-orders", &requests))
-    };
-    run(1).assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
-    run(2).assert_notes(&["open-requests: whether a response was due for `GET /orders/*` (some"]);
-}
-
-fn successes_on_the_same_route_do_not_hide_timeouts() {
-    let requests = "for i in $(seq 18); do sleep 0.3
-        timeout 0.5 $S path /orders write post {ip.n1} exit 0; $S path /orders post {ip.n1} exit 0
-        done &";
-    let script = after_change("mute-writes", requests);
-    WITHOUT_POLLS
-        .run("some-hang", &script)
-        .assert_passes(&["ambiguous-request: no response ended for `POST /orders` (some"]);
-}
-
-fn declared_long_poll_may_time_out() {
-    let script = "test {index} = 2 || exec $S listen serve 504
-        while sleep 1; do $S path /next get {ip.n1} exit 0; done";
-    Case { rest: "long_polls = ['/next']", ..PAIR }.run("poll-504", script).assert_notes(&[]);
-    WITHOUT_POLLS.run("poll-504", script).assert_passes(&["idle-nodes: n1 served nothing"]);
-}
-
-fn frequent_successes_do_not_hide_rare_failures() {
-    let run = |change: &str, count: u32| {
-        let requests = format!(
-            "while sleep 0.2; do $S get {{ip.n1}} exit 0; done &
-            for i in $(seq {count}); do $S path /orders post {{ip.n1}} exit 0; sleep 3.2; done"
-        );
-        PAIR.run("rare-failure", &after_change(change, &requests))
-    };
-    run("read-only", 5).assert_passes(&["idle-nodes: n1 kept failing some"]);
-    for (change, error) in [("read-only", "500 X"), ("drop-orders", "connection closed")] {
-        run(change, 1).assert_notes(&[&format!(
-            "failed-requests: whether a request can succeed after the failures of `POST /orders` \
-             ({error})"
-        )]);
-    }
-    run("none", 1).assert_notes(&[]);
-    Case { cluster: "nodes = 1, clients = 1", ..LISTENS }
-        .run("rare-failure", "exec $S listen then flaky serve 200")
-        .assert_passes(&["idle-nodes: n1 kept failing some"]);
-}
-
-fn grpc_method_that_hangs_is_reported() {
-    let run = |rest: &str, calls: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then mute-calls grpc 00
-            while sleep 0.5; do $S path /v1.S/Ping call {{ip.n1}} exit 0; done &
-            C='$S path /v1.S/Order call {{ip.n1}} exit 0'; eval \"{calls}\"; exec $S"
-        );
-        let rest = format!("fail_on = ['overdrawn']\n{rest}");
-        Case { rest: &rest, ..PAIR }.run("grpc-hang", &script)
-    };
-    let warning = "ambiguous-request: no response ended for `gRPC /v1.S/Order` on n1:80";
-    for calls in ["sleep 1; $C; sleep 4; $C", "sleep 5; for i in 1 2 3; do timeout 1 $C; done"] {
-        run("", calls).assert_passes(&[warning]);
-        run("long_polls = ['/v1.S/Order']", calls).assert_notes(&[]);
-    }
-    run("", "sleep 5; $C").assert_notes(&["open-requests: whether a response was due for `gRPC"]);
-    run("long_polls = []", "sleep 5; $C").assert_passes(&[warning]);
-    run("long_polls = []", "sleep 1; $C").assert_notes(&[]);
-    let slow = "$S path /v1.S/Slow call {ip.n1} exit 0";
-    run("long_polls = []", &format!("sleep 5; {slow}; for i in 1 2 3; do timeout 1 {slow}; done"))
-        .assert_notes(&["open-requests: "]);
 }
 
 fn run_says_what_it_has_not_checked() {

@@ -39,6 +39,7 @@ mod network_faults;
 mod pacing;
 mod probe;
 mod races;
+mod requests;
 mod separate;
 mod sites;
 mod snapshots;
@@ -66,6 +67,7 @@ const MODULES: &[&[Test]] = &[
     ext4::TESTS,
     extension::TESTS,
     health::TESTS,
+    requests::TESTS,
     http::TESTS,
     imports::TESTS,
     inspect::TESTS,

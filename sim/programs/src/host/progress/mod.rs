@@ -379,6 +379,14 @@ impl ClusterProgress {
         warnings
     }
 
+    /// Returns the node and the time of the last exit of each setup command, driver and check.
+    pub(crate) fn exit_times(&self) -> Vec<(NodeId, Time)> {
+        let exit = |it: &AssignedCommand| {
+            Some((it.node, Time::ZERO + it.exited_at?.saturating_sub(self.origin?)))
+        };
+        self.assignments.iter().filter_map(exit).collect()
+    }
+
     fn has_started_anywhere(&self, driver: &AssignedCommand) -> bool {
         self.assignments.iter().any(|other| other.title == driver.title && other.has_started)
     }

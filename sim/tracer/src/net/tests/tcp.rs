@@ -309,7 +309,7 @@ fn old_duplicates_cannot_replay_a_connection() {
 fn time_wait_needs_no_timer_and_blocks_bind_for_a_minute() {
     let mut link = Link::new(0);
     let (client, server) = link.connect();
-    let established = vec![Connection { peer: SERVER, outgoing: true }];
+    let established = vec![Connection { peer: SERVER, outgoing: true, is_unread: false }];
     assert_eq!(link.client.take_connections(), Some(established));
     assert_eq!(link.client.take_connections(), None);
     link.server.close(server);
