@@ -359,18 +359,23 @@ fn infer_model(recording: &Recording) -> Result<&'static FileModel, CheckError> 
         // Counters and sets both use `add` and `read`, so the results decide.
         [counter, set, ..] if counter.name == "counter" => {
             let is_counter = any_read_matches(false, |result| matches!(result, Datum::Number(_)))
-                || !any_read_matches(false, is_list) && recording.calls.iter().any(has_sum);
+                || !any_read_matches(false, is_list) && has_sums(&recording.calls);
             Ok(if is_counter { counter } else { set })
         }
         [first, ..] => Ok(first),
     }
 }
 
-/// Returns true if a call returned a number that is neither its argument nor a flag.
-fn has_sum(call: &Call) -> bool {
-    let Outcome::Ok { value, .. } = &call.outcome else { return false };
-    let result = value.list().and_then(<[_]>::last).unwrap_or(value);
-    *value != call.value && matches!(result, Datum::Number(..0 | 2..))
+/// Returns true if half of several results are numbers other than the argument, 0 and 1.
+fn has_sums(calls: &[Call]) -> bool {
+    let (mut results, mut sums) = (0, 0);
+    for call in calls {
+        let Outcome::Ok { value, .. } = &call.outcome else { continue };
+        let result = value.list().and_then(<[_]>::last).unwrap_or(value);
+        results += 1;
+        sums += usize::from(*value != call.value && matches!(result, Datum::Number(..0 | 2..)));
+    }
+    results > 1 && 2 * sums >= results
 }
 
 /// Returns a note if a call read the same element of a set twice, which Jepsen accepts too.
