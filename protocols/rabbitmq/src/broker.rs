@@ -26,6 +26,8 @@ pub struct Broker {
     caller: Caller<Operation>,
     /// Channels of the connected consumers, each with the time of its last heartbeat.
     channels: VecMap<Channel, LocalTime>,
+    /// The number of each consumer's newest channel on this broker.
+    opened: VecMap<NodeId, u64>,
     /// Time of the last message from each broker.
     last_seen: VecMap<NodeId, LocalTime>,
     /// On the leader, the highest delivery tag sent to each channel.
@@ -43,6 +45,7 @@ impl Broker {
                 .with_batched_compaction(),
             caller: Caller::new(boot),
             channels: VecMap::new(),
+            opened: VecMap::new(),
             last_seen: VecMap::new(),
             last_sent_tags: VecMap::new(),
             deadlines: Deadlines::default(),
@@ -76,7 +79,11 @@ impl Broker {
     fn check_timeouts(&mut self, cx: &mut Cx<'_>) {
         cx.set_timer(Timer::Look, TIMEOUT_CHECK_INTERVAL);
         let (now, own_id) = (cx.now(), cx.id());
-        self.channels.retain(|_, last_seen| now.since(*last_seen) <= self.config.heartbeat);
+        // A consumer learns from its next heartbeat that the leader has closed its channel.
+        self.channels.retain(|channel, last_seen| {
+            now.since(*last_seen) <= self.config.heartbeat
+                && !self.raft.service().has_closed(*channel)
+        });
         let overdue: Vec<Channel> =
             self.deadlines.expired_keys(now).into_iter().map(|(channel, _)| channel).collect();
         let is_broker_down = |broker: NodeId| {
@@ -137,6 +144,14 @@ impl Broker {
         }
     }
 
+    /// A resent request does not reopen an expired channel, whose deliveries have been dropped.
+    fn open_channel(&mut self, channel: Channel, now: LocalTime) {
+        let is_new = self.opened.insert(channel.consumer, channel.number) != Some(channel.number);
+        if is_new || self.channels.contains_key(&channel) {
+            self.channels.insert(channel, now);
+        }
+    }
+
     /// Handles a consumer heartbeat, and notifies the consumer if its channel is closed.
     fn on_heartbeat(&mut self, cx: &mut Cx<'_>, channel: Channel) {
         match self.channels.get_mut(&channel) {
@@ -157,7 +172,7 @@ impl Broker {
         match message {
             Message::Ask(request) => {
                 if let Operation::Consume(channel, _) = request.operation() {
-                    self.channels.insert(*channel, cx.now());
+                    self.open_channel(*channel, cx.now());
                 }
                 self.handle_request(cx, from, request);
             }

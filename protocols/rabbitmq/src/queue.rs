@@ -5,6 +5,7 @@
 
 use super::operation::{Answer, Channel, Operation, Subscription, Tag};
 use serde::{Deserialize, Serialize};
+use squall::prelude::NodeId;
 use squall::sorted::VecMap;
 use squall_raft::Service;
 use std::collections::{BTreeMap, VecDeque};
@@ -40,6 +41,9 @@ pub struct Queue {
     turns: VecDeque<Channel>,
     /// Messages that exceeded the delivery limit.
     dead: Vec<Message>,
+    /// The number of each consumer's newest channel that has been closed.
+    #[serde(default)]
+    closed: VecMap<NodeId, u64>,
 }
 
 impl Queue {
@@ -60,6 +64,10 @@ impl Queue {
         &self.dead
     }
 
+    pub(super) fn has_closed(&self, channel: Channel) -> bool {
+        self.closed.get(&channel.consumer).is_some_and(|number| channel.number <= *number)
+    }
+
     fn requeue_or_dead_letter(&mut self, message: Message, limit: i32) {
         let message = Message { returns: message.returns + 1, ..message };
         if limit >= 0 && i64::from(message.returns) > i64::from(limit) {
@@ -71,6 +79,9 @@ impl Queue {
 
     fn close_channel(&mut self, channel: Channel) -> Answer {
         let Some(consumer) = self.consumers.remove(&channel) else { return Answer::Refused };
+        if !self.has_closed(channel) {
+            self.closed.insert(channel.consumer, channel.number);
+        }
         self.turns.retain(|other| *other != channel);
         for message in consumer.unacked.into_values() {
             self.requeue_or_dead_letter(message, consumer.subscription.delivery_limit);

@@ -15,6 +15,19 @@ fn properties_hold_under_all_faults() {
 }
 
 #[test]
+fn idle_consumer_replaces_its_closed_channel() {
+    let check = scenario::<Rabbitmq>("everything").set("chaos={}").set("checks={}");
+    let check = check.set("cluster.nodes.consumer=1").set("workload.arrivals={even='0.1/s'}");
+    for faults in [
+        "faults=[{at='7s',for='12s',partition={groups=[['consumer1','rabbit1'],['others']]}}]",
+        "faults=[{at='2ms',for='8s',nodes='consumer1',pause={}},\
+         {at='0s',for='4s',partition={groups=[['consumer1','rabbit1'],['others']]}}]",
+    ] {
+        check.clone().set(faults).seeds(0..5).holds();
+    }
+}
+
+#[test]
 fn queue_used_as_lock_violates_mutual_exclusion() {
     scenario::<Rabbitmq>("queue-as-lock").seeds(0..5).finds("one-at-a-time");
 }
