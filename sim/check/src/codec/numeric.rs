@@ -155,7 +155,7 @@ impl Codec for Counter {
             other => field_error("value", format!("expected an integer, found {other}")),
         };
         Ok(Some(match call.function.as_str() {
-            "add" | "inc" | "increment" => (
+            "add" | "inc" | "incr" | "incrby" | "increment" => (
                 CounterOp::Add(if call.value == Datum::Nil { 1 } else { signed(&call.value)? }),
                 decode_completion(call, fail, None, |_| Ok(CounterAnswer::Added))?,
             ),

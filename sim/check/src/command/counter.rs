@@ -1,5 +1,6 @@
 //! Counters whose increments return the new value, as `INCR` does, or the old one.
 
+use super::completions::check_arguments;
 use super::models::{FileModel, select_model};
 use super::operations::CheckInput;
 use super::reporter::Reporter;
@@ -84,22 +85,39 @@ impl<const RETURNS_NEW: bool> Codec for ReturningCounter<RETURNS_NEW> {
     }
 }
 
-/// Returns a call's numeric result, which may be quoted or follow the argument in a pair.
+fn collect_numbers(datum: &Datum, numbers: &mut Vec<i64>) {
+    match datum {
+        Datum::Number(number) => numbers.push(*number),
+        Datum::List(items) => items.iter().for_each(|it| collect_numbers(it, numbers)),
+        Datum::Map(pairs) => pairs.iter().for_each(|it| collect_numbers(&it.1, numbers)),
+        _ => numbers.extend(datum.text().and_then(|it| it.parse::<i64>().ok())),
+    }
+}
+
+/// Returns the numbers in a call's result, apart from an argument that precedes another number.
+fn numbers_of(call: &Call) -> Vec<i64> {
+    let mut numbers = Vec::new();
+    if let Outcome::Ok { value, .. } = &call.outcome {
+        match value.list() {
+            Some([argument, result @ Datum::Number(_)]) if *argument == call.value => {
+                collect_numbers(result, &mut numbers);
+            }
+            _ => collect_numbers(value, &mut numbers),
+        }
+    }
+    numbers
+}
+
 fn result_of(call: &Call) -> Option<i64> {
-    let Outcome::Ok { value, .. } = &call.outcome else { return None };
-    let result = match value.list() {
-        Some([argument, result]) if *argument == call.value => result,
-        _ => value,
-    };
-    if let Datum::Number(number) = result { Some(*number) } else { result.text()?.parse().ok() }
+    numbers_of(call).pop()
 }
 
 fn amount_of(call: &Call) -> i64 {
     if let Datum::Number(amount) = call.value { amount } else { 1 }
 }
 
-fn has_own_result(call: &Call) -> bool {
-    call.function != "read" && result_of(call).is_some_and(|it| Datum::Number(it) != call.value)
+fn is_own_result((call, result): &(&Call, i64)) -> bool {
+    Datum::Number(*result) != call.value
 }
 
 /// Returns how many increments begin at a value that is known to have existed, or 0 if none begins
@@ -131,40 +149,79 @@ pub(super) fn select_variant(
         let problem = format!("{} needs --level linearizable or sequential", case.model.name);
         return Err(CheckError::Option(problem));
     }
-    if case.model.name != Counter::NAME {
+    if ![Counter::NAME, NEW, OLD].contains(&case.model.name) {
         return Ok(case.model);
     }
-    let own: Vec<&Call> = recording.calls.iter().filter(|it| has_own_result(it)).collect();
-    let Some(Call { function, line, .. }) = own.first() else { return Ok(case.model) };
-    let updates = recording.calls.iter().filter(|it| it.function != "read");
-    let increments: Vec<_> = updates.filter_map(|it| Some((it, result_of(it)?))).collect();
-    let are_mostly_own = 2 * own.len() >= increments.len();
+    let (reads, updates): (Vec<&Call>, Vec<&Call>) =
+        recording.calls.iter().partition(|it| it.function == "read");
+    if is_ordered && let Some(call) = updates.iter().find(|it| numbers_of(it).len() > 1) {
+        let problem =
+            format!("expected one number in the result; --model {READS} ignores the results");
+        return Err(FormatError::in_field(call.line, "value", problem).into());
+    }
+    let increments: Vec<_> = updates.iter().filter_map(|it| Some((*it, result_of(it)?))).collect();
+    let is_inferred = case.model.name == Counter::NAME;
+    if is_inferred && increments.iter().any(is_own_result) {
+        return infer_variant(case, &increments, is_ordered, reporter);
+    }
+    if is_inferred {
+        check_arguments(case.transcript, false, "")?;
+    }
+    if (is_inferred || increments.is_empty()) && reads.iter().all(|it| result_of(it).is_none()) {
+        reporter.read_as += &format!(
+            "\nno read completed, so no value is checked; if increments return the value, use \
+             --model {NEW}"
+        );
+    }
+    Ok(case.model)
+}
+
+fn infer_variant(
+    case: &CheckInput<'_>,
+    increments: &[(&Call, i64)],
+    is_ordered: bool,
+    reporter: &mut Reporter<'_>,
+) -> Result<&'static FileModel, CheckError> {
+    let model = |name| select_model(Some(name), &case.transcript.recording);
+    let own: Vec<_> = increments.iter().filter(|it| is_own_result(it)).collect();
+    let Call { function, line, .. } = own[0].0;
+    // The first increment of each key returns its argument as the new value.
+    let keys: FixedMap<_, ()> = increments.iter().map(|it| (&it.0.key, ())).collect();
+    let are_mostly_own = 2 * own.len() >= increments.len() - keys.len();
     if !is_ordered && are_mostly_own {
         reporter.read_as += &format!("\nthis level allows any result of `{function}`");
         return Ok(case.model);
     }
     let initial = case.setup.iter().map(amount_of).fold(0, i64::wrapping_add);
-    let mut variants = [NEW, OLD].map(|it| (it, count_linked(&increments, initial, it == NEW)));
-    variants.sort_by_key(|(_, linked)| std::cmp::Reverse(*linked));
-    let is_violated = |name| -> Result<bool, CheckError> {
-        let case = CheckInput { model: select_model(Some(name), recording)?, ..*case };
-        Ok(check_with_model(&case, &mut Reporter::new(None))?.said == CheckVerdict::Violated)
+    let [new, old] = [true, false].map(|is_new| count_linked(increments, initial, is_new));
+    let (closest, other) = if new >= old { (NEW, OLD) } else { (OLD, NEW) };
+    let check = |name| -> Result<CheckVerdict, CheckError> {
+        let case = CheckInput { model: model(name)?, ..*case };
+        Ok(check_with_model(&case, &mut Reporter::new(None))?.said)
     };
-    for (name, _) in variants {
-        if is_ordered && !is_violated(name)? {
-            return select_model(Some(name), recording);
-        }
-    }
-    let (closest, linked) = variants[0];
-    if are_mostly_own && is_violated(READS)? {
-        return Ok(case.model);
-    }
     let is_constant = increments.iter().all(|it| it.1 == increments[0].1);
-    if are_mostly_own && !is_constant && 2 * linked > increments.len() {
+    if are_mostly_own && !is_constant && 2 * new.max(old) > increments.len() {
         reporter.read_as += &format!(
             "\nthe results of `{function}` look like values; to ignore them, use --model {READS}"
         );
-        return select_model(Some(closest), recording);
+        // One pending increment can make new values look like old ones, and conversely.
+        let is_other =
+            check(other)? != CheckVerdict::Violated && check(closest)? == CheckVerdict::Violated;
+        return model(if is_other { other } else { closest });
+    }
+    for name in [closest, other] {
+        if is_ordered && check(name)? != CheckVerdict::Violated {
+            return model(name);
+        }
+    }
+    if own.len() == 1 {
+        check_arguments(case.transcript, false, "")?;
+    }
+    if are_mostly_own && check(READS)? == CheckVerdict::Violated {
+        reporter.read_as += &format!(
+            "\nthe results of `{function}` do not fit a counter that starts at {initial} (--initial)"
+        );
+        return Ok(case.model);
     }
     let problem = format!(
         "the results of `{function}` are not its arguments, nor the new or old values of a counter \

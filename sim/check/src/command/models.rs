@@ -80,7 +80,7 @@ const REGISTER: &[&str] =
 
 pub(super) const KV_EMPTY_DELETES: &str = "kv-empty-deletes";
 
-const COUNTER: &[&str] = &["add", "inc", "increment", "read"];
+const COUNTER: &[&str] = &["add", "inc", "incr", "incrby", "increment", "read"];
 
 const SET_FINAL_ABOUT: &str = "add, read; only the last read is checked, as by Jepsen's `set`";
 

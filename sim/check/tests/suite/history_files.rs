@@ -100,6 +100,9 @@ fn results_of_increments_are_checked() {
     check("0 inc 1 1, 1 inc 1 3, 0 inc 1 2, 0 read nil 3", None, "as counter-new", 1);
     check("0 inc 2 0, 1 inc 2 2, 0 inc 2 6", None, "as counter-old", 1);
     check("0 inc 1 70, 1 inc 1 90, 0 read nil 1", None, "as counter:", 1);
+    check("0 incr 1 [1], 1 incr 1 [2], 0 incr 1 [2]", None, "as counter-new", 1);
+    check("0 inc 1 [4,5]", Some("counter-new"), "expected one number in the result", 2);
+    check("0 inc 1 1, 1 inc 1 1", None, "no value is checked", 0);
     for unclear in ["0 inc 1 7, 1 inc 1 7", "0 inc nil 1, 1 inc nil 1", "0 add 1 70, 1 add 1 90"] {
         check(unclear, None, "exit line 1: field `value`: the results of", 2);
         check(unclear, Some("counter-new"), "as counter-new", 1);
