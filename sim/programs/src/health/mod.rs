@@ -14,7 +14,6 @@ mod outage;
 mod panics;
 mod polls;
 mod probes;
-mod queues;
 mod redirected;
 mod repeats;
 mod repetition;

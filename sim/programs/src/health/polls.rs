@@ -1,5 +1,5 @@
-//! Recognises the errors with which a long poll may say that nothing has happened: 503, 504 and
-//! gRPC's `DEADLINE_EXCEEDED`.
+//! Recognises the errors with which a long poll may say that nothing has happened: 408, 503, 504
+//! and gRPC's `DEADLINE_EXCEEDED`.
 
 use super::Moment;
 use super::routes::Connection;
@@ -37,11 +37,15 @@ impl Polls {
     /// Ends a request with an HTTP status, and returns whether that is the timeout of a poll.
     pub(super) fn end(&mut self, key: (Connection, u32), status: &[u8]) -> Poll {
         let Some((began, poll)) = self.open.remove(&key) else { return Poll::No };
-        let is_timeout = match status {
-            b"504" => poll == Poll::Yes || began + RESOLUTION <= Moment::now().at,
-            b"503" => began + RESPONSE_TIME <= Moment::now().at,
-            _ => false,
-        };
-        if is_timeout { poll } else { Poll::No }
+        if is_timeout(status, began, Moment::now().at) { poll } else { Poll::No }
+    }
+}
+
+/// Returns true if an error that begins with an HTTP status can be the timeout of a poll.
+pub(super) fn is_timeout(error: &[u8], began: Time, now: Time) -> bool {
+    match error.get(..3) {
+        Some(b"408" | b"504") => began + RESOLUTION <= now,
+        Some(b"503") => began + RESPONSE_TIME <= now,
+        _ => false,
     }
 }

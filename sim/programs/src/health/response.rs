@@ -27,7 +27,7 @@ enum Framing {
 pub(super) struct HttpResponse {
     /// Whether the request was a `HEAD`.
     ends_with_head: bool,
-    /// Whether a `Content-Type` can announce a stream.
+    /// Whether a `Content-Type` can announce a stream, and 408 can end a long poll.
     infers_streams: bool,
     pub(super) stream_time: Span,
     framing: Framing,
@@ -101,7 +101,11 @@ impl HttpResponse {
             self.size = self.buffer.len() as u64;
             return true;
         }
-        let is_error = |it: &&str| it.starts_with('5') || it.starts_with("429");
+        let is_error = |it: &&str| {
+            it.starts_with('5')
+                || it.starts_with("429")
+                || !self.infers_streams && it.starts_with("408")
+        };
         self.error = status.lines().next().filter(is_error).map(preview::shorten);
         let is_upgrade = status.starts_with("101");
         let has_body =

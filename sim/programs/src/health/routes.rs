@@ -6,6 +6,7 @@
 use super::cadence::Cadence;
 use super::exchange::{has_target, route_of};
 use super::outage::MIN_UNANSWERED;
+use super::polls::is_timeout;
 use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
 use super::{Moment, Timeline, allow_hint};
 use crate::preview::RequestEvent;
@@ -35,6 +36,8 @@ struct Request {
     cancelled: Option<Time>,
     /// False if the request asks the server to wait, or if the epilogue judges it.
     can_warn: bool,
+    /// Whether `long_polls` names the route, so that only its errors count.
+    may_wait: bool,
 }
 
 struct Failure {
@@ -98,12 +101,17 @@ impl Routes {
         can_warn: bool,
         moment: Moment,
     ) {
-        if !self.is_declared(key.0.0.node, line) {
-            let (route, cadence) = (route_of(line), Cadence::new(moment.at));
-            let (has_data, cancelled) = (false, None);
-            let request = Request { sender, route, moment, cadence, has_data, cancelled, can_warn };
-            self.requests.insert(key, request);
-        }
+        let request = Request {
+            sender,
+            route: route_of(line),
+            moment,
+            cadence: Cadence::new(moment.at),
+            has_data: false,
+            cancelled: None,
+            can_warn,
+            may_wait: self.is_declared(key.0.0.node, line),
+        };
+        self.requests.insert(key, request);
     }
 
     pub(super) fn update(&mut self, key: (Connection, u32), event: RequestEvent, now: Time) {
@@ -179,7 +187,10 @@ impl Routes {
         for (((endpoint, client), _), request) in &self.requests {
             let latency = self.latencies.get(&(*endpoint, request.route.clone()));
             let limit = RESPONSE_TIME.max(latency.map_or(Span::ZERO, |it| *it * 2));
-            if request.cancelled.is_some() || !request.cadence.has_stopped(end, limit) {
+            if request.may_wait
+                || request.cancelled.is_some()
+                || !request.cadence.has_stopped(end, limit)
+            {
                 continue;
             }
             let last = request.cadence.last;
@@ -193,6 +204,16 @@ impl Routes {
             findings.push(Finding::new(*endpoint, &request.route, since, kind));
         }
         for (route, failures) in &self.failures {
+            // A poll that is being held shows that its route has recovered.
+            let is_held = |(((endpoint, _), _), it): (&(Connection, u32), &Request)| {
+                let is_own = *endpoint == route.0 && it.route == route.1;
+                let is_later =
+                    failures.latest.last().is_some_and(|last| last.ended <= it.moment.at);
+                it.may_wait && is_own && is_later && it.moment.at + RESPONSE_TIME <= end
+            };
+            if self.requests.iter().any(is_held) {
+                continue;
+            }
             let served_at = self.first_successes.get(&route.0).copied().unwrap_or(Time::ZERO);
             let latency = self.latencies.get(route).copied();
             findings.extend(failures.judge_latest(
@@ -280,6 +301,11 @@ impl Request {
     }
 
     fn fail(&self, routes: &mut Routes, endpoint: Endpoint, error: Option<String>, ended: Time) {
+        let began = self.moment.at;
+        if self.may_wait && error.as_ref().is_none_or(|it| is_timeout(it.as_bytes(), began, ended))
+        {
+            return routes.clear_failures(&(endpoint, self.route.clone()));
+        }
         let was_ready = routes.ready_at.get(&endpoint.node).is_some_and(|at| *at <= self.moment.at);
         if self.cancelled.is_none() && was_ready {
             let may_stream = self.has_data && !routes.long_polls.contains_key(&endpoint.node);

@@ -428,7 +428,14 @@ impl Unanswered {
     /// Returns the routes whose last requests were not served.
     pub(super) fn findings(&self, timeline: &Timeline, is_unchecked: bool) -> Vec<Finding> {
         let hanging = self.kinds.keys().flat_map(|node| self.hanging(*node));
-        let mut findings: Vec<_> = hanging.map(|it| it.finding(FindingKind::Hanging)).collect();
+        let mut findings = Vec::new();
+        for suspect in hanging {
+            let mut finding = suspect.finding(FindingKind::Hanging);
+            if self.repetition(suspect.endpoint, &suspect.class) == Some(Answer::TimedOut) {
+                finding.text += " (except with late errors)";
+            }
+            findings.push(finding);
+        }
         for Suspect { endpoint, class, since, .. } in &self.backlog {
             if let Class::Route(line) | Class::Target(line) = class
                 && self.outages.contains_key(&(*endpoint, class.clone()))

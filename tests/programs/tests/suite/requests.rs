@@ -182,10 +182,23 @@ fn successes_on_the_same_route_do_not_hide_timeouts() {
 }
 
 fn declared_long_poll_may_time_out() {
-    let script = "test {index} = 2 || exec $S listen serve 504
-        while sleep 1; do $S path /next get {ip.n1} exit 0; done";
-    Case { rest: "long_polls = ['/next']", ..PAIR }.run("poll-504", script).assert_notes(&[]);
-    WITHOUT_POLLS.run("poll-504", script).assert_passes(&["idle-nodes: n1 served nothing"]);
+    let script = |steps: &str| {
+        format!(
+            "test {{index}} = 2 || exec $S listen {steps}
+            while sleep 1; do $S path /next get {{ip.n1}} exit 0; done"
+        )
+    };
+    let declared = Case { rest: "long_polls = ['/next', '/orders']", ..PAIR };
+    for steps in ["delay 1 serve 504", "delay 2 serve 408"] {
+        declared.run("poll-504", &script(steps)).assert_notes(&[]);
+        WITHOUT_POLLS.run("poll-504", &script(steps)).assert_passes(&["idle-nodes: n1 "]);
+    }
+    declared
+        .run("poll-504", &script("serve 504"))
+        .assert_passes(&["idle-nodes: n1 served nothing"]);
+    declared
+        .run("poll-504", &after_change("read-only", "$S path /orders post {ip.n1} exit 0"))
+        .assert_notes(&["failed-requests: "]);
 }
 
 fn frequent_successes_do_not_hide_rare_failures() {
@@ -255,13 +268,18 @@ fn undeclared_long_poll_that_times_out_is_ambiguous() {
 
 /// Runs a checked scenario with a server, a node that runs `$S STEPS`, and a producer beside it.
 fn run_consumer(server: &str, steps: &str, producer: &str) -> Run {
+    run_consumer_with("", server, steps, producer)
+}
+
+fn run_consumer_with(faults: &str, server: &str, steps: &str, producer: &str) -> Run {
     let rest = format!(
         "fail_on = ['overdrawn']
         ready.port = 80
         [config.programs.worker]
         after = ['node']
         environment.S = '{}'
-        command = ['sh', '-c', '$S to {{ip.node1}} {producer} & exec $S to {{ip.node1}} {steps}']",
+        command = ['sh', '-c', '$S to {{ip.node1}} {producer} & exec $S to {{ip.node1}} {steps}']
+        {faults}",
         *SERVER
     );
     Case { cluster: "nodes = { node = 1, worker = 1 }, clients = 0", rest: &rest }
@@ -273,6 +291,7 @@ fn queue_that_nobody_consumes_is_reported() {
     for steps in ["redis 1 LPOP q", "redis 6 LPOP q", "redis 6 LPOP q redis 99 SET alive"] {
         run(steps).assert_passes(&["idle-nodes: worker1 stopped taking from `q`"]);
     }
+    run("redis 6 LPOP q redis 99 LLEN q").assert_notes(&["stopped-clients: "]);
     run("redis 99 LPOP q").assert_notes(&[]);
     run("redis 6 LPOP q sleep 300 redis 9 LPOP q").assert_notes(&[]);
     run_consumer("delay 999 reply +OK", "redis 1 LPOP q", "").assert_notes(&[]);
@@ -289,6 +308,14 @@ fn client_that_stops_is_noted() {
         run_consumer("serve 200", &steps(6), "").assert_notes(&[&note(text)]);
         run_consumer("serve 200", &steps(30), "").assert_notes(&[]);
     }
+    let crash = "[[faults]]\nat = '3s'\nnodes = 'node1'\ncrash.down = '1s'";
+    run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "")
+        .assert_notes(&[&note("sending `SUBSCRIBE q` after losing its stream")]);
+    run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "sleep 6 redis 1 SUBSCRIBE q")
+        .assert_notes(&[]);
+    let pause = "[[faults]]\nat = '3s'\nfor = '9s'\nnodes = 'worker1'\npause = {}";
+    run_consumer_with(pause, "reply +OK", "redis 6 GET a", "")
+        .assert_notes(&[&note("sending `GET a`")]);
     run_consumer("publish", "redis 1 SUBSCRIBE q", "").assert_notes(&[&note("reading from node1")]);
     run_consumer("publish", "redis 1 SUBSCRIBE q sleep 6 redis 99 GET a", "").assert_notes(&[]);
 }

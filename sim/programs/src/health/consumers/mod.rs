@@ -1,27 +1,20 @@
 //! Finds the programs that stop fetching work. A deadlocked consumer fails no request: it only
 //! ceases to send its own, or to read what a broker sends.
 
+mod queues;
+mod stops;
+
 use super::exchange::{head_of, is_http_request, request_line, route_of};
-use super::probes::LONG_POLL_TIMEOUT;
-use super::queues::Command;
-use super::routes::{Connection, LISTED_MAX, ROUTES_MAX};
+use super::routes::{Connection, ROUTES_MAX};
 use super::service::{Endpoint, RESOLUTION, RESPONSE_TIME};
-use super::{Moment, Timeline, allow_hint};
-use crate::host::Run;
+use super::{Moment, Timeline};
 use crate::preview::{self, Labels, Meaning, RequestEvent};
-use squall::engine::scenario::{Roster, Waiver};
-use squall::engine::sim::ProtocolWarning;
+use queues::Command;
+use squall::engine::scenario::Roster;
 use squall::prelude::{NodeId, Span, Time};
 use squall::sorted::VecMap;
 use squall_tracer::ipc::{Packet, Response, SegmentKind};
 use std::net::SocketAddrV4;
-
-/// Fewer requests are not a routine.
-const MIN_REQUESTS: u32 = 4;
-/// A queue that gets fewer entries may be one for a reply that nobody awaits any more.
-const MIN_ENTRIES: u32 = 3;
-/// A shorter pause is not a stop.
-const MIN_SILENCE: Span = Span::secs(3);
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Subject {
@@ -31,6 +24,15 @@ enum Subject {
     Request(String),
     /// The server's port, if the protocol is not decoded.
     Port(u16),
+}
+
+impl Subject {
+    fn is_subscription(&self) -> bool {
+        let Subject::Request(text) = self else { return false };
+        let name = text.split(' ').next().unwrap_or_default();
+        name.ends_with("SUBSCRIBE") && !name.contains("UNSUB")
+            || name.eq_ignore_ascii_case("LISTEN")
+    }
 }
 
 /// The similar requests of one node to the servers of one kind.
@@ -52,11 +54,23 @@ struct Flow {
     last_counted: Time,
     /// The start and the end of each long pause.
     pauses: Vec<(Time, Time)>,
+    /// Whether the latest request began a stream, and the server has dropped its connection.
+    is_cut: bool,
+    /// When the sender last used the queue in a command that neither adds nor takes entries.
+    inspected: Time,
 }
 
 impl Flow {
     fn new(now: Moment) -> Flow {
-        Flow { first: now.at, last: now, count: 1, last_counted: now.at, pauses: Vec::new() }
+        Flow {
+            first: now.at,
+            last: now,
+            count: 1,
+            last_counted: now.at,
+            pauses: Vec::new(),
+            is_cut: false,
+            inspected: now.at,
+        }
     }
 
     fn record_request(&mut self, now: Moment) {
@@ -66,33 +80,32 @@ impl Flow {
         if self.last_counted + RESOLUTION <= now.at {
             (self.count, self.last_counted) = (self.count + 1, now.at);
         }
-        self.last = now;
+        (self.last, self.is_cut) = (now, false);
     }
 
-    /// Returns when the next request is overdue. A pause under a fault counts only in the mean.
+    /// Returns when the next request is overdue. A pause under a fault counts only in the median.
     fn due(&self, timeline: &Timeline, minimum: Span) -> Time {
-        let length = self.last_counted.since(self.first);
-        let mean = Span::nanos(length.as_nanos() / u64::from(self.count));
+        let mut lengths: Vec<Span> = self.pauses.iter().map(|(from, to)| to.since(*from)).collect();
+        lengths.sort_unstable();
+        let median =
+            lengths.iter().nth_back(self.count as usize / 2).copied().unwrap_or(Span::ZERO);
         let usual = self.pauses.iter().filter(|(from, to)| !timeline.is_disturbed(*from, *to));
-        let longest = usual.map(|(from, to)| to.since(*from)).fold(mean, Span::max);
+        let longest = usual.map(|(from, to)| to.since(*from)).fold(median, Span::max);
         self.last.at + minimum.max(longest * 2)
     }
 }
 
 /// The latest request on a connection or an HTTP/2 stream.
+#[derive(Default)]
 struct Request {
     flows: Vec<FlowKey>,
     /// Whether the sender awaits a response that may take long, or that other checks await too.
     is_waiting: bool,
-}
-
-/// Something that a node has stopped doing.
-struct Stop {
-    node: NodeId,
-    activity: String,
-    since: Moment,
-    /// The queue, if it kept growing and no other node took from it.
-    abandoned: Option<String>,
+    /// Whether the request is a subscription, or its response has come in parts over a second.
+    is_stream: bool,
+    first_response: Option<Time>,
+    /// The sequence number of the latest response, to recognise retransmissions.
+    last_sequence: Option<u64>,
 }
 
 #[derive(Default)]
@@ -100,12 +113,12 @@ pub(super) struct Consumers {
     flows: VecMap<FlowKey, Flow>,
     requests: VecMap<(Connection, u32), Request>,
     /// The entries that each queue has received since any node last asked for one.
-    backlogs: VecMap<String, u32>,
+    backlogs: VecMap<String, usize>,
     /// When each node last answered a client of the scenario.
     last_demands: VecMap<NodeId, Time>,
     /// A connection of each node on which data keeps arriving, and is not read.
     unread: VecMap<NodeId, (SocketAddrV4, Moment)>,
-    stops: Vec<Stop>,
+    stops: Vec<stops::Stop>,
 }
 
 /// Returns a query without its literals and parameters.
@@ -128,6 +141,7 @@ fn subjects_of(command: &Command) -> Vec<Subject> {
 
 impl Consumers {
     pub(super) fn record_start(&mut self, node: NodeId) {
+        self.cut_streams(&|(to, _)| to.node == node);
         self.flows.retain(|key, _| key.sender != node || key.client.is_none());
         self.requests.retain(|((to, _), _), request| {
             to.node != node && request.flows.iter().all(|it| it.sender != node)
@@ -150,20 +164,38 @@ impl Consumers {
         for packet in response.packets.iter().flatten() {
             let endpoint = Endpoint { node, port: Some(packet.source().port()) };
             let connection = (endpoint, packet.destination());
-            if !packet.payload().is_empty() {
-                self.record_response((connection, 0));
+            if let (Packet::Tcp(segment), [_, ..]) = (packet, packet.payload()) {
+                self.record_response((connection, 0), Some(segment.sequence()));
             } else if is_close(packet) {
+                self.cut_streams(&|it| it == connection);
                 self.record_close(connection);
             }
         }
     }
 
-    fn record_response(&mut self, key: (Connection, u32)) {
-        let Some(request) = self.requests.get_mut(&key) else { return };
-        request.is_waiting = false;
+    fn record_response(&mut self, key: (Connection, u32), sequence: Option<u64>) {
+        let (Some(request), now) = (self.requests.get_mut(&key), Moment::now()) else { return };
+        if sequence.is_some() && sequence <= request.last_sequence {
+            return;
+        }
+        // An HTTP/2 stream is awaited until it ends.
+        request.is_waiting &= sequence.is_none();
+        request.last_sequence = sequence;
+        request.is_stream |=
+            *request.first_response.get_or_insert(now.at) + RESPONSE_TIME <= now.at;
         for key in request.flows.iter().filter(|it| !matches!(it.subject, Subject::Port(_))) {
             if let Some(flow) = self.flows.get_mut(key) {
-                flow.last = Moment::now();
+                flow.last = now;
+            }
+        }
+    }
+
+    /// Records that the server has lost or closed the selected connections.
+    fn cut_streams(&mut self, selects: &dyn Fn(Connection) -> bool) {
+        let streams = self.requests.iter().filter(|(key, it)| it.is_stream && selects(key.0));
+        for key in streams.flat_map(|(_, it)| &it.flows).filter(|it| it.client.is_none()) {
+            if let Some(flow) = self.flows.get_mut(key) {
+                (flow.is_cut, flow.last) = (true, Moment::now());
             }
         }
     }
@@ -191,11 +223,7 @@ impl Consumers {
             return;
         }
         let commands = Command::parse_all(payload);
-        for command in &commands {
-            if let Some(count) = command.destination().and_then(|it| self.backlogs.get_mut(it)) {
-                *count += 1;
-            }
-        }
+        commands.iter().for_each(|it| self.record_command(it, sender, roster.kind_of(node)));
         let last = self.requests.get(&key).and_then(|it| it.flows.first()).map(|it| &it.subject);
         let is_http = is_http_request(payload);
         let subjects = if !commands.is_empty() {
@@ -217,6 +245,17 @@ impl Consumers {
         self.record_request(key, sender, subjects, is_waiting, roster);
     }
 
+    fn record_command(&mut self, command: &Command, sender: NodeId, server_kind: Option<usize>) {
+        let Some(queue) = command.arguments.first() else { return };
+        let Some(backlog) = self.backlogs.get_mut(queue) else { return };
+        *backlog += command.added_entries();
+        let subject = Subject::Queue(queue.clone());
+        let flow = self.flows.get_mut(&FlowKey { subject, sender, server_kind, client: None });
+        if let (Some(flow), 0) = (flow, command.added_entries()) {
+            flow.inspected = Moment::now().at;
+        }
+    }
+
     pub(super) fn record_stream_event(
         &mut self,
         key: (Connection, u32),
@@ -229,10 +268,11 @@ impl Consumers {
                 self.record_request(key, sender, vec![route_subject(line)], true, roster);
             }
             RequestEvent::End(_) | RequestEvent::Cancel => {
-                self.record_response(key);
+                self.record_response(key, None);
                 self.requests.remove(&key);
             }
-            RequestEvent::Upload | RequestEvent::Data => {}
+            RequestEvent::Data => self.record_response(key, None),
+            RequestEvent::Upload => {}
         }
     }
 
@@ -268,111 +308,10 @@ impl Consumers {
             self.flows.entry(key.clone()).or_insert(Flow::new(now)).record_request(now);
         }
         if !flows.is_empty() {
-            self.requests.insert(key, Request { flows, is_waiting });
+            let is_stream = flows.iter().any(|it| it.subject.is_subscription());
+            self.requests
+                .insert(key, Request { flows, is_waiting, is_stream, ..Request::default() });
         }
-    }
-
-    fn is_silent(&self, key: &FlowKey, flow: &Flow, timeline: &Timeline) -> bool {
-        // For a queue with a backlog, the epilogue tells a stop from a pause.
-        let due = match self.grown_queue(key) {
-            Some(_) => flow.last.at + MIN_SILENCE,
-            None => flow.due(timeline, MIN_SILENCE),
-        };
-        due <= timeline.end
-            && !self.requests.values().any(|it| it.is_waiting && it.flows.contains(key))
-    }
-
-    fn grown_queue<'k>(&self, key: &'k FlowKey) -> Option<&'k String> {
-        let Subject::Queue(queue) = &key.subject else { return None };
-        (*self.backlogs.get(queue)? >= MIN_ENTRIES).then_some(queue)
-    }
-
-    /// Returns true if a flow ended together with a command, or with requests to its sender.
-    fn has_lost_demand(&self, key: &FlowKey, flow: &Flow, run: &Run, timeline: &Timeline) -> bool {
-        let kind = run.roster.kind_of(key.sender);
-        let inbound = self.flows.iter().filter(|(other, it)| {
-            other.server_kind == kind && other.client.is_none() && it.count >= MIN_REQUESTS
-        });
-        let mut ends: Vec<Time> = inbound.map(|(_, it)| it.last.at).collect();
-        ends.extend(self.last_demands.get(&key.sender));
-        // The end of a producer does not stop a consumer from polling.
-        let is_queue = matches!(key.subject, Subject::Queue(_));
-        let exits = run.cluster().exit_times();
-        ends.extend(exits.iter().filter(|it| !is_queue || it.0 == key.sender).map(|it| it.1));
-        let due = flow.due(timeline, RESPONSE_TIME);
-        ends.iter().any(|end| flow.last.at <= *end + RESPONSE_TIME && *end < due)
-    }
-
-    /// Finds the stops of a run that has ended without an active fault.
-    pub(super) fn judge(&mut self, run: &Run, timeline: &Timeline) {
-        let is_settled = timeline.quiet_since() + MIN_SILENCE <= timeline.end;
-        let (mut stops, mut last): (Vec<Stop>, Option<&FlowKey>) = (Vec::new(), None);
-        for (key, flow) in &self.flows {
-            let abandoned = self.grown_queue(key).filter(|_| key.client.is_none()).cloned();
-            let is_routine = match &key.subject {
-                Subject::Queue(name) if !name.contains(|it: char| it.is_ascii_digit()) => true,
-                _ => flow.count >= MIN_REQUESTS,
-            };
-            if last.is_some_and(|it| it.subject == key.subject && it.sender == key.sender)
-                || abandoned.is_none() && !(is_routine && is_settled)
-                || !self.is_silent(key, flow, timeline)
-                || self.has_lost_demand(key, flow, run, timeline)
-            {
-                continue;
-            }
-            let mut activity = match &key.subject {
-                Subject::Queue(name) => format!("taking from `{}`", name.escape_debug()),
-                Subject::Request(text) => format!("sending `{}`", text.escape_debug()),
-                Subject::Port(port) => format!("sending to port {port}"),
-            };
-            if key.client.is_some() {
-                activity += " on an open connection";
-            }
-            stops.push(Stop { node: key.sender, activity, since: flow.last, abandoned });
-            last = Some(key);
-        }
-        for (node, (peer, since)) in &self.unread {
-            let name = run.participant_at(*peer.ip()).map(|it| run.roster.name(it).to_string());
-            let activity = format!("reading from {}", name.unwrap_or_else(|| peer.to_string()));
-            stops.insert(0, Stop { node: *node, activity, since: *since, abandoned: None });
-        }
-        self.stops = stops;
-    }
-
-    /// Returns the time until which the epilogue must wait for a consumer with a long job.
-    pub(super) fn deadline(&self) -> Option<Span> {
-        self.stops.iter().any(|it| it.abandoned.is_some()).then_some(LONG_POLL_TIMEOUT)
-    }
-
-    /// Records a segment of the epilogue, in which a consumer may resume.
-    pub(super) fn record_late_request(&mut self, payload: &[u8]) {
-        for queue in Command::parse_all(payload).iter().flat_map(Command::sources) {
-            self.stops.retain(|it| it.abandoned.as_ref() != Some(queue));
-        }
-    }
-
-    /// Returns a warning about an abandoned queue, or else a note about the other stops.
-    pub(super) fn reports(&self, roster: &Roster) -> Option<ProtocolWarning> {
-        let hint = allow_hint(Waiver::IdleNodes);
-        let abandoned = self.stops.iter().filter(|it| it.abandoned.is_some());
-        if let Some(Stop { node, activity, since, .. }) = abandoned.max_by_key(|it| it.since.at) {
-            let sentence = format!(
-                "{} stopped {activity} at {} ms; entries kept arriving, and no node took one, nor \
-                 in the {LONG_POLL_TIMEOUT} after the run; if that is intended, {hint}",
-                roster.name(*node),
-                since.at
-            );
-            return Some(since.warning(Waiver::IdleNodes.name(), sentence, 1));
-        }
-        let describe = |Stop { node, activity, since, .. }: &Stop| {
-            format!("{} was meant to stop {activity} by {} ms", roster.name(*node), since.at)
-        };
-        let list: Vec<String> = self.stops.iter().take(LISTED_MAX).map(describe).collect();
-        let sentence = format!(
-            "whether {}; a consumer that hangs does the same; verify its work in a final check",
-            list.join(", and ")
-        );
-        Some(self.stops.first()?.since.warning("stopped-clients", sentence, self.stops.len()))
     }
 }
 

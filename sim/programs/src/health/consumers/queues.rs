@@ -1,6 +1,5 @@
 //! Recognises the Redis commands that use a list, a sorted set or a stream as a queue.
 
-const PUSHES: [&str; 4] = ["LPUSH", "RPUSH", "XADD", "ZADD"];
 /// How many bytes of a segment are parsed.
 const BYTES_MAX: usize = 2048;
 
@@ -45,9 +44,15 @@ impl Command {
         keys.unwrap_or_default()
     }
 
-    /// Returns the key to which the command adds entries.
-    pub(super) fn destination(&self) -> Option<&String> {
-        if PUSHES.contains(&self.name.as_str()) { self.arguments.first() } else { None }
+    /// Returns how many entries the command adds to the key in its first argument.
+    pub(super) fn added_entries(&self) -> usize {
+        let rest = self.arguments.len().saturating_sub(1);
+        match self.name.as_str() {
+            "LPUSH" | "RPUSH" => rest.max(1),
+            "ZADD" => (rest / 2).max(1),
+            "XADD" => 1,
+            _ => 0,
+        }
     }
 }
 
