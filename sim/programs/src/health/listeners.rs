@@ -117,7 +117,8 @@ pub(super) fn check(
         return Vec::new();
     }
     if is_calm && can_warn {
-        health.traffic.consumers.judge(run, timeline);
+        let traffic = &mut health.traffic;
+        traffic.consumers.judge(run, &traffic.unanswered.routes, timeline);
         for probe in &mut probes {
             let endpoint = probe.endpoint();
             if !PASSIVE_ROLES.contains(&probe.role) {

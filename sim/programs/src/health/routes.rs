@@ -174,6 +174,16 @@ impl Routes {
         }
     }
 
+    /// Returns true if a route has recovered from `failure`, as a poll that waits longer shows.
+    fn holds_poll(&self, route: &(Endpoint, String), failure: &Failure, end: Time) -> bool {
+        let (began, ended) = (failure.moment.at, failure.ended);
+        let limit = RESPONSE_TIME.max(ended.max(began).since(began) * 2);
+        self.requests.iter().any(|(((endpoint, _), _), it)| {
+            let is_own = it.may_wait && *endpoint == route.0 && it.route == route.1;
+            is_own && ended <= it.moment.at && it.moment.at + limit <= end
+        })
+    }
+
     /// One or two failures under a fault, or before their port's first success, are left to the
     /// run's checks, if it has any.
     /// `is_obstructed` selects the connections on which the server may be unable to respond.
@@ -204,14 +214,7 @@ impl Routes {
             findings.push(Finding::new(*endpoint, &request.route, since, kind));
         }
         for (route, failures) in &self.failures {
-            // A poll that is being held shows that its route has recovered.
-            let is_held = |(((endpoint, _), _), it): (&(Connection, u32), &Request)| {
-                let is_own = *endpoint == route.0 && it.route == route.1;
-                let is_later =
-                    failures.latest.last().is_some_and(|last| last.ended <= it.moment.at);
-                it.may_wait && is_own && is_later && it.moment.at + RESPONSE_TIME <= end
-            };
-            if self.requests.iter().any(is_held) {
+            if failures.latest.last().is_some_and(|last| self.holds_poll(route, last, end)) {
                 continue;
             }
             let served_at = self.first_successes.get(&route.0).copied().unwrap_or(Time::ZERO);

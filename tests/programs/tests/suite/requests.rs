@@ -275,6 +275,7 @@ fn run_consumer_with(faults: &str, server: &str, steps: &str, producer: &str) ->
     let rest = format!(
         "fail_on = ['overdrawn']
         ready.port = 80
+        long_polls = ['/next']
         [config.programs.worker]
         after = ['node']
         environment.S = '{}'
@@ -308,6 +309,8 @@ fn client_that_stops_is_noted() {
         run_consumer("serve 200", &steps(6), "").assert_notes(&[&note(text)]);
         run_consumer("serve 200", &steps(30), "").assert_notes(&[]);
     }
+    run_consumer("serve 200", "path /next get {ip.node1}", "")
+        .assert_notes(&[&note("sending `GET /next`")]);
     let crash = "[[faults]]\nat = '3s'\nnodes = 'node1'\ncrash.down = '1s'";
     run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "")
         .assert_notes(&[&note("sending `SUBSCRIBE q` after losing its stream")]);

@@ -3,7 +3,7 @@
 use super::queues::Command;
 use super::{Consumers, Flow, FlowKey, Subject};
 use crate::health::probes::LONG_POLL_TIMEOUT;
-use crate::health::routes::LISTED_MAX;
+use crate::health::routes::{LISTED_MAX, Routes};
 use crate::health::service::RESPONSE_TIME;
 use crate::health::{Moment, Timeline, allow_hint};
 use crate::host::Run;
@@ -78,13 +78,18 @@ impl Consumers {
     }
 
     /// Finds the stops of a run that has ended without an active fault.
-    pub(in crate::health) fn judge(&mut self, run: &Run, timeline: &Timeline) {
+    pub(in crate::health) fn judge(&mut self, run: &Run, routes: &Routes, timeline: &Timeline) {
         let is_settled = timeline.quiet_since() + MIN_SILENCE <= timeline.end;
         let (mut stops, mut last): (Vec<Stop>, Option<&FlowKey>) = (Vec::new(), None);
         for (key, flow) in &self.flows {
             let abandoned = self.grown_queue(key).cloned();
+            let is_poll = |line: &str| {
+                let is_server = |node: &NodeId| run.roster.kind_of(*node) == key.server_kind;
+                run.roster.nodes().filter(is_server).any(|node| routes.is_declared(node, line))
+            };
             let is_routine = match &key.subject {
                 Subject::Queue(name) if !name.contains(|it: char| it.is_ascii_digit()) => true,
+                Subject::Request(line) if is_poll(line) => true,
                 _ => flow.is_cut || flow.count >= MIN_REQUESTS && !key.subject.is_subscription(),
             };
             if last.is_some_and(|it| it.subject == key.subject && it.sender == key.sender)
