@@ -11,8 +11,8 @@ use crate::server::Operation;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
-use squall::engine::scenario::Waiver;
 use squall::engine::scenario::tables::TimeLimit;
+use squall::engine::scenario::{Roster, Waiver};
 use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
@@ -137,8 +137,14 @@ pub(super) fn check(
         record_violation(run, &probes, outcome);
         return Vec::new();
     }
-    let mut health = run.health();
-    for probe in &probes {
+    retain_failed(&mut probes, &mut run.health(), roster);
+    let end = Moment { event: EventId(outcome.events), at: outcome.simulated };
+    probes.iter().map(|probe| (probe.node, warning(run, probe, end))).collect()
+}
+
+/// Records in `health` which silent ports the probes excuse, and keeps the probes that failed.
+fn retain_failed(probes: &mut Vec<Probe>, health: &mut Health, roster: &Roster) {
+    for probe in &*probes {
         let has_late_response = match probe.failed_get {
             Some(_) => probe.finding == Finding::Healthy,
             None => health.traffic.unanswered.has_late_response(probe.endpoint()),
@@ -162,8 +168,6 @@ pub(super) fn check(
         services.iter().any(|service| service.is_standby(probe.node, probe.role, roster))
     };
     probes.retain(|probe| !(probe.is_satisfied() || probe.is_rejected() && is_standby(probe)));
-    let end = Moment { event: EventId(outcome.events), at: outcome.simulated };
-    probes.iter().map(|probe| (probe.node, warning(run, probe, end))).collect()
 }
 
 fn warning(run: &Run, probe: &Probe, end: Moment) -> ProtocolWarning {
