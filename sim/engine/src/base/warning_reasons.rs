@@ -46,6 +46,7 @@ pub(crate) const ADVISORY: &[&str] = &[
 pub(crate) const NOTES: &[&str] = &[
     "ended-processes",
     "failed-requests",
+    "long-polls",
     "open-requests",
     "periodic-lines",
     "stopped-clients",

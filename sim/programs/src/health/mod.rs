@@ -149,15 +149,7 @@ pub(crate) fn update_outcome(
     };
     let is_enabled = |rule| !plan.checks.allow.contains(&rule);
     let mut warnings = Vec::new();
-    if let Some(problem) = health.network.describe_loopback(roster) {
-        if let Ending::Violated(violation) = &mut outcome.ending
-            && AVAILABILITY.contains(&violation.property.as_str())
-        {
-            violation.sentence = format!("{problem}; {}", violation.sentence);
-        }
-        let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
-        warnings.push(Moment::START.warning("loopback-only", sentence, 1));
-    }
+    warnings.extend(diagnose_loopback(&health, roster, outcome));
     if is_enabled(Waiver::NoPackets)
         && is_unchecked
         && !load.has_drivers
@@ -183,6 +175,9 @@ pub(crate) fn update_outcome(
             warnings.extend(unread.or_else(|| health.traffic.unmatched_note(roster)));
         }
         warnings.extend(idle);
+        let routes = &health.traffic.unanswered.routes;
+        let waiting = routes.waiting(timeline.end, verifies_results(run, outcome));
+        warnings.extend(FindingKind::Waiting.report(&waiting, roster, routes));
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
@@ -195,6 +190,22 @@ pub(crate) fn update_outcome(
     }
     warnings.retain(|it| outcome.ending == Ending::Passed || !it.is_note());
     outcome.oversights.extend(warnings);
+}
+
+/// Warns about a server that listens only on loopback, also in a violation that this explains.
+fn diagnose_loopback(
+    health: &Health,
+    roster: &Roster,
+    outcome: &mut Outcome,
+) -> Option<ProtocolWarning> {
+    let problem = health.network.describe_loopback(roster)?;
+    if let Ending::Violated(violation) = &mut outcome.ending
+        && AVAILABILITY.contains(&violation.property.as_str())
+    {
+        violation.sentence = format!("{problem}; {}", violation.sentence);
+    }
+    let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
+    Some(Moment::START.warning("loopback-only", sentence, 1))
 }
 
 /// Returns one warning for each of the first nodes that failed their requests or their probe,
@@ -248,13 +259,17 @@ fn idle_warnings(
 /// count: a load generator succeeds whatever the responses were.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
+    run.roster.client_count() > 0
+        || verifies_results(run, outcome)
+        || patterns.any(|pattern| pattern != ANY_PANIC)
+}
+
+/// Returns true if a run has a final check or has evaluated an assertion.
+fn verifies_results(run: &Run, outcome: &Outcome) -> bool {
     let has_assertions = outcome.standings.iter().any(|status| {
         status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
     });
-    run.roster.client_count() > 0
-        || run.cluster().has_commands(CommandPurpose::FinalCheck)
-        || has_assertions
-        || patterns.any(|pattern| pattern != ANY_PANIC)
+    has_assertions || run.cluster().has_commands(CommandPurpose::FinalCheck)
 }
 
 /// Returns true if several programs ran without any packet.

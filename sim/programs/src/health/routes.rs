@@ -71,6 +71,8 @@ pub(super) enum FindingKind {
     Hanging,
     Open,
     Failed,
+    /// `long_polls` names the route, and nothing shows that it delivers its events.
+    Waiting,
 }
 
 #[derive(Default)]
@@ -85,6 +87,8 @@ pub(super) struct Routes {
     failures: VecMap<(Endpoint, String), Failures>,
     /// The longest latency of a success on each route.
     latencies: VecMap<(Endpoint, String), Span>,
+    /// The server and the times of the responses, for each client of a route in `long_polls`.
+    deliveries: VecMap<(NodeId, String), (Endpoint, Moment, Cadence)>,
 }
 
 impl Routes {
@@ -111,12 +115,24 @@ impl Routes {
             can_warn,
             may_wait: self.is_declared(key.0.0.node, line),
         };
+        if request.may_wait && self.deliveries.len() < ROUTES_MAX {
+            let entry = self.deliveries.entry((sender, request.route.clone()));
+            entry.or_insert((key.0.0, moment, request.cadence)).0 = key.0.0;
+        }
         self.requests.insert(key, request);
     }
 
     pub(super) fn update(&mut self, key: (Connection, u32), event: RequestEvent, now: Time) {
         let Some(mut request) = self.requests.remove(&key) else { return };
         let (endpoint, began) = (key.0.0, request.moment.at);
+        if request.may_wait
+            && request.cancelled.is_none()
+            && matches!(event, RequestEvent::Data | RequestEvent::End(None))
+            && let Some((_, _, cadence)) =
+                self.deliveries.get_mut(&(request.sender, request.route.clone()))
+        {
+            cadence.record(now);
+        }
         match event {
             RequestEvent::Begin(_) | RequestEvent::Cancel => request.cancel(self, endpoint, now),
             RequestEvent::Data => {
@@ -182,6 +198,23 @@ impl Routes {
             let is_own = it.may_wait && *endpoint == route.0 && it.route == route.1;
             is_own && ended <= it.moment.at && it.moment.at + limit <= end
         })
+    }
+
+    /// Returns the routes in `long_polls` that were requested. A response may be empty or a
+    /// heartbeat, so a route is left out only if it kept responding and the run verifies results.
+    pub(super) fn waiting(&self, end: Time, verifies_results: bool) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        for ((_, route), (endpoint, first, cadence)) in &self.deliveries {
+            if cadence.has_stopped(end, HANG_TIME) {
+                let since = Moment { at: cadence.last, ..*first };
+                let mut finding = Finding::new(*endpoint, route, since, FindingKind::Waiting);
+                finding.text += " (no data)";
+                findings.push(finding);
+            } else if !verifies_results {
+                findings.push(Finding::new(*endpoint, route, *first, FindingKind::Waiting));
+            }
+        }
+        findings
     }
 
     /// One or two failures under a fault, or before their port's first success, are left to the
@@ -361,6 +394,13 @@ impl FindingKind {
             FindingKind::Open => {
                 ("open-requests", format!("whether a response was due for {list}; {declare}"))
             }
+            FindingKind::Waiting => (
+                "long-polls",
+                format!(
+                    "whether clients missed events of {list}; cause one in a final check, and \
+                     verify that they receive it"
+                ),
+            ),
             FindingKind::Failed => (
                 "failed-requests",
                 format!(

@@ -15,6 +15,7 @@ tests![
     many_timeouts_do_not_hide_a_hang,
     successes_on_the_same_route_do_not_hide_timeouts,
     declared_long_poll_may_time_out,
+    declared_long_poll_without_data_is_noted,
     frequent_successes_do_not_hide_rare_failures,
     grpc_method_that_hangs_is_reported,
     undeclared_long_poll_that_times_out_is_ambiguous,
@@ -127,7 +128,7 @@ fn long_polls_can_be_declared() {
     run("").assert_passes(&["ambiguous-request: no response ended for `GET /orders/*/next`"]);
     run("long_polls = ['/orders/*/next']")
         .assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("long_polls = ['/orders']").assert_notes(&[]);
+    run("long_polls = ['/orders']").assert_notes(&["long-polls: "]);
 }
 
 /// Returns a script in which n2 runs `requests` from 5 s on, after n1 has changed its behaviour.
@@ -190,7 +191,7 @@ fn declared_long_poll_may_time_out() {
     };
     let declared = Case { rest: "long_polls = ['/next', '/orders']", ..PAIR };
     for steps in ["delay 1 serve 504", "delay 2 serve 408"] {
-        declared.run("poll-504", &script(steps)).assert_notes(&[]);
+        declared.run("poll-504", &script(steps)).assert_notes(&["long-polls: "]);
         WITHOUT_POLLS.run("poll-504", &script(steps)).assert_passes(&["idle-nodes: n1 "]);
     }
     declared
@@ -198,7 +199,27 @@ fn declared_long_poll_may_time_out() {
         .assert_passes(&["idle-nodes: n1 served nothing"]);
     declared
         .run("poll-504", &after_change("read-only", "$S path /orders post {ip.n1} exit 0"))
-        .assert_notes(&["failed-requests: "]);
+        .assert_notes(&["failed-requests: ", "long-polls: "]);
+}
+
+fn declared_long_poll_without_data_is_noted() {
+    let run = |checks: &str, change: &str, requests: &str| {
+        let rest = format!("long_polls = ['/orders']\n{checks}");
+        Case { rest: &rest, ..PAIR }.run("silent-poll", &after_change(change, requests))
+    };
+    let note = |text| format!("long-polls: whether clients missed events of `GET /orders` {text}");
+    let check = "[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']";
+    let polls = "while sleep 0.5; do $S path /orders get {ip.n1} exit 0; done";
+    let stream = "$S follow path /orders get {ip.n1} &";
+    for (change, requests) in
+        [("block-orders", polls), ("time-out-orders", polls), ("event-orders", stream)]
+    {
+        run(check, change, requests).assert_notes(&[&note("(no data) on n1:80")]);
+    }
+    for (change, requests) in [("none", polls), ("stream-orders", stream)] {
+        run(check, change, requests).assert_notes(&[]);
+        run("fail_on = ['overdrawn']", change, requests).assert_notes(&[&note("on n1:80")]);
+    }
 }
 
 fn frequent_successes_do_not_hide_rare_failures() {
@@ -235,7 +256,7 @@ fn grpc_method_that_hangs_is_reported() {
     let warning = "ambiguous-request: no response ended for `gRPC /v1.S/Order` on n1:80";
     for calls in ["sleep 1; $C; sleep 4; $C", "sleep 5; for i in 1 2 3; do timeout 1 $C; done"] {
         run("", calls).assert_passes(&[warning]);
-        run("long_polls = ['/v1.S/Order']", calls).assert_notes(&[]);
+        run("long_polls = ['/v1.S/Order']", calls).assert_notes(&["long-polls: "]);
     }
     run("", "sleep 5; $C").assert_notes(&["open-requests: whether a response was due for `gRPC"]);
     run("long_polls = []", "sleep 5; $C").assert_passes(&[warning]);
@@ -256,7 +277,8 @@ fn undeclared_long_poll_that_times_out_is_ambiguous() {
             let allow = "[checks]\nallow = ['unexpected-exit']";
             run(Case { rest: allow, ..PAIR }).assert_passes(&["ambiguous-request: "]);
             if prefix.is_empty() {
-                run(Case { rest: "long_polls = ['/next']", ..PAIR }).assert_notes(&[]);
+                run(Case { rest: "long_polls = ['/next']", ..PAIR })
+                    .assert_notes(&["long-polls: "]);
                 run(WITHOUT_POLLS).assert_passes(&["idle-nodes: n1 served nothing"]);
             }
         }
@@ -310,7 +332,7 @@ fn client_that_stops_is_noted() {
         run_consumer("serve 200", &steps(30), "").assert_notes(&[]);
     }
     run_consumer("serve 200", "path /next get {ip.node1}", "")
-        .assert_notes(&[&note("sending `GET /next`")]);
+        .assert_notes(&[&note("sending `GET /next`"), "long-polls: "]);
     let crash = "[[faults]]\nat = '3s'\nnodes = 'node1'\ncrash.down = '1s'";
     run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "")
         .assert_notes(&[&note("sending `SUBSCRIBE q` after losing its stream")]);
