@@ -175,9 +175,9 @@ pub(crate) fn update_outcome(
             warnings.extend(unread.or_else(|| health.traffic.unmatched_note(roster)));
         }
         warnings.extend(idle);
-        let routes = &health.traffic.unanswered.routes;
-        let waiting = routes.waiting(timeline.end, verifies_results(run, outcome));
-        warnings.extend(FindingKind::Waiting.report(&waiting, roster, routes));
+    }
+    if is_enabled(Waiver::LongPolls) {
+        warnings.extend(health.traffic.unanswered.routes.poll_note(roster));
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
@@ -259,17 +259,13 @@ fn idle_warnings(
 /// count: a load generator succeeds whatever the responses were.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
-    run.roster.client_count() > 0
-        || verifies_results(run, outcome)
-        || patterns.any(|pattern| pattern != ANY_PANIC)
-}
-
-/// Returns true if a run has a final check or has evaluated an assertion.
-fn verifies_results(run: &Run, outcome: &Outcome) -> bool {
     let has_assertions = outcome.standings.iter().any(|status| {
         status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
     });
-    has_assertions || run.cluster().has_commands(CommandPurpose::FinalCheck)
+    run.roster.client_count() > 0
+        || run.cluster().has_commands(CommandPurpose::FinalCheck)
+        || has_assertions
+        || patterns.any(|pattern| pattern != ANY_PANIC)
 }
 
 /// Returns true if several programs ran without any packet.

@@ -40,6 +40,10 @@ pub(super) struct HttpResponse {
     /// Whether the response has ended, or has turned out to be a stream.
     pub(super) is_complete: bool,
     pub(super) has_ended: bool,
+    /// Whether the head announces a WebSocket or a body without an end.
+    pub(super) is_event_stream: bool,
+    /// Whether the status is one with which a long poll says that nothing has happened.
+    pub(super) is_empty: bool,
 }
 
 impl HttpResponse {
@@ -114,8 +118,9 @@ impl HttpResponse {
         if is_upgrade
             || self.infers_streams && STREAM_TYPES.iter().any(|part| content_type.contains(part))
         {
-            self.stream_time = Span::ZERO;
+            (self.stream_time, self.is_event_stream) = (Span::ZERO, true);
         }
+        self.is_empty = matches!(status.get(..3), Some("204" | "304" | "408"));
         self.framing = if !has_body || self.ends_with_head {
             Framing::Size(0)
         } else if let Some(size) = declared_size(&head) {

@@ -71,7 +71,7 @@ pub(super) enum FindingKind {
     Hanging,
     Open,
     Failed,
-    /// `long_polls` names the route, and nothing shows that it delivers its events.
+    /// The route is a long poll or an event stream.
     Waiting,
 }
 
@@ -87,8 +87,8 @@ pub(super) struct Routes {
     failures: VecMap<(Endpoint, String), Failures>,
     /// The longest latency of a success on each route.
     latencies: VecMap<(Endpoint, String), Span>,
-    /// The server and the times of the responses, for each client of a route in `long_polls`.
-    deliveries: VecMap<(NodeId, String), (Endpoint, Moment, Cadence)>,
+    /// The first request to each route of a long poll or an event stream.
+    polled: VecMap<(Endpoint, String), Moment>,
 }
 
 impl Routes {
@@ -115,24 +115,12 @@ impl Routes {
             can_warn,
             may_wait: self.is_declared(key.0.0.node, line),
         };
-        if request.may_wait && self.deliveries.len() < ROUTES_MAX {
-            let entry = self.deliveries.entry((sender, request.route.clone()));
-            entry.or_insert((key.0.0, moment, request.cadence)).0 = key.0.0;
-        }
         self.requests.insert(key, request);
     }
 
     pub(super) fn update(&mut self, key: (Connection, u32), event: RequestEvent, now: Time) {
         let Some(mut request) = self.requests.remove(&key) else { return };
         let (endpoint, began) = (key.0.0, request.moment.at);
-        if request.may_wait
-            && request.cancelled.is_none()
-            && matches!(event, RequestEvent::Data | RequestEvent::End(None))
-            && let Some((_, _, cadence)) =
-                self.deliveries.get_mut(&(request.sender, request.route.clone()))
-        {
-            cadence.record(now);
-        }
         match event {
             RequestEvent::Begin(_) | RequestEvent::Cancel => request.cancel(self, endpoint, now),
             RequestEvent::Data => {
@@ -200,21 +188,32 @@ impl Routes {
         })
     }
 
-    /// Returns the routes in `long_polls` that were requested. A response may be empty or a
-    /// heartbeat, so a route is left out only if it kept responding and the run verifies results.
-    pub(super) fn waiting(&self, end: Time, verifies_results: bool) -> Vec<Finding> {
-        let mut findings = Vec::new();
-        for ((_, route), (endpoint, first, cadence)) in &self.deliveries {
-            if cadence.has_stopped(end, HANG_TIME) {
-                let since = Moment { at: cadence.last, ..*first };
-                let mut finding = Finding::new(*endpoint, route, since, FindingKind::Waiting);
-                finding.text += " (no data)";
-                findings.push(finding);
-            } else if !verifies_results {
-                findings.push(Finding::new(*endpoint, route, *first, FindingKind::Waiting));
-            }
+    /// Records that an open request is a long poll or an event stream.
+    pub(super) fn record_poll(&mut self, key: (Connection, u32)) {
+        if let Some(request) = self.requests.get(&key)
+            && self.polled.len() < ROUTES_MAX
+        {
+            self.polled.entry((key.0.0, request.route.clone())).or_insert(request.moment);
         }
-        findings
+    }
+
+    /// Returns true if `sender` has an open poll or stream on a route, given without its query.
+    pub(super) fn is_listening(&self, sender: NodeId, route: &str) -> bool {
+        self.requests.iter().any(|(((endpoint, _), _), it)| {
+            it.sender == sender
+                && it.cancelled.is_none()
+                && it.route.split('?').next() == Some(route)
+                && self.polled.contains_key(&(*endpoint, it.route.clone()))
+        })
+    }
+
+    /// Names every long poll and event stream. Traffic cannot show that one delivers its events: a
+    /// response may be empty or a heartbeat, and silence may be correct.
+    pub(super) fn poll_note(&self, roster: &Roster) -> Option<ProtocolWarning> {
+        let kind = FindingKind::Waiting;
+        let findings =
+            self.polled.iter().map(|(it, since)| Finding::new(it.0, &it.1, *since, kind));
+        kind.report(&findings.collect::<Vec<_>>(), roster, self)
     }
 
     /// One or two failures under a fault, or before their port's first success, are left to the
@@ -395,10 +394,11 @@ impl FindingKind {
                 ("open-requests", format!("whether a response was due for {list}; {declare}"))
             }
             FindingKind::Waiting => (
-                "long-polls",
+                Waiver::LongPolls.name(),
                 format!(
-                    "whether clients missed events of {list}; cause one in a final check, and \
-                     verify that they receive it"
+                    "whether clients missed events of {list}; compare the received events with the \
+                     published ones in a final check, and then {}",
+                    allow_hint(Waiver::LongPolls)
                 ),
             ),
             FindingKind::Failed => (

@@ -283,6 +283,9 @@ impl Traffic {
             let poll = self.unanswered.classify(node, &line);
             self.polls.begin(key, poll);
             self.unanswered.routes.begin(key, process.id, &line, poll != Poll::Yes, Moment::now());
+            if poll == Poll::Yes {
+                self.unanswered.routes.record_poll(key);
+            }
         } else {
             self.unanswered.routes.update(key, event, Moment::now().at);
         }

@@ -126,13 +126,17 @@ impl Unanswered {
         let is_new = || self.requests.get(&key).is_none_or(|last| last.sequence < sequence);
         if is_http_request(payload) && is_new() {
             let mut request = self.exchange(node, sender, sequence, payload);
-            if self.classify(node, &request.line) == Poll::Yes {
+            let is_poll = self.classify(node, &request.line) == Poll::Yes;
+            if is_poll {
                 request.classes.truncate(1);
                 request.silent_classes.clear();
             }
             let is_upload = request.silent_classes.is_empty() && !is_long_poll(&request.line);
             let can_warn = is_upload || !self.infers_polls(node);
             self.routes.begin((key, 0), sender, &request.line, can_warn, request.moment);
+            if is_poll {
+                self.routes.record_poll((key, 0));
+            }
             // Peers keep replication streams open, which would otherwise extend every run.
             if self.kinds.get(&node) == self.kinds.get(&sender) && self.infers_polls(node) {
                 request.response.stream_time = request.response.stream_time.min(RESPONSE_TIME);
@@ -184,6 +188,11 @@ impl Unanswered {
         let (bytes, was_complete) =
             (request.new_part(segment.sequence(), payload), request.response.is_complete);
         request.response.append(bytes, segment.kind() == SegmentKind::Fin, now);
+        let has_waited =
+            request.line.starts_with("GET") && request.moment.at + RESPONSE_TIME <= now;
+        if request.response.is_event_stream || request.response.is_empty && has_waited {
+            self.routes.record_poll((key, 0));
+        }
         if request.response.has_ended {
             self.routes.update((key, 0), RequestEvent::End(request.response.error.clone()), now);
         } else if is_closed {

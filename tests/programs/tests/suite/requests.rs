@@ -15,7 +15,7 @@ tests![
     many_timeouts_do_not_hide_a_hang,
     successes_on_the_same_route_do_not_hide_timeouts,
     declared_long_poll_may_time_out,
-    declared_long_poll_without_data_is_noted,
+    delivery_of_events_is_noted_until_it_is_waived,
     frequent_successes_do_not_hide_rare_failures,
     grpc_method_that_hangs_is_reported,
     undeclared_long_poll_that_times_out_is_ambiguous,
@@ -144,8 +144,10 @@ fn undeclared_long_poll_is_neither_blamed_nor_hidden() {
         case.run("only-polls", &after_change("cancel-orders", &polls))
     };
     run(PAIR, "/orders").assert_passes(&["ambiguous-request: no response ended for `GET /orders`"]);
-    run(PAIR, "/orders?watch")
-        .assert_notes(&["open-requests: whether a response was due for `GET /orders?watch`"]);
+    run(PAIR, "/orders?watch").assert_notes(&[
+        "open-requests: whether a response was due for `GET /orders?watch`",
+        "long-polls: ",
+    ]);
     run(WITHOUT_POLLS, "/orders?watch").assert_passes(&["idle-nodes: n1 "]);
 }
 
@@ -154,8 +156,10 @@ fn stream_that_stalls_is_reported() {
         case.run("stalled-stream", &after_change(change, "$S follow path /orders get {ip.n1} &"))
     };
     run(PAIR, "stream-orders").assert_notes(&[]);
+    let open = "open-requests: whether a response was due for `GET /orders`";
+    run(PAIR, "event-orders").assert_notes(&[open, "long-polls: "]);
+    run(PAIR, "stall-orders").assert_notes(&[open]);
     for change in ["event-orders", "stall-orders"] {
-        run(PAIR, change).assert_notes(&["open-requests: whether a response was due for `GET /or"]);
         run(WITHOUT_POLLS, change).assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
     }
 }
@@ -202,24 +206,25 @@ fn declared_long_poll_may_time_out() {
         .assert_notes(&["failed-requests: ", "long-polls: "]);
 }
 
-fn declared_long_poll_without_data_is_noted() {
-    let run = |checks: &str, change: &str, requests: &str| {
-        let rest = format!("long_polls = ['/orders']\n{checks}");
+fn delivery_of_events_is_noted_until_it_is_waived() {
+    let run = |keys: &str, change: &str, requests: &str| {
+        let rest =
+            format!("{keys}\n[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']");
         Case { rest: &rest, ..PAIR }.run("silent-poll", &after_change(change, requests))
     };
-    let note = |text| format!("long-polls: whether clients missed events of `GET /orders` {text}");
-    let check = "[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']";
+    let note = "long-polls: whether clients missed events of `GET /orders` on n1:80";
+    let declared = "long_polls = ['/orders']";
     let polls = "while sleep 0.5; do $S path /orders get {ip.n1} exit 0; done";
-    let stream = "$S follow path /orders get {ip.n1} &";
-    for (change, requests) in
-        [("block-orders", polls), ("time-out-orders", polls), ("event-orders", stream)]
-    {
-        run(check, change, requests).assert_notes(&[&note("(no data) on n1:80")]);
+    for change in ["block-orders", "time-out-orders", "none"] {
+        run(declared, change, polls).assert_notes(&[note]);
     }
-    for (change, requests) in [("none", polls), ("stream-orders", stream)] {
-        run(check, change, requests).assert_notes(&[]);
-        run("fail_on = ['overdrawn']", change, requests).assert_notes(&[&note("on n1:80")]);
-    }
+    run(&format!("{declared}\n[checks]\nallow = ['long-polls']"), "none", polls).assert_notes(&[]);
+    run("", "none", polls).assert_notes(&[]);
+    let empty = |delay| format!("test {{index}} = 2 || exec $S listen {delay} serve 204\n{polls}");
+    PAIR.run("empty-poll", &empty("delay 2")).assert_notes(&[note]);
+    PAIR.run("empty-poll", &empty("")).assert_notes(&[]);
+    run_consumer("then event-orders serve 200", "sleep 5 follow path /orders get {ip.node1}", "")
+        .assert_notes(&["long-polls: "]);
 }
 
 fn frequent_successes_do_not_hide_rare_failures() {
@@ -297,7 +302,7 @@ fn run_consumer_with(faults: &str, server: &str, steps: &str, producer: &str) ->
     let rest = format!(
         "fail_on = ['overdrawn']
         ready.port = 80
-        long_polls = ['/next']
+        long_polls = ['/next', '/orders']
         [config.programs.worker]
         after = ['node']
         environment.S = '{}'

@@ -49,6 +49,8 @@ pub enum Waiver {
     OutdatedSdk,
     /// A fault selects a role that several nodes have, and any of them will do.
     AmbiguousRole,
+    /// A real program has long polls or event streams, whose events squall cannot check.
+    LongPolls,
 }
 
 impl Waiver {
@@ -72,6 +74,7 @@ impl Waiver {
         Waiver::UnreadAssertions,
         Waiver::OutdatedSdk,
         Waiver::AmbiguousRole,
+        Waiver::LongPolls,
     ];
 
     /// Returns the rule's name as written in `checks.allow`.
@@ -96,6 +99,7 @@ impl Waiver {
             Waiver::UnreadAssertions => "unread-assertions",
             Waiver::OutdatedSdk => "outdated-sdk",
             Waiver::AmbiguousRole => "ambiguous-role",
+            Waiver::LongPolls => "long-polls",
         }
     }
 

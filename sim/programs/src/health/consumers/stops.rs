@@ -89,6 +89,7 @@ impl Consumers {
             };
             let is_routine = match &key.subject {
                 Subject::Queue(name) if !name.contains(|it: char| it.is_ascii_digit()) => true,
+                Subject::Request(line) if routes.is_listening(key.sender, line) => false,
                 Subject::Request(line) if is_poll(line) => true,
                 _ => flow.is_cut || flow.count >= MIN_REQUESTS && !key.subject.is_subscription(),
             };
