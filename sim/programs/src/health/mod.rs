@@ -177,7 +177,7 @@ pub(crate) fn update_outcome(
         warnings.extend(idle);
     }
     if is_enabled(Waiver::LongPolls) {
-        warnings.extend(health.traffic.unanswered.routes.poll_note(roster));
+        warnings.extend(health.traffic.unanswered.routes.poll_note(roster, &timeline));
     }
     // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
     if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {

@@ -42,8 +42,6 @@ pub(super) struct HttpResponse {
     pub(super) has_ended: bool,
     /// Whether the head announces a WebSocket or a body without an end.
     pub(super) is_event_stream: bool,
-    /// Whether the status is one with which a long poll says that nothing has happened.
-    pub(super) is_empty: bool,
 }
 
 impl HttpResponse {
@@ -120,7 +118,6 @@ impl HttpResponse {
         {
             (self.stream_time, self.is_event_stream) = (Span::ZERO, true);
         }
-        self.is_empty = matches!(status.get(..3), Some("204" | "304" | "408"));
         self.framing = if !has_body || self.ends_with_head {
             Framing::Size(0)
         } else if let Some(size) = declared_size(&head) {

@@ -40,6 +40,12 @@ struct Request {
     may_wait: bool,
 }
 
+struct LateResponse {
+    request: Moment,
+    at: Time,
+    is_stream: bool,
+}
+
 struct Failure {
     moment: Moment,
     ended: Time,
@@ -89,6 +95,8 @@ pub(super) struct Routes {
     latencies: VecMap<(Endpoint, String), Span>,
     /// The first request to each route of a long poll or an event stream.
     polled: VecMap<(Endpoint, String), Moment>,
+    /// The last late response to each client of a route, which may be an undeclared poll or stream.
+    late: VecMap<(Endpoint, String, NodeId), LateResponse>,
 }
 
 impl Routes {
@@ -121,6 +129,14 @@ impl Routes {
     pub(super) fn update(&mut self, key: (Connection, u32), event: RequestEvent, now: Time) {
         let Some(mut request) = self.requests.remove(&key) else { return };
         let (endpoint, began) = (key.0.0, request.moment.at);
+        if matches!(event, RequestEvent::Data | RequestEvent::End(None))
+            && request.cancelled.is_none()
+            && began + RESPONSE_TIME <= now
+        {
+            let late =
+                LateResponse { request: request.moment, at: now, is_stream: request.has_data };
+            self.late.insert((endpoint, request.route.clone(), request.sender), late);
+        }
         match event {
             RequestEvent::Begin(_) | RequestEvent::Cancel => request.cancel(self, endpoint, now),
             RequestEvent::Data => {
@@ -209,11 +225,26 @@ impl Routes {
 
     /// Names every long poll and event stream. Traffic cannot show that one delivers its events: a
     /// response may be empty or a heartbeat, and silence may be correct.
-    pub(super) fn poll_note(&self, roster: &Roster) -> Option<ProtocolWarning> {
+    pub(super) fn poll_note(
+        &self,
+        roster: &Roster,
+        timeline: &Timeline,
+    ) -> Option<ProtocolWarning> {
         let kind = FindingKind::Waiting;
-        let findings =
-            self.polled.iter().map(|(it, since)| Finding::new(it.0, &it.1, *since, kind));
-        kind.report(&findings.collect::<Vec<_>>(), roster, self)
+        let mut findings: Vec<_> =
+            self.polled.iter().map(|(it, since)| Finding::new(it.0, &it.1, *since, kind)).collect();
+        for ((endpoint, route, sender), late) in &self.late {
+            let is_explained = if late.is_stream {
+                // A stream between peers replicates their state, and has no client.
+                roster.kind_of(*sender) == roster.kind_of(endpoint.node)
+            } else {
+                timeline.is_disturbed(late.at, late.at)
+            };
+            if !is_explained {
+                findings.push(Finding::new(*endpoint, route, late.request, kind));
+            }
+        }
+        kind.report(&findings, roster, self)
     }
 
     /// One or two failures under a fault, or before their port's first success, are left to the
@@ -396,8 +427,8 @@ impl FindingKind {
             FindingKind::Waiting => (
                 Waiver::LongPolls.name(),
                 format!(
-                    "whether clients missed events of {list}; compare the received events with the \
-                     published ones in a final check, and then {}",
+                    "whether clients missed events of {list}; if a route delivers events, compare \
+                     the received with the published ones in a final check; then {}",
                     allow_hint(Waiver::LongPolls)
                 ),
             ),

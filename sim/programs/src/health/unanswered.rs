@@ -188,9 +188,7 @@ impl Unanswered {
         let (bytes, was_complete) =
             (request.new_part(segment.sequence(), payload), request.response.is_complete);
         request.response.append(bytes, segment.kind() == SegmentKind::Fin, now);
-        let has_waited =
-            request.line.starts_with("GET") && request.moment.at + RESPONSE_TIME <= now;
-        if request.response.is_event_stream || request.response.is_empty && has_waited {
+        if request.response.is_event_stream {
             self.routes.record_poll((key, 0));
         }
         if request.response.has_ended {

@@ -220,9 +220,13 @@ fn delivery_of_events_is_noted_until_it_is_waived() {
     }
     run(&format!("{declared}\n[checks]\nallow = ['long-polls']"), "none", polls).assert_notes(&[]);
     run("", "none", polls).assert_notes(&[]);
-    let empty = |delay| format!("test {{index}} = 2 || exec $S listen {delay} serve 204\n{polls}");
-    PAIR.run("empty-poll", &empty("delay 2")).assert_notes(&[note]);
-    PAIR.run("empty-poll", &empty("")).assert_notes(&[]);
+    for (server, client) in [("serve 204", "get"), ("serve 200", "post"), ("grpc 00", "call")] {
+        let polls = polls.replace("get", client);
+        let script =
+            |delay| format!("test {{index}} = 2 || exec $S listen {delay} {server}\n{polls}");
+        PAIR.run("empty-poll", &script("delay 2")).assert_notes(&["long-polls: "]);
+        PAIR.run("empty-poll", &script("")).assert_notes(&[]);
+    }
     run_consumer("then event-orders serve 200", "sleep 5 follow path /orders get {ip.node1}", "")
         .assert_notes(&["long-polls: "]);
 }
@@ -268,7 +272,7 @@ fn grpc_method_that_hangs_is_reported() {
     run("long_polls = []", "sleep 1; $C").assert_notes(&[]);
     let slow = "$S path /v1.S/Slow call {ip.n1} exit 0";
     run("long_polls = []", &format!("sleep 5; {slow}; for i in 1 2 3; do timeout 1 {slow}; done"))
-        .assert_notes(&["open-requests: "]);
+        .assert_notes(&["open-requests: ", "long-polls: "]);
 }
 
 fn undeclared_long_poll_that_times_out_is_ambiguous() {
