@@ -25,7 +25,7 @@ pub(crate) struct Addresses {
     /// The addresses of the nodes that are fixed or have moved, and those that their names have.
     current: VecMap<NodeId, Ipv4Addr>,
     published: VecMap<NodeId, Ipv4Addr>,
-    aliases: Vec<(NodeId, &'static str)>,
+    aliases: Vec<(NodeId, String)>,
     version: u32,
 }
 
@@ -33,12 +33,11 @@ impl Addresses {
     pub(crate) fn new(config: &Config, roster: &Roster) -> Addresses {
         let mut addresses = Addresses::default();
         for (kind, program) in &config.programs {
-            let keys = program.container();
             for node in initial_nodes_of(kind, roster) {
-                addresses.fixed.extend(keys.address.map(|address| (node, address)));
-                let names = keys.hostname.iter().chain(&keys.aliases);
+                addresses.fixed.extend(program.address.map(|address| (node, address)));
+                let names = program.hostname.iter().chain(&program.aliases);
                 let names = names.filter(|name| *name != kind && **name != roster.name(node));
-                addresses.aliases.extend(names.map(|name| (node, name.as_str())));
+                addresses.aliases.extend(names.map(|name| (node, name.clone())));
             }
         }
         Addresses {
@@ -150,9 +149,8 @@ pub(crate) fn validate(config: &Config, roster: &Roster) -> Result<(), InvalidSe
     let addresses = Addresses::new(config, roster);
     for (kind, program) in &config.programs {
         let invalid = |key: &str, message| invalid(&["config", "programs", kind, key], message);
-        let keys = program.container();
-        let hostname = keys.hostname.iter().map(|name| ("hostname", name));
-        for (key, name) in hostname.chain(keys.aliases.iter().map(|name| ("aliases", name))) {
+        let hostname = program.hostname.iter().map(|name| ("hostname", name));
+        for (key, name) in hostname.chain(program.aliases.iter().map(|name| ("aliases", name))) {
             let max_length = if key == "hostname" { 64 } else { 253 };
             let is_valid = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
             if !(1..=max_length).contains(&name.len()) || !name.chars().all(is_valid) {
@@ -163,7 +161,7 @@ pub(crate) fn validate(config: &Config, roster: &Roster) -> Result<(), InvalidSe
                 return invalid(key, format!("`{name}` is already the name of another node"));
             }
         }
-        let Some(address) = keys.address else { continue };
+        let Some(address) = program.address else { continue };
         let is_global = !address.is_loopback() && (1..224).contains(&address.octets()[0]);
         if !is_global || [PROBE_ADDRESS, Ipv4Addr::new(10, 255, 255, 255)].contains(&address) {
             return invalid("address", format!("the address {address} is reserved"));

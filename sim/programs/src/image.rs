@@ -1,6 +1,6 @@
 //! Loads the images that programs name, and combines their settings with the scenario's.
 
-use crate::config::{Config, Program, Ready, parse_signal};
+use crate::config::{Config, Program, parse_signal};
 use crate::needs::cache_root;
 use squall::engine::subject::PlanError;
 use squall::engine::units::NonZeroSpan;
@@ -15,6 +15,8 @@ const ARCHIVE_SUFFIXES: [&str; 4] = [".tar", ".tar.gz", ".tar.zst", ".tgz"];
 /// The bounds on the time that the health check of an image may take to pass. The lower one is the
 /// default of `ready.within`.
 const HEALTH_TIMEOUTS: [Span; 2] = [Span::secs(30), Span::secs(3600)];
+/// Docker's default for the timeout of one health check.
+const PROBE_TIMEOUT: Span = Span::secs(30);
 
 /// Splits `PATH:TAG` into its parts, if the path exists in `directory`.
 fn split_tag<'a>(source: &'a str, directory: &Path) -> Option<(&'a str, Option<&'a str>)> {
@@ -66,7 +68,7 @@ pub(crate) fn load(source: &str) -> Result<Arc<Image>, PlanError> {
 
 /// Returns the image of a program, if it has one.
 pub(crate) fn of(program: &Program) -> Result<Option<Arc<Image>>, PlanError> {
-    program.container().image.as_deref().map(load).transpose()
+    program.image.as_deref().map(load).transpose()
 }
 
 /// Returns the image of a program during a run, which has loaded all of its images at its start.
@@ -87,24 +89,27 @@ pub(crate) fn complete_all(mut config: Config) -> Result<Config, PlanError> {
 /// `user` default to those of its image.
 pub(crate) fn complete(mut program: Program) -> Program {
     let Some(image) = loaded(&program) else { return program };
-    let (container, image) = (program.container(), &image.config);
-    if program.command.is_empty() && container.entrypoint.is_none() {
+    let image = &image.config;
+    if program.command.is_empty() && program.entrypoint.is_none() {
         program.command.clone_from(&image.command);
     }
-    let entrypoint = container.entrypoint.as_ref().unwrap_or(&image.entrypoint);
+    let entrypoint = program.entrypoint.as_ref().unwrap_or(&image.entrypoint);
     program.command.splice(..0, entrypoint.iter().cloned());
     program.user = program.user.or_else(|| image.user.clone());
     if let Some(check) = &image.health_check
-        && (program.ready.is_none() || container.ready.settles.is_some())
-        && container.healthcheck != Some(false)
+        && program.ready.as_ref().is_none_or(|ready| ready.settles.is_some())
+        && program.healthcheck != Some(false)
         && !program.command.is_empty()
     {
         let nanos = u64::try_from(check.unhealthy_after.as_nanos()).unwrap_or(u64::MAX);
         let within =
             NonZeroSpan::new(Span::nanos(nanos).clamp(HEALTH_TIMEOUTS[0], HEALTH_TIMEOUTS[1]));
-        let within = program.ready.as_ref().and_then(|ready| ready.within).or(within);
-        let command = Some(check.command.clone());
-        program.ready = Some(Ready { command, within, ..Ready::default() });
+        let ready = program.ready.get_or_insert_default();
+        ready.within = ready.within.or(within);
+        ready.command = Some(check.command.clone());
+    }
+    if let Some(ready) = &mut program.ready {
+        ready.timeout = ready.timeout.or(NonZeroSpan::new(PROBE_TIMEOUT));
     }
     program
 }
@@ -119,24 +124,24 @@ pub(crate) fn has_word(image: &Image, word: &String) -> bool {
 
 /// Returns the number of the signal that stops a program, unless that is the default.
 pub(crate) fn stop_signal(program: &Program) -> Option<i32> {
-    let own = program.container().stop_signal.clone();
+    let own = program.stop_signal.clone();
     parse_signal(&own.or_else(|| loaded(program)?.config.stop_signal.clone())?)
 }
 
 /// Gives a booting node the program's image, if it has one.
 pub(crate) fn prepare_boot(program: &Program, boot: &mut Boot) {
     let Some(image) = loaded(program) else { return };
-    let (settings, mut container) = (program.container(), ipc::Container::default());
+    let mut container = ipc::Container::default();
     container.image.clone_from(&image.directory);
-    let working_dir = settings.working_dir.as_ref().or(image.config.working_dir.as_ref());
+    let working_dir = program.working_dir.as_ref().or(image.config.working_dir.as_ref());
     container.working_dir = format!("/{}", working_dir.map_or("", |it| it.trim_start_matches('/')));
-    container.volumes = [&image.config.volumes[..], &settings.volumes].concat();
+    container.volumes = [&image.config.volumes[..], &program.volumes].concat();
     let directories = program.copy.iter().filter(|(_, source)| Path::new(source).is_dir());
     // A copy to the working directory itself adds to it.
     let is_hiding = |name: &String| Path::new(name).file_name().is_some();
     container.hidden = directories.map(|(name, _)| name.clone()).filter(is_hiding).collect();
-    container.tmpfs.clone_from(&settings.tmpfs);
-    container.read_only.clone_from(&settings.read_only);
+    container.tmpfs.clone_from(&program.tmpfs);
+    container.read_only.clone_from(&program.read_only);
     let mounted = container.volumes.iter().chain(program.copy.keys()).chain(program.files.keys());
     container.writable = mounted.cloned().collect();
     boot.container = Some(container);

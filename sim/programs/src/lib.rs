@@ -35,9 +35,10 @@ mod validate;
 mod validate_commands;
 mod workloads;
 
+pub use config::released::{Config, Program as ProgramConfig, Ready};
 pub use config::{
-    Client, CodePoints, Config, Driver, Filesystem, FinalCheck, Limits, Program as ProgramConfig,
-    Ready, Restart, Role, Setup, Start, Threads,
+    Client, CodePoints, Driver, Filesystem, FinalCheck, Limits, Restart, Role, Setup, Start,
+    Threads,
 };
 pub use needs::Need;
 pub use process::Timer;

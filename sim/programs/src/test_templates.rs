@@ -113,7 +113,7 @@ pub(crate) fn discover(
 }
 
 fn list_commands(kind: &str, program: &Program, duration: Span) -> io::Result<Vec<TestCommand>> {
-    let setting = program.container().test_templates.as_deref();
+    let setting = program.test_templates.as_deref();
     if setting == Some("") || setting.is_none() && !program.has_image() {
         return Ok(Vec::new());
     }
@@ -172,7 +172,7 @@ struct NodeFiles<'a> {
 
 impl<'a> NodeFiles<'a> {
     fn new(program: &'a Program, image: Option<&'a Image>) -> NodeFiles<'a> {
-        let own = program.container().working_dir.as_deref();
+        let own = program.working_dir.as_deref();
         let dir = image.map_or(Some("srv"), |it| own.or(it.config.working_dir.as_deref()));
         let working_dir = Path::new("/").join(dir.unwrap_or_default());
         let copies = program.copy.iter().map(|(to, from)| (working_dir.join(to), Path::new(from)));

@@ -131,35 +131,34 @@ fn validate_container(
     roster: &Roster,
 ) -> Result<(), InvalidSetting> {
     let invalid = |key: &str, message: String| invalid(&[table, &[key]].concat(), message);
-    let container = program.container();
-    if let Some(name) = container.stop_signal.as_ref().filter(|it| parse_signal(it).is_none()) {
+    if let Some(name) = program.stop_signal.as_ref().filter(|it| parse_signal(it).is_none()) {
         return invalid("stop_signal", format!("`{name}` is not a signal, such as SIGQUIT or 3"));
     }
     for (key, is_set) in [
-        ("entrypoint", container.entrypoint.is_some()),
-        ("working_dir", container.working_dir.is_some()),
-        ("volumes", !container.volumes.is_empty()),
-        ("tmpfs", !container.tmpfs.is_empty()),
-        ("read_only", !container.read_only.is_empty()),
-        ("healthcheck", container.healthcheck.is_some()),
+        ("entrypoint", program.entrypoint.is_some()),
+        ("working_dir", program.working_dir.is_some()),
+        ("volumes", !program.volumes.is_empty()),
+        ("tmpfs", !program.tmpfs.is_empty()),
+        ("read_only", !program.read_only.is_empty()),
+        ("healthcheck", program.healthcheck.is_some()),
     ] {
         if is_set && !program.has_image() {
             return invalid(key, format!("`{key}` needs an `image`"));
         }
     }
-    for word in container.entrypoint.iter().flatten() {
+    for word in program.entrypoint.iter().flatten() {
         if let Some(name) = placeholders::find_unknown_name(word, roster) {
             let message = format!("`{{ip.{name}}}` is the address of nobody in this cluster");
             return invalid("entrypoint", message);
         }
     }
-    if let Some(path) = container.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
+    if let Some(path) = program.working_dir.as_ref().filter(|path| !path.starts_with('/')) {
         return invalid("working_dir", format!("`{path}` must be an absolute path"));
     }
     for (key, paths, what) in [
-        ("volumes", &container.volumes, "a volume"),
-        ("tmpfs", &container.tmpfs, "a tmpfs"),
-        ("read_only", &container.read_only, "read-only"),
+        ("volumes", &program.volumes, "a volume"),
+        ("tmpfs", &program.tmpfs, "a tmpfs"),
+        ("read_only", &program.read_only, "read-only"),
     ] {
         for path in paths {
             let names: Vec<&str> = path.split('/').filter(|name| !name.is_empty()).collect();

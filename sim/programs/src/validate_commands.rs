@@ -36,11 +36,7 @@ pub(crate) fn validate(
         let is_asked = scenario.cluster.clients > 0 && config.target_kind() == Some(kind);
         let is_unused = program.init.is_empty()
             && !used_kinds.contains(kind.as_str())
-            && program
-                .container()
-                .test_templates
-                .as_ref()
-                .map_or(!program.has_image(), String::is_empty);
+            && program.test_templates.as_ref().map_or(!program.has_image(), String::is_empty);
         if !program.may_have_command() && (is_asked || is_unused) {
             let message = format!("`{kind}` has no `command`: which program does it run?");
             return invalid(&["config", "programs", kind], message);
@@ -107,7 +103,7 @@ fn validate_order<'c>(
     let kind = path[path.len() - 1];
     let key = ["config", "programs", kind, "after"];
     let program = &config.programs[kind];
-    for next in program.after.iter().chain(&program.container().after_start) {
+    for next in program.after.iter().chain(&program.after_start) {
         if !config.programs.contains_key(next) {
             let kinds = config.programs.keys().cloned().collect::<Vec<_>>().join(", ");
             return invalid(&key, format!("`{next}` is not a kind; there are {kinds}"));

@@ -4,16 +4,16 @@
 mod code_points;
 mod commands;
 pub(crate) mod environment;
-mod program_file;
-mod ready_file;
+mod program;
+mod ready;
+pub(crate) mod released;
 
 pub use code_points::CodePoints;
 pub use commands::{Driver, FinalCheck, Restart, Setup, Start};
 pub(crate) use commands::{initial_nodes_of, kind_of, select_nodes};
-pub(crate) use program_file::{Container, parse_signal};
-pub(crate) use ready_file::{ReadyFile, ReadyKeys};
+pub(crate) use program::{Program, parse_signal};
+pub(crate) use ready::Ready;
 
-use crate::needs::Need;
 use crate::workloads::Workload;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -21,73 +21,31 @@ use squall::engine::scenario::Roster;
 use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::units::{Bytes, NonZeroSpan};
 use squall::prelude::{ConfigError, Ratio, Span};
-use squall_tracer::ipc;
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
-use std::path::Path;
 
 /// The time after which Linux gives up on a connection with the default `tcp_retries2` of 15.
 pub(crate) const DEFAULT_TCP_TIMEOUT: Span = Span::secs(924);
 /// Linux's default for `vm.dirty_expire_centisecs`.
 const DEFAULT_WRITEBACK: Span = Span::secs(30);
 
-/// The `[config]` table.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Config {
-    /// The client that turns operations into requests, and responses into results for the history.
-    pub client: Client,
-    /// The kind of node that clients send requests to. Default: the only kind. If there are
-    /// several, the kind named after `client` (`redis` or `etcd`).
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub asks: Option<String>,
-    /// The port that clients connect to. Default: 6379 for `redis`, 2379 for `etcd` and 80 for
-    /// `http`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub port: Option<u16>,
-    /// The workload that `lines` clients run. Default: the register, set and lock operations that
-    /// `workload.mix` selects.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub workload: Option<Workload>,
-    /// When the run's clock starts. With `ready`, the workload and the faults wait until all
-    /// programs are ready and `setup` has run.
-    #[serde(skip_serializing_if = "is_default")]
-    pub start: Start,
-    /// The scheduling policy: which thread runs next if several are runnable.
-    #[serde(skip_serializing_if = "is_default")]
-    pub threads: Threads,
-    /// The filesystem model, which decides what a sync makes durable.
-    #[serde(skip_serializing_if = "is_default")]
-    pub filesystem: Filesystem,
-    /// The age at which unsynced changes are written back and become durable, or `false` for
-    /// never. Default: 30s.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub writeback: Option<TimeLimit>,
-    /// How long TCP retransmits unacknowledged data before the connection fails. Default:
-    /// `network.stream.session_timeout` if the scenario sets it, and otherwise 924s, as on Linux.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub tcp_timeout: Option<NonZeroSpan>,
-    /// A directory that receives each node's files and output when the run is over.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub keep: Option<String>,
-    /// The software that the scenario needs, by name. `{needs.NAME}` is its directory.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub needs: BTreeMap<String, Need>,
-    /// Marks the scenario as slow to run. The scenario selector `all` skips slow scenarios.
-    #[serde(skip_serializing_if = "is_default")]
-    pub slow: bool,
-    /// The program settings for each kind of node. If `cluster.nodes` is a number, the only kind is
-    /// `node`.
-    pub programs: BTreeMap<String, Program>,
-    /// Commands that run once, in order, when all programs are ready.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub setup: Vec<Setup>,
-    /// Commands that run while faults are injected, and must exit with status 0.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub drivers: Vec<Driver>,
-    /// Commands that run in order after the faults have ended, and must exit with status 0.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub final_checks: Vec<FinalCheck>,
+/// The decoded `[config]` table. [`released::Config`] documents the keys.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Config {
+    pub(crate) client: Client,
+    pub(crate) asks: Option<String>,
+    pub(crate) port: Option<u16>,
+    pub(crate) workload: Option<Workload>,
+    pub(crate) start: Start,
+    pub(crate) threads: Threads,
+    pub(crate) filesystem: Filesystem,
+    pub(crate) writeback: Option<TimeLimit>,
+    pub(crate) tcp_timeout: Option<NonZeroSpan>,
+    pub(crate) keep: Option<String>,
+    pub(crate) programs: BTreeMap<String, Program>,
+    pub(crate) setup: Vec<Setup>,
+    pub(crate) drivers: Vec<Driver>,
+    pub(crate) final_checks: Vec<FinalCheck>,
 }
 
 pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -131,45 +89,6 @@ pub enum Filesystem {
     Ext4,
     /// Only the POSIX guarantees: a file name is durable once its directory has been synced.
     Posix,
-}
-
-/// The program settings for one kind of node. `command`, `environment` and `files` can contain
-/// placeholders. `{ip}`, `{name}` and `{index}` (from 1) are the node's own values. `{ip.redis1}`
-/// is the address of the node `redis1`. `{peers}` is the comma-separated addresses of the other
-/// nodes of the same kind.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Program {
-    /// The program and its arguments; no shell is involved. If this is omitted, the node only runs
-    /// `init`, setup commands, drivers and final checks.
-    pub command: Vec<String>,
-    /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
-    pub environment: BTreeMap<String, String>,
-    /// Files to create in the node's working directory, as a map from path to contents.
-    pub files: BTreeMap<String, String>,
-    /// Host files and directories to copy into the node's working directory, as a map from
-    /// destination to source. Sources are relative to the scenario file.
-    pub copy: BTreeMap<String, String>,
-    /// Commands that run in order before the program starts. After they have succeeded, they run
-    /// again only if the node's disk is wiped.
-    pub init: Vec<Vec<String>>,
-    /// The kinds whose nodes must be ready before the program starts for the first time.
-    pub after: Vec<String>,
-    /// The restart policy for when the program exits by itself.
-    pub restart: Restart,
-    /// An output line that contains one of these strings violates the property `logs`. The entry
-    /// `{panic}` matches any panic or uncaught exception that the program survives.
-    pub fail_on: Vec<String>,
-    /// The readiness condition. Default: the program is ready as soon as it starts.
-    pub ready: Option<Ready>,
-    /// Roles that are detected in the program's output, so that faults can select nodes by role.
-    pub roles: BTreeMap<String, Role>,
-    /// The user who runs the program and owns the node's directory. Default: the user who runs
-    /// squall.
-    pub user: Option<String>,
-    /// How long a `restart` fault waits after SIGTERM before it kills the program. Default: 10s.
-    pub stop_timeout: Option<Span>,
-    /// The resources that each node may use.
-    pub limits: Limits,
 }
 
 /// The resource limits and thread preemption settings of a node.
@@ -226,34 +145,6 @@ pub struct Limits {
     /// The report of a hang suggests an entry.
     #[serde(skip_serializing_if = "is_default")]
     pub yield_at: CodePoints,
-    /// The program's keys that [`Program`] has no field for.
-    #[serde(skip)]
-    container: Option<&'static Container>,
-}
-
-/// The readiness condition of a program: it listens on a port, prints a string, or passes a probe.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Ready {
-    /// The program is ready when it listens on this port.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub port: Option<u16>,
-    /// The program is ready when it prints a line that contains this string.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub prints: Option<String>,
-    /// The program is ready when a `GET` of this path on `port` returns a status from 200 to 399.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub http: Option<String>,
-    /// The program is ready when this command exits with status 0 on its node.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub command: Option<Vec<String>>,
-    /// The program is ready when it calls `setup_complete` of an Antithesis SDK.
-    #[serde(skip_serializing_if = "is_default")]
-    pub setup_complete: bool,
-    /// How long the program may take to become ready. Default: 30s. With `start = "boot"`, the
-    /// default for the first start is at most three quarters of the run's duration.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub within: Option<NonZeroSpan>,
 }
 
 /// The output lines that mark the start and end of a node's role.
@@ -295,18 +186,7 @@ impl Config {
 
     /// Returns the kind of node that clients send their requests to.
     pub(crate) fn target_kind(&self) -> Option<&str> {
-        if self.asks.is_some() {
-            return self.asks.as_deref();
-        }
-        if self.programs.len() == 1 {
-            return self.programs.keys().next().map(String::as_str);
-        }
-        let kind = match self.client {
-            Client::Redis => "redis",
-            Client::Etcd => "etcd",
-            Client::Http | Client::Lines => return None,
-        };
-        self.programs.contains_key(kind).then_some(kind)
+        target_kind(self.asks.as_deref(), self.client, &self.programs)
     }
 
     /// Returns the setup commands, drivers and final checks. Each tuple holds the name of the list
@@ -348,62 +228,21 @@ impl Config {
     }
 }
 
-impl Program {
-    /// Returns the command lines of the program, its `init` commands and its readiness probe.
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &[String]> {
-        let probe = self.ready.as_ref().and_then(|ready| ready.command.as_ref());
-        let commands = [&self.command].into_iter().chain(&self.init).chain(probe);
-        commands.map(Vec::as_slice).filter(|words| !words.is_empty())
+fn target_kind<'c, P>(
+    asks: Option<&'c str>,
+    client: Client,
+    programs: &'c BTreeMap<String, P>,
+) -> Option<&'c str> {
+    if asks.is_some() {
+        return asks;
     }
-
-    /// Returns true if `files` or `copy` puts `path` into the node's directory.
-    pub(crate) fn provides(&self, path: &str) -> bool {
-        fn relative(path: &str) -> &Path {
-            Path::new(path).strip_prefix(".").unwrap_or(Path::new(path))
-        }
-        let is_copied = |(name, source): (&String, &String)| {
-            relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
-                rest.as_os_str().is_empty() || Path::new(source).join(rest).is_file()
-            })
-        };
-        self.files.keys().any(|name| relative(name) == relative(path))
-            || self.copy.iter().any(is_copied)
+    if programs.len() == 1 {
+        return programs.keys().next().map(String::as_str);
     }
-
-    fn check(&self, kind: &str) -> Result<(), String> {
-        if self.command.first().is_some_and(String::is_empty) {
-            return Err(format!("`{kind}` has no `command`: which program does it run?"));
-        }
-        if self.roles.contains_key("") {
-            return Err(format!("a role of `{kind}` has an empty name"));
-        }
-        if self.fail_on.iter().any(String::is_empty) {
-            return Err(format!("`fail_on` of `{kind}` has an empty text, which is in every line"));
-        }
-        let mut long_polls = self.container().long_polls.iter().flatten();
-        if let Some(target) = long_polls.find(|target| !target.starts_with('/')) {
-            let target = target.escape_debug();
-            return Err(format!("`long_polls` of `{kind}` has `{target}`; expected a leading `/`"));
-        }
-        let escapes = |path: &str| {
-            let is_absolute = path.starts_with('/') && !self.has_image();
-            path.is_empty() || is_absolute || path.split('/').any(|it| it == "..")
-        };
-        if let Some(path) = self.files.keys().chain(self.copy.keys()).find(|path| escapes(path)) {
-            return Err(format!("`{path}` is outside the node's directory; name a file in it"));
-        }
-        if let Some(path) = self.copy.keys().find(|path| self.files.contains_key(*path)) {
-            return Err(format!("`{path}` is in both `files` and `copy` of `{kind}`"));
-        }
-        let most = ipc::Limits::MAX_CPUS;
-        if self.limits.cpus.is_some_and(|cpus| cpus.get() > most) {
-            return Err(format!("`limits.cpus` of `{kind}` must be at most {most}"));
-        }
-        let Limits { stall, stall_rare, max_stall, .. } = self.limits;
-        if max_stall.is_some() && stall.is_none() && stall_rare.is_none() {
-            return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
-        }
-        let problem = self.ready.as_ref().and_then(|ready| self.find_ready_problem(ready));
-        problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
-    }
+    let kind = match client {
+        Client::Redis => "redis",
+        Client::Etcd => "etcd",
+        Client::Http | Client::Lines => return None,
+    };
+    programs.contains_key(kind).then_some(kind)
 }

@@ -77,9 +77,9 @@ impl Health {
         for node in roster.nodes() {
             health.traffic.unanswered.kinds.insert(node, roster.kind_of(node));
             if let Some(program) = config.programs.get(kind_of(node, roster))
-                && let Some(targets) = &program.container().long_polls
+                && let Some(targets) = &program.long_polls
             {
-                health.traffic.unanswered.routes.long_polls.insert(node, targets);
+                health.traffic.unanswered.routes.long_polls.insert(node, targets.clone());
             }
         }
         health

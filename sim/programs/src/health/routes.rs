@@ -84,7 +84,7 @@ pub(super) enum FindingKind {
 #[derive(Default)]
 pub(super) struct Routes {
     /// The key `long_polls` of each node that has it.
-    pub(super) long_polls: VecMap<NodeId, &'static [String]>,
+    pub(super) long_polls: VecMap<NodeId, Vec<String>>,
     /// When each node first became ready. Earlier requests may fail.
     pub(super) ready_at: VecMap<NodeId, Time>,
     first_successes: VecMap<Endpoint, Time>,

@@ -146,7 +146,7 @@ impl ProgramProtocol for Maelstrom {
 
     const STDOUT: StdoutUse = StdoutUse::Messages;
 
-    fn programs(config: &Config) -> crate::Config {
+    fn programs(config: &Config) -> crate::config::Config {
         config.to_programs()
     }
 

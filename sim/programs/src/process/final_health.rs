@@ -20,7 +20,7 @@ impl FinalHealth {
     /// Returns the state of a program that has become ready.
     pub(super) fn new(program: &Program, timeout: Span) -> FinalHealth {
         let has_probe = program.ready.as_ref().is_some_and(|ready| ready.command.is_some());
-        if has_probe && program.has_image() && program.container().healthcheck != Some(false) {
+        if has_probe && program.has_image() && program.healthcheck != Some(false) {
             FinalHealth::Pending(timeout)
         } else {
             FinalHealth::Idle
@@ -43,7 +43,7 @@ impl FinalHealth {
         if let (FinalHealth::Pending(timeout), Some(ready)) = (&*self, &program.ready)
             && run.cluster().time_until_final_health_check() == Some(Span::ZERO)
         {
-            let check = Readiness::new(node, ready.clone(), program.ready_keys(), now, *timeout);
+            let check = Readiness::new(node, ready.clone(), now, *timeout);
             *self = FinalHealth::Probing(Box::new(check));
         }
         if let FinalHealth::Probing(check) = self {

@@ -44,7 +44,7 @@ pub(super) fn boot(program: &Program, node: NodeId, run: &Run, seed: u64) -> Boo
     for (path, text) in &program.files {
         boot.files.push((path.clone(), expand(text).into_bytes()));
     }
-    boot.hostname.clone_from(&program.container().hostname);
+    boot.hostname.clone_from(&program.hostname);
     boot.user.clone_from(&program.user);
     image::prepare_boot(program, &mut boot);
     let words = program.commands().flatten().chain(program.environment.values());

@@ -5,7 +5,7 @@ use super::job::{Job, OutputLine};
 use super::launch;
 use super::task::Task;
 use crate::address::{PROBE_ADDRESS, probe_id};
-use crate::config::{Program, Ready, ReadyKeys};
+use crate::config::{Program, Ready};
 use crate::host::Run;
 use crate::preview;
 use squall::prelude::{NodeId, Span};
@@ -49,25 +49,19 @@ pub(super) struct Readiness {
 }
 
 impl Readiness {
-    pub(super) fn new(
-        node: NodeId,
-        condition: Ready,
-        keys: ReadyKeys,
-        now: Now,
-        timeout: Span,
-    ) -> Readiness {
+    pub(super) fn new(node: NodeId, condition: Ready, now: Now, timeout: Span) -> Readiness {
         let is_probed = condition.command.is_some();
-        let settles = keys.settles.filter(|_| !is_probed);
+        let settles = condition.settles.filter(|_| !is_probed);
         Readiness {
             node,
-            condition,
             deadline: Deadline::new(now, timeout),
             probe: if is_probed { Probe::Due(now.after(PROBE_INTERVAL)) } else { Probe::None },
-            probe_timeout: keys.timeout.map_or(DEFAULT_PROBE_TIMEOUT, Span::from),
+            probe_timeout: condition.timeout.map_or(DEFAULT_PROBE_TIMEOUT, Span::from),
             settles_at: settles.map(|span| now.after(timeout.min(span.into()))),
             has_settled: false,
             last_failure: None,
             ports: VecSet::new(),
+            condition,
         }
     }
 

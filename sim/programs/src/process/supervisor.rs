@@ -352,9 +352,7 @@ impl Supervisor {
         }
         let timeout = self.ready_within().unwrap_or(self.recovery_timeout().min(allowed));
         // Keep an existing readiness deadline, so that a crash loop cannot extend it.
-        let keys = self.config.ready_keys();
-        self.readiness
-            .get_or_insert_with(|| Readiness::new(self.node, condition, keys, now, timeout));
+        self.readiness.get_or_insert_with(|| Readiness::new(self.node, condition, now, timeout));
     }
 
     fn record_up(&mut self, now: Now) {
@@ -545,7 +543,9 @@ impl Supervisor {
             has_completed || self.config.restart == Restart::OnFailure && !exit.is_failure;
         if has_completed {
             run.cluster().set_shortcut(self.node, Shortcut::Completed);
-            if self.config.container().ready.settles.is_some() && !run.allows_exits {
+            if self.config.ready.as_ref().is_some_and(|it| it.settles.is_some())
+                && !run.allows_exits
+            {
                 let sentence = format!(
                     "{} exited with 0 during startup, and counts as a one-shot job; if it is one, \
                      set its `ready` to `completes` alone",
@@ -580,9 +580,9 @@ impl Supervisor {
     /// Returns true if a successful exit meets `ready.completes`. With `ready.settles` too, the
     /// program may be a server, so only an exit during startup and without a port does.
     fn may_complete(&self, run: &Run, has_port: bool) -> bool {
-        let keys = self.config.container().ready;
+        let Some(ready) = &self.config.ready else { return false };
         let is_starting = !self.is_ready || run.cluster().is_in_prelude();
-        keys.completes && (keys.settles.is_none() || is_starting && !has_port)
+        ready.completes && (ready.settles.is_none() || is_starting && !has_port)
     }
 
     fn schedule_restart(&mut self, now: Now, exit: Exit) {

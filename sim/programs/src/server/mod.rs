@@ -13,7 +13,8 @@ pub use message::{Bytes, Message, Said};
 pub use model::{Answer, Operation, Service};
 pub use node::Program;
 
-use crate::config::{self, Client, Config, DEFAULT_TCP_TIMEOUT, ROLES};
+use crate::config::released::Config;
+use crate::config::{self, Client, DEFAULT_TCP_TIMEOUT, ROLES};
 use crate::host::{CommandPurpose, NEEDS_SUBJECT, OperationOf, ProgramProtocol, Run};
 use crate::process::{Process, StdoutUse, Timer};
 use crate::subject::ProgramSubject;
@@ -120,11 +121,11 @@ impl Protocol for Programs {
     }
 
     fn configured_roles(config: &Config) -> Vec<&'static str> {
-        role_names::configured(&<Self as ProgramProtocol>::programs(config))
+        role_names::configured(&config.decode())
     }
 
     fn check_config(config: &Config) -> Result<(), ConfigError> {
-        config.check()
+        config.decode().check()
     }
 
     fn properties(_: &Config) -> Properties<Programs> {
@@ -177,8 +178,8 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     const WORKLOAD_SUBJECT: Option<&'static dyn Subject> = P::FORWARDS_TO;
     const STDOUT: StdoutUse = StdoutUse::Log;
 
-    fn programs(config: &Config) -> Config {
-        config.clone()
+    fn programs(config: &Config) -> config::Config {
+        config.decode()
     }
 
     fn command_pointer(kind: &str) -> String {
@@ -190,7 +191,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
             ("needs.NAME", config_key_docs::<crate::Need>()),
             ("programs.KIND", config_key_docs::<config::Program>()),
             ("programs.KIND.limits", config_key_docs::<config::Limits>()),
-            ("programs.KIND.ready", config_key_docs::<config::ReadyFile>()),
+            ("programs.KIND.ready", config_key_docs::<config::Ready>()),
             ("programs.KIND.roles.ROLE", config_key_docs::<config::Role>()),
             ("setup", config_key_docs::<config::Setup>()),
             ("drivers", config_key_docs::<config::Driver>()),
@@ -199,8 +200,9 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     }
 
     fn validate(scenario: &Scenario, config: &Config) -> Result<(), InvalidSetting> {
-        workloads::validate(scenario, config)?;
-        validate::validate(scenario, config)
+        let config = config.decode();
+        workloads::validate(scenario, &config)?;
+        validate::validate(scenario, &config)
     }
 
     fn apply_defaults(document: &Document, scenario: &mut Scenario, config: &mut Config) {
@@ -208,7 +210,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
             workloads::apply_defaults(scenario, workload);
         }
         enable_end_checks(scenario);
-        hop::apply_defaults(scenario, config);
+        hop::apply_defaults(scenario, &config.decode());
         let timeout = if document.has_key(&["network", "stream", "session_timeout"]) {
             scenario.network.stream.session_timeout
         } else {
@@ -225,7 +227,7 @@ impl<P: ServerProtocol> ProgramProtocol for P {
     }
 
     fn create_node(config: &Config, boot: &Boot, run: Rc<Run>, shared: Rc<Shared>) -> Program {
-        Program::new(config, boot, run, shared)
+        Program::new(&config.decode(), boot, run, shared)
     }
 
     fn process(node: &mut Program) -> &mut Process {

@@ -31,7 +31,7 @@ pub(super) fn record(command: &[String], program: &Program, checksums: &mut Chec
 
 /// Records the digest of a program's image, and the checksums of the host files in `program.copy`.
 pub(super) fn record_image(program: &Program, checksums: &mut Checksums) -> Result<(), PlanError> {
-    if let Some(source) = &program.container().image {
+    if let Some(source) = &program.image {
         checksums.insert(source.clone(), image::load(source)?.digest.clone());
         record(&[], program, checksums);
     }
@@ -47,7 +47,7 @@ pub(super) fn list_commands(
 ) -> Vec<ProgramCommand> {
     let mut commands = Vec::new();
     for (kind, program) in &config.programs {
-        let Some(source) = &program.container().image else { continue };
+        let Some(source) = &program.image else { continue };
         let mut changed = changed_files(&[], program, recorded);
         if let Some(digest) = recorded.get(source)
             && image::load(source).is_ok_and(|image| image.digest != *digest)
@@ -55,7 +55,7 @@ pub(super) fn list_commands(
             changed.push(source.into());
         }
         let mut words = vec!["image".to_string(), source.clone()];
-        words.extend(program.container().entrypoint.iter().flatten().cloned());
+        words.extend(program.entrypoint.iter().flatten().cloned());
         commands.push(ProgramCommand::new(kind.clone(), words, changed));
     }
     for (kind, words) in config.all_commands(roster) {

@@ -393,7 +393,7 @@ fn resolve_host_files<P: ProgramProtocol>(
                 |message| InvalidSetting::new(&["config", "programs", kind, "image"], message);
             checksums::record_image(program, &mut checksums).map_err(|error| locate(error.0))?;
             if program.has_image()
-                && program.container().entrypoint.is_none()
+                && program.entrypoint.is_none()
                 && image::complete(program.clone()).command.is_empty()
             {
                 let advice = "set `command`, or `entrypoint = []` for a node without a program";

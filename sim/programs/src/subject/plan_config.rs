@@ -108,7 +108,7 @@ pub(super) fn resolve_paths<P: ProgramProtocol>(
     resolve_copies(table, &mut config, scenario_dir)?;
     for (kind, program) in &config.programs {
         let slot = table.pointer_mut(&format!("/programs/{kind}/image"));
-        if let Some((slot, source)) = slot.zip(program.container().image.as_ref()) {
+        if let Some((slot, source)) = slot.zip(program.image.as_ref()) {
             let locate = |error: io::Error| InvalidSetting::new(&["config"], error.to_string());
             *slot = crate::image::resolve(source, scenario_dir).map_err(locate)?.into();
         }

@@ -3,7 +3,7 @@
 
 use super::judge;
 use super::model::{Operation, WorkloadModel};
-use crate::config::Config;
+use crate::config::released::Config;
 use crate::process::Timer;
 use crate::server::{
     Message, Program, Programs, ServerProtocol, Shared, declared_properties, target_node,

@@ -225,7 +225,7 @@ impl ClusterProgress {
         };
         let is_admitted = self.members[node.index()].started_at.is_some()
             || program.after.iter().flat_map(members).all(|other| self.is_ready_or_absent(other))
-                && program.container().after_start.iter().flat_map(members).all(has_head_start);
+                && program.after_start.iter().flat_map(members).all(has_head_start);
         if is_admitted {
             self.members[node.index()].started_at.get_or_insert(self.now);
         }

@@ -1,0 +1,201 @@
+//! The table `[config.programs.KIND]`.
+
+use super::{Limits, Ready, Restart, Role, environment, is_default};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use squall::prelude::Span;
+use squall_tracer::ipc::{self, signal_name};
+use std::collections::BTreeMap;
+use std::net::Ipv4Addr;
+use std::path::Path;
+
+/// The program settings for one kind of node. `command`, `environment` and `files` can contain
+/// placeholders. `{ip}`, `{name}` and `{index}` (from 1) are the node's own values. `{ip.redis1}`
+/// is the address of the node `redis1`. `{peers}` is the comma-separated addresses of the other
+/// nodes of the same kind.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct Program {
+    /// The program and its arguments; no shell is involved. If this is omitted, the node only runs
+    /// `init`, setup commands, drivers and final checks. With `image`, it replaces `CMD`.
+    pub(crate) command: Vec<String>,
+    /// Environment variables of all commands, in addition to `PATH`, `HOME` and `LANG`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(deserialize_with = "environment::deserialize")]
+    #[schemars(with = "BTreeMap<String, environment::EnvironmentValue>")]
+    pub(crate) environment: BTreeMap<String, String>,
+    /// Files to create in the node's working directory, as a map from path to contents.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) files: BTreeMap<String, String>,
+    /// Host files and directories to copy into the node's working directory, as a map from
+    /// destination to source. Sources are relative to the scenario file.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) copy: BTreeMap<String, String>,
+    /// Commands that run in order before the program starts. After they have succeeded, they run
+    /// again only if the node's disk is wiped.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) init: Vec<Vec<String>>,
+    /// The kinds whose nodes must be ready before the program starts for the first time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) after: Vec<String>,
+    /// The restart policy for when the program exits by itself.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) restart: Restart,
+    /// An output line that contains one of these strings violates the property `logs`. The entry
+    /// `{panic}` matches any panic or uncaught exception that the program survives.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) fail_on: Vec<String>,
+    /// The readiness condition. Default: the program is ready as soon as it starts.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ready: Option<Ready>,
+    /// Roles that are detected in the program's output, so that faults can select nodes by role.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) roles: BTreeMap<String, Role>,
+    /// The user who runs the program and owns the node's directory. Default: the user who runs
+    /// squall, or the image's user.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) user: Option<String>,
+    /// How long a `restart` fault waits after SIGTERM before it kills the program. Default: 10s.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stop_timeout: Option<Span>,
+    /// The resources that each node may use.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) limits: Limits,
+    /// A container image to run instead of the host's programs: an OCI layout, an OCI archive, an
+    /// archive from `docker save`, or a name that `docker`, `podman` or `skopeo` can export.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) image: Option<String>,
+    /// Replaces the image's `ENTRYPOINT`, and discards its `CMD`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) entrypoint: Option<Vec<String>>,
+    /// Replaces the image's `WORKDIR`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) working_dir: Option<String>,
+    /// The directories of the image that are on the node's disk, besides its own `VOLUME`s. Each
+    /// boot resets all other files.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) volumes: Vec<String>,
+    /// Directories that are in memory and empty at each boot, even inside a volume.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) tmpfs: Vec<String>,
+    /// Paths that the node cannot change, such as `/`. Entries of `volumes`, `tmpfs`, `copy` and
+    /// `files` below them stay writable unless they are listed too.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) read_only: Vec<String>,
+    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and `ready.command` must pass
+    /// again at the end of a run. Default: true.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) healthcheck: Option<bool>,
+    /// The signal with which a `restart` fault stops the program. Default: the image's, or SIGTERM.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) stop_signal: Option<String>,
+    /// The kinds whose nodes must be ready, or have run for 5s, before the program starts for the
+    /// first time.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) after_start: Vec<String>,
+    /// The host name that the program sees, and that resolves to it. Default: the node's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) hostname: Option<String>,
+    /// Other names that resolve to the nodes of this kind.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) aliases: Vec<String>,
+    /// A fixed IPv4 address for the only node of this kind.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) address: Option<Ipv4Addr>,
+    /// The directory on the node that has Antithesis test templates, or `""` for none. Default:
+    /// `/opt/antithesis/test/v1` with `image`, if that exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) test_templates: Option<String>,
+    /// The beginnings of the HTTP targets and gRPC methods whose responses may never come or end,
+    /// such as `/events`. They are exempt from `checks.responds_within`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) long_polls: Option<Vec<String>>,
+    /// The beginnings of the HTTP targets and gRPC methods of this server that
+    /// `checks.responds_within` also checks for requests from other programs, such as `/` for all.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) routes: Vec<String>,
+}
+
+impl Program {
+    /// Returns the command lines of the program, its `init` commands and its readiness probe.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &[String]> {
+        let probe = self.ready.as_ref().and_then(|ready| ready.command.as_ref());
+        let commands = [&self.command].into_iter().chain(&self.init).chain(probe);
+        commands.map(Vec::as_slice).filter(|words| !words.is_empty())
+    }
+
+    /// Returns true if `files` or `copy` puts `path` into the node's directory.
+    pub(crate) fn provides(&self, path: &str) -> bool {
+        fn relative(path: &str) -> &Path {
+            Path::new(path).strip_prefix(".").unwrap_or(Path::new(path))
+        }
+        let is_copied = |(name, source): (&String, &String)| {
+            relative(path).strip_prefix(relative(name)).is_ok_and(|rest| {
+                rest.as_os_str().is_empty() || Path::new(source).join(rest).is_file()
+            })
+        };
+        self.files.keys().any(|name| relative(name) == relative(path))
+            || self.copy.iter().any(is_copied)
+    }
+
+    pub(super) fn check(&self, kind: &str) -> Result<(), String> {
+        if self.command.first().is_some_and(String::is_empty) {
+            return Err(format!("`{kind}` has no `command`: which program does it run?"));
+        }
+        if self.roles.contains_key("") {
+            return Err(format!("a role of `{kind}` has an empty name"));
+        }
+        if self.fail_on.iter().any(String::is_empty) {
+            return Err(format!("`fail_on` of `{kind}` has an empty text, which is in every line"));
+        }
+        let long_polls = self.long_polls.as_deref().unwrap_or_default();
+        for (key, targets) in [("long_polls", long_polls), ("routes", &self.routes)] {
+            if let Some(target) = targets.iter().find(|target| !target.starts_with('/')) {
+                let target = target.escape_debug();
+                return Err(format!("`{key}` of `{kind}` has `{target}`; expected a leading `/`"));
+            }
+        }
+        let escapes = |path: &str| {
+            let is_absolute = path.starts_with('/') && !self.has_image();
+            path.is_empty() || is_absolute || path.split('/').any(|it| it == "..")
+        };
+        if let Some(path) = self.files.keys().chain(self.copy.keys()).find(|path| escapes(path)) {
+            return Err(format!("`{path}` is outside the node's directory; name a file in it"));
+        }
+        if let Some(path) = self.copy.keys().find(|path| self.files.contains_key(*path)) {
+            return Err(format!("`{path}` is in both `files` and `copy` of `{kind}`"));
+        }
+        let most = ipc::Limits::MAX_CPUS;
+        if self.limits.cpus.is_some_and(|cpus| cpus.get() > most) {
+            return Err(format!("`limits.cpus` of `{kind}` must be at most {most}"));
+        }
+        let Limits { stall, stall_rare, max_stall, .. } = self.limits;
+        if max_stall.is_some() && stall.is_none() && stall_rare.is_none() {
+            return Err(format!("`limits.max_stall` of `{kind}` needs `limits.stall`"));
+        }
+        let problem = self.ready.as_ref().and_then(|ready| self.find_ready_problem(ready));
+        problem.map_or(Ok(()), |problem| Err(format!("`ready` of `{kind}` {problem}")))
+    }
+
+    pub(crate) fn has_image(&self) -> bool {
+        self.image.is_some()
+    }
+
+    /// Returns false if the node runs no program, whatever its image says.
+    pub(crate) fn may_have_command(&self) -> bool {
+        let has_entrypoint = self.entrypoint.as_ref().is_none_or(|it| !it.is_empty());
+        !self.command.is_empty() || self.has_image() && has_entrypoint
+    }
+}
+
+/// Parses a signal as Docker does: `SIGQUIT`, `QUIT`, `3` or `SIGRTMIN+3`.
+pub(crate) fn parse_signal(text: &str) -> Option<i32> {
+    const SIGRTMIN: i32 = 34;
+    let text = text.to_ascii_uppercase();
+    let name = text.strip_prefix("SIG").unwrap_or(&text);
+    (1..=64).find(|number| {
+        name == number.to_string()
+            || signal_name(*number).strip_prefix("SIG") == Some(name)
+            || *number > SIGRTMIN && name == format!("RTMIN+{}", number - SIGRTMIN)
+    })
+}
