@@ -17,4 +17,4 @@ pub mod stream;
 pub mod teardown;
 pub mod units;
 pub mod view;
-pub(crate) mod warning_reasons;
+pub(crate) mod warning_codes;

@@ -43,12 +43,12 @@ pub use choice_points::ChoicePoint;
 pub(crate) use outcome::FinalChecks;
 pub use pending::PendingEntry;
 pub use send_log::SentMessage;
-pub use stats::ErrorCounts;
 pub use stats::{BoundKey, BoundSeries, CrashLosses, Crossing, MeasureKind, SeriesPoint};
 pub use stats::{
     DerivedValue, KindStats, MeasureSeries, MeasureStats, PhaseStats, PhaseValue, SampleSummary,
     Stats, Tally, TimeSeries, Totals,
 };
+pub use stats::{EndedProcess, ErrorCounts, Observations, RepeatedLine, RouteStats};
 
 #[doc(hidden)]
 pub use crate::compat::sim::*;

@@ -100,9 +100,7 @@ impl<P: Protocol, D: Decider, H: Host<P>> System for Sim<P, D, H> {
     }
 
     fn warn(&mut self, reason: &str, message: String) {
-        if !self.core.plan.checks.allow.iter().any(|rule| rule.name() == reason) {
-            self.core.warn(reason, message);
-        }
+        self.core.warn(reason, message);
     }
 
     fn fault_ended(&mut self, name: &str) {

@@ -160,6 +160,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         outcome.oversights.extend(run.warnings());
         outcome.oversights.extend(retry_warning(outcome));
         outcome.oversights.extend(run.interleaving().warnings(outcome.ending == Ending::Passed));
+        plan.checks.remove_allowed(&mut outcome.oversights);
         output.thread_delays = std::mem::take(&mut run.interleaving().delays);
         output.core_notes = dumps::report_crash(&run, outcome);
         Ok(output)

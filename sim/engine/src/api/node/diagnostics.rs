@@ -4,7 +4,7 @@
 use super::{Context, Node};
 use crate::api::side_channel::Remark;
 use crate::base::ids::LocalTime;
-use crate::base::warning_reasons::STOPPED_SERVING;
+use crate::base::warning_codes::Waiver;
 use std::fmt::Display;
 
 /// What a node is waiting for at the end of a run. See [`Node::describe_waits`].
@@ -100,7 +100,10 @@ impl<N: Node> Context<'_, N> {
     /// Like [`Waits::report_stopped_serving`], for a node that already knows it in a handler.
     #[doc(hidden)]
     pub fn report_stopped_serving(&mut self, reason: impl Display) {
-        self.push_remark(&format_args!("stopped serving: {reason}"), Some(STOPPED_SERVING));
+        self.push_remark(
+            &format_args!("stopped serving: {reason}"),
+            Some(Waiver::StoppedServing.name()),
+        );
     }
 
     fn push_remark(&mut self, text: &dyn Display, warning: Option<&'static str>) {

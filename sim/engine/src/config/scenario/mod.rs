@@ -18,8 +18,8 @@ pub(crate) mod ranges;
 pub(crate) mod tree;
 mod trigger;
 mod vary;
-mod waiver;
 
+pub use crate::base::warning_codes::{Severity, Waiver};
 pub use document::{CELLS_MAX, Document, GridCell};
 pub use error::{Position, ScenarioError};
 pub use protocol_info::ProtocolInfo;
@@ -27,7 +27,6 @@ pub use roster::Roster;
 pub use tables::Scenario;
 pub use validate::validate;
 pub(crate) use validate::validate_plan;
-pub use waiver::Waiver;
 
 #[doc(hidden)]
 pub use crate::compat::scenario::*;

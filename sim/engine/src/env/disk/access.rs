@@ -6,7 +6,7 @@ use crate::api::effect::{PlainEffect, PlainOutbox};
 use crate::api::node_env::{NodeEnv, halt};
 use crate::api::side_channel::Remark;
 use crate::base::units::Span;
-use crate::base::warning_reasons::SLOT_AS_FILE;
+use crate::base::warning_codes::Waiver;
 use crate::env::slowness::slowed_duration;
 
 /// A handler's access to its node's disk. Reads include the changes that the handler has staged.
@@ -152,7 +152,7 @@ impl<'a> DiskAccess<'a> {
                 "calls `{method}` on the slot {name:?}, which does nothing; use \
                  `slot(name).{method}`"
             );
-            side_channel.remarks.push(Remark { text, warning: Some(SLOT_AS_FILE) });
+            side_channel.remarks.push(Remark { text, warning: Some(Waiver::SlotAsFile.name()) });
         }
     }
 

@@ -7,7 +7,7 @@ use super::{Operator, System};
 use crate::base::ids::NodeId;
 use crate::base::sorted::VecMap;
 use crate::base::stream::Stream;
-use crate::base::warning_reasons::AMBIGUOUS_ROLE;
+use crate::base::warning_codes::Waiver;
 use crate::config::scenario::target::Selector;
 use crate::env::network::{Cut, LinkSet};
 
@@ -191,7 +191,7 @@ impl TargetResolver<'_> {
                  `epoch`, so the fault selects only {}",
                 system.roster().name(tied[0])
             );
-            self.warnings.push((AMBIGUOUS_ROLE, message));
+            self.warnings.push((Waiver::AmbiguousRole.name(), message));
         }
         Some(tied[0])
     }

@@ -7,7 +7,7 @@ use crate::api::host::Host;
 use crate::api::monitor::PropertyFailure;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, Time};
-use crate::base::warning_reasons::UNCONFIRMED_WRITES;
+use crate::base::warning_codes::Waiver;
 use crate::config::consistency::settled_phase_start;
 use crate::config::scenario::protocol_info::ISOLATION;
 use crate::config::scenario::tables::{Consistency, Isolation};
@@ -94,7 +94,10 @@ impl Core {
         } else {
             "set `checks.final_reads = true` to read every key at the end"
         };
-        self.warn(UNCONFIRMED_WRITES, format!("`convergent` held, but {finding}; {remedy}"));
+        self.warn(
+            Waiver::UnconfirmedWrites.name(),
+            format!("`convergent` held, but {finding}; {remedy}"),
+        );
     }
 
     fn record_consistency_verdict(

@@ -43,7 +43,7 @@ impl RoleCheck {
             since: None,
             last_departure: None,
         };
-        let rules: Vec<RoleRule> = checks.roles.iter().map(rule).collect();
+        let rules: Vec<RoleRule> = checks.role_bounds().map(rule).collect();
         let node_roles = if rules.is_empty() { Vec::new() } else { vec![None; nodes] };
         RoleCheck { rules, node_roles, observations: 0, failed: false }
     }

@@ -9,7 +9,7 @@ use crate::base::handler_tracker::Callback;
 use crate::base::ids::{NodeId, Time};
 use crate::base::sorted::VecSet;
 use crate::base::units::Span;
-use crate::base::warning_reasons::STOPPED_SERVING;
+use crate::base::warning_codes::Waiver;
 use crate::config::scenario::protocol_info::{FINAL_READS, PROGRESS, SERVICE};
 use crate::sim::Sim;
 use crate::sim::core::Core;
@@ -115,9 +115,9 @@ impl Core {
         for (node, waits) in all {
             let Some(reason) = &waits.stopped_serving else { continue };
             let name = self.roster.name(*node);
-            if !self.has_warning(STOPPED_SERVING, &name) {
+            if !self.has_warning(Waiver::StoppedServing.name(), &name) {
                 let message = format!("{name} stopped serving: {reason}");
-                self.advise(STOPPED_SERVING, name, self.last_event, message);
+                self.advise(Waiver::StoppedServing.name(), name, self.last_event, message);
             }
         }
     }

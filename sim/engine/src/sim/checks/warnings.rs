@@ -3,17 +3,17 @@
 //! verdict and affect neither the verdict nor the digest.
 
 use crate::base::ids::{EventId, NodeId, Time};
-use crate::base::warning_reasons::{ADVISORY, NOTES};
+use crate::base::warning_codes::{Severity, Waiver};
 use crate::config::scenario::roster::Roster;
+use crate::config::scenario::tables::Checks;
 use crate::sim::core::Core;
 use serde::{Deserialize, Serialize};
 use squall_check::Process;
 use std::borrow::Cow;
 
-/// Maximum number of distinct warnings recorded per run.
+/// Maximum number of distinct warnings recorded per run and reason, for those that fail a test.
 const MAX_WARNINGS: usize = 16;
-/// Maximum number of distinct advisory warnings recorded per run and reason. They do not count
-/// against `MAX_WARNINGS`, so that they never displace a warning that fails a test.
+/// Maximum number of distinct advisory warnings recorded per run and reason.
 const MAX_ADVISORY_WARNINGS: usize = 3;
 
 /// A warning about protocol behaviour that is almost certainly unintended.
@@ -36,10 +36,11 @@ impl ProtocolWarning {
     /// `stream-overflow`. Tests print such a warning, but do not fail.
     #[must_use]
     pub fn is_advisory(&self) -> bool {
-        ADVISORY.contains(&self.reason.as_str()) || self.is_note()
+        Severity::of(&self.reason) != Severity::Mistake
     }
 
-    /// Returns true if this only says what the run has not checked, and suggests no mistake.
+    /// Returns true if this only says what the run has not checked, and suggests no mistake. Only
+    /// files of earlier releases contain such notes.
     #[must_use]
     pub fn is_note(&self) -> bool {
         ProtocolWarning::is_note_reason(&self.reason)
@@ -48,7 +49,19 @@ impl ProtocolWarning {
     #[doc(hidden)]
     #[must_use]
     pub fn is_note_reason(reason: &str) -> bool {
-        NOTES.contains(&reason)
+        Severity::of(reason) == Severity::RetiredNote
+    }
+}
+
+impl Checks {
+    /// Removes the warnings that `checks.allow` covers. Every warning that squall raises passes
+    /// through this filter, so that its producer needs none.
+    #[doc(hidden)]
+    pub fn remove_allowed(&self, warnings: &mut Vec<ProtocolWarning>) {
+        warnings.retain(|ProtocolWarning { reason, .. }| {
+            debug_assert!(Waiver::from_name(reason).is_some(), "`{reason}` is not registered");
+            !self.allows(reason)
+        });
     }
 }
 
@@ -82,12 +95,9 @@ impl Warnings {
     }
 
     fn has_room_for(&self, reason: &str) -> bool {
-        let warnings = self.entries.iter().map(|(_, warning)| warning);
-        if ADVISORY.contains(&reason) {
-            warnings.filter(|warning| warning.reason == reason).count() < MAX_ADVISORY_WARNINGS
-        } else {
-            warnings.filter(|warning| !warning.is_advisory()).count() < MAX_WARNINGS
-        }
+        let is_mistake = Severity::of(reason) == Severity::Mistake;
+        let limit = if is_mistake { MAX_WARNINGS } else { MAX_ADVISORY_WARNINGS };
+        self.entries.iter().filter(|(_, warning)| warning.reason == reason).count() < limit
     }
 }
 
@@ -98,7 +108,10 @@ impl Core {
         let is_reportable = |warning: &&ProtocolWarning| {
             warning.reason != UNRECOGNISED_RESPONSES || *responses == 0
         };
-        entries.iter().map(|(_, warning)| warning).filter(is_reportable).cloned().collect()
+        let mut warnings =
+            entries.iter().map(|(_, it)| it).filter(is_reportable).cloned().collect();
+        self.plan.checks.remove_allowed(&mut warnings);
+        warnings
     }
 
     /// Warns that a check could not be performed.

@@ -9,7 +9,7 @@ use crate::api::host::{Host, Input};
 use crate::api::node::Session;
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
-use crate::base::warning_reasons::STREAM_OVERFLOW;
+use crate::base::warning_codes::Waiver;
 use crate::faults::storm::HandlerInput;
 use crate::sim::Sim;
 use crate::sim::core::Core;
@@ -37,7 +37,7 @@ impl Core {
              session broke, and its undelivered messages were lost",
             self.plan.network.stream.buffer
         );
-        self.advise(STREAM_OVERFLOW, format!("{sender} {peer}"), event, message);
+        self.advise(Waiver::StreamOverflow.name(), format!("{sender} {peer}"), event, message);
     }
 }
 

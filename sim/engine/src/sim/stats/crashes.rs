@@ -1,7 +1,7 @@
 //! How many crashes of real programs lost data. [`Stats`] cannot gain fields, so these counts are
 //! stored as measures.
 
-use super::{MeasureStats, Stats, client_errors};
+use super::{MeasureStats, Stats, client_errors, observations};
 use crate::base::measure::Distribution;
 use serde::{Deserialize, Serialize};
 
@@ -47,10 +47,13 @@ impl Stats {
     #[doc(hidden)]
     pub fn declared_measures(&self) -> &[MeasureStats] {
         let count = self.measures.len() - self.crash_losses().map_or(0, |_| NAMES.len());
-        match &self.measures[..count] {
-            [declared @ .., last] if last.name == client_errors::NAME => declared,
-            declared => declared,
+        let mut declared = &self.measures[..count];
+        while let [others @ .., last] = declared
+            && [client_errors::NAME, observations::NAME].contains(&last.name.as_str())
+        {
+            declared = others;
         }
+        declared
     }
 
     /// Stores the result of [`Stats::crash_losses`] in the statistics of a finished run.

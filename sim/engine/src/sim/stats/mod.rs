@@ -7,6 +7,7 @@ mod bound_series;
 mod client_errors;
 mod crashes;
 mod ledger;
+mod observations;
 mod phases;
 mod time_series;
 mod totals;
@@ -17,6 +18,7 @@ pub use bound_series::{BoundKey, BoundSeries, Crossing, MeasureKind, SeriesPoint
 pub use client_errors::ErrorCounts;
 pub use crashes::CrashLosses;
 pub(crate) use ledger::StatsAggregator;
+pub use observations::{EndedProcess, Observations, RepeatedLine, RouteStats};
 pub use phases::{PhaseStats, PhaseValue};
 pub use time_series::{MeasureSeries, SampleSummary, TimeSeries};
 pub use totals::Totals;

@@ -174,6 +174,10 @@ fn unsupported_checks_are_rejected() {
         ("final_reads = '0s'", "must be longer than 0s"),
         ("final_reads = 3", "true, false, or a duration"),
         ("recovers_within = '1s'", "`recovers_within` is for the protocol `programs`"),
+        ("responds_within = '1s'", "s.toml:5:19: `responds_within` is for the protocol `programs`"),
+        ("responds_within = '0s'", "must be longer than 0s"),
+        ("deny = ['idle-node']", "s.toml:5:9: `idle-node` is not a valid value for `deny`"),
+        ("deny = ['no-reads']\nallow = ['no-reads']", "s.toml:5:9: `no-reads` is denied, but"),
         ("wait_for_ready = true", "`wait_for_ready` is for the protocols"),
     ] {
         let text = format!("[cluster]\nnodes = 1\nclients = 1\n[checks]\n{check}");

@@ -197,7 +197,7 @@ const TABLES: Expect = expect![[r#"
     chaos.slow: cpu disk every for
     chaos.stall: every for syscalls
     chaos.wipe: down every
-    checks: allow always consistency eventually final_reads isolation progress_within recovers_within roles served_within sometimes wait_for_ready
+    checks: allow always consistency deny eventually final_reads isolation progress_within recovers_within responds_within roles served_within sometimes wait_for_ready
     checks.roles: for max min
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones

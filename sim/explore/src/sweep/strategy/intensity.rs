@@ -35,7 +35,7 @@ pub(super) enum Density {
 /// Returns true if a check of the plan may hold only at the scenario's own rate of faults.
 pub(super) fn depends_on_fault_rate(plan: &Plan) -> bool {
     plan.checks.served_within.is_some()
-        || !plan.checks.roles.is_empty()
+        || plan.checks.role_bounds().next().is_some()
         || plan.measures.values().any(|bounds| !bounds.report)
 }
 

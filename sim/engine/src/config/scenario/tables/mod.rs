@@ -3,6 +3,7 @@
 //! Invariant: deserialization validates individual values, and [`super::validate()`] checks that
 //! the names they refer to exist. Plans serialize the same types.
 
+mod checks;
 mod network;
 mod time_limit;
 
@@ -12,6 +13,7 @@ pub use crate::faults::kinds::{
     ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosStall, ChaosWipe,
     Extent,
 };
+pub use checks::{Checks, Denial};
 pub use network::{
     Bandwidth, InFlightRule, Latency, Link, Network, Priorities, Reordering, Streams, ZoneLatencies,
 };
@@ -24,7 +26,6 @@ pub(crate) use time_limit::is_enabled;
 use super::bound::Bound;
 use super::budget::Budget;
 use super::fault::Fault;
-use super::waiver::Waiver;
 use crate::base::units::{DriftRange, NonZeroSpan, OffsetRange, Rate, Span, SpanRange, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -320,60 +321,6 @@ impl Default for Retry {
     fn default() -> Retry {
         Retry { attempts: 1, backoff: SpanRange::new(Span::millis(50), Span::secs(1)) }
     }
-}
-
-/// `[checks]`: the properties to check.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields, default)]
-pub struct Checks {
-    /// The consistency model that the client history must satisfy. Default: the protocol's. The
-    /// levels between linearizable and convergent suit only short histories: most take time
-    /// quadratic in the number of operations, and a check that exceeds `limits.check` is undecided.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub consistency: Option<Consistency>,
-    /// The isolation level that transactions must satisfy, for models with transactions. Default:
-    /// the protocol's.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub isolation: Option<Isolation>,
-    /// Properties that must always hold. Default: all of the protocol's.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub always: Option<Vec<String>>,
-    /// Marks and `sometimes` properties that must be reached in at least one run.
-    pub sometimes: Vec<String>,
-    /// Properties that must hold at some point in the calm. Default: all of the protocol's.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub eventually: Option<Vec<String>>,
-    /// In the calm, every operation must complete within this time, counted from its invocation or
-    /// from the start of the calm, whichever is later. After a timeout, the client's next
-    /// operations add to that time until it gets a response. Default: not checked.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
-    #[schemars(with = "Option<NonZeroSpan>")]
-    pub progress_within: Option<Span>,
-    /// While clients are waiting, even during the storm, at least one must get a response within
-    /// this time. Default: not checked.
-    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
-    #[schemars(with = "Option<NonZeroSpan>")]
-    pub served_within: Option<Span>,
-    /// Whether clients read back all written data after the run and all faults have ended. A
-    /// duration sets how long they retry without any success; `true` means 30 s or ten times
-    /// `workload.timeout`, whichever is longer. Default: `true` for `programs`, otherwise `false`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub final_reads: Option<TimeLimit>,
-    /// For `programs`: reads and writes must succeed again after the faults. If none succeeded in
-    /// the calm, clients retry for this long at the end of the run. Default: `true`, which means
-    /// the same duration as for `final_reads`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub recovers_within: Option<TimeLimit>,
-    /// For `programs` and `maelstrom`: whether the run continues without faults until every node is
-    /// ready. Time under faults then does not count towards a readiness timeout. Default: `true`.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub wait_for_ready: Option<bool>,
-    /// For each role, bounds on how many nodes may have it at the same time.
-    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    pub roles: BTreeMap<String, RoleBounds>,
-    /// The vacuity checks that are waived for this scenario.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub allow: Vec<Waiver>,
 }
 
 /// `[checks.roles]`: bounds on the number of nodes that report a role. The count may be out of

@@ -6,7 +6,9 @@ use crate::config::consistency::read_only_start;
 use crate::config::scenario::bound::{Bound, Unit};
 use crate::config::scenario::error::ScenarioError;
 use crate::config::scenario::protocol_info::{LATENCY, PropertyKind};
-use crate::config::scenario::tables::{Bounds, Consistency, Isolation, RoleBounds, is_enabled};
+use crate::config::scenario::tables::{
+    Bounds, Consistency, Denial, Isolation, RoleBounds, is_enabled,
+};
 use crate::config::scenario::tree::steps;
 
 /// Maximum number of `progress_within` periods in the fault-free final phase. Progress is polled
@@ -54,7 +56,23 @@ impl Validator<'_> {
             self.validate_served_within(within)?;
         }
         self.validate_run_extension()?;
-        checks.roles.iter().try_for_each(|(role, bounds)| self.validate_role_bounds(role, bounds))
+        self.validate_deny()?;
+        checks.role_bounds().try_for_each(|(role, bounds)| self.validate_role_bounds(role, bounds))
+    }
+
+    /// Checks that no code is both allowed and denied. A strategy may allow more in its plans.
+    fn validate_deny(&self) -> Result<(), ScenarioError> {
+        let checks = &self.scenario.checks;
+        for (index, denial) in checks.deny().into_iter().enumerate() {
+            if let Denial::Code(code) = denial
+                && checks.allows(code.name())
+                && !self.is_plan
+            {
+                let message = format!("`{}` is denied, but `checks.allow` allows it", code.name());
+                return self.value_error(&steps!["checks", "deny", index], message);
+            }
+        }
+        Ok(())
     }
 
     /// Checks that the protocol supports the enabled checks that extend the run.
@@ -78,6 +96,9 @@ impl Validator<'_> {
             ("recovers_within", message.to_string())
         } else if recovery && no_clients {
             ("recovers_within", "there are no clients to serve".to_string())
+        } else if checks.responds_within().is_some() && !info.recovery {
+            let message = "`responds_within` is for the protocol `programs`; use `progress_within`";
+            ("responds_within", message.to_string())
         } else if checks.wait_for_ready == Some(true) && !info.readiness {
             let message = "`wait_for_ready` is for the protocols `programs` and `maelstrom`";
             ("wait_for_ready", message.to_string())

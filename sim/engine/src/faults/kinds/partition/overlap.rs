@@ -5,7 +5,7 @@
 //! Plans may have overlaps, because `[chaos]` and pinning write the shape `bridge` as one.
 
 use crate::base::ids::NodeId;
-use crate::base::warning_reasons::OVERLAPPING_GROUPS;
+use crate::base::warning_codes::Waiver;
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::target::Selector;
@@ -101,6 +101,6 @@ pub(super) fn warn_of_overlap(
              one group",
             roster.name(id)
         );
-        search.warnings.push((OVERLAPPING_GROUPS, message));
+        search.warnings.push((Waiver::OverlappingGroups.name(), message));
     }
 }

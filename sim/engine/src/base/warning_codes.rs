@@ -1,0 +1,238 @@
+//! The registry of warnings: the code, severity and explanation of each. `checks.allow`,
+//! `checks.deny`, their schemas and `squall describe warnings` are generated from it.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// What a warning leads to, unless `checks.allow` or `checks.deny` names its code.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Severity {
+    /// A set of runs that passed fails, because it tested nothing.
+    Vacuous,
+    /// Commands print the warning, and a test of a Rust protocol fails.
+    Mistake,
+    /// Commands and tests print the warning.
+    Warning,
+    /// Only files of earlier releases contain the warning.
+    Retired,
+    /// Like `Retired`, for a note on what a run has not checked. Reports omit notes.
+    RetiredNote,
+}
+
+/// Defines [`Waiver`]. The doc comment of a code is its explanation for users.
+macro_rules! warning_codes {
+    ($($(#[doc = $doc:literal])+ $Code:ident = $name:literal, $severity:ident;)+) => {
+        /// The code of a warning or of a vacuity rule, as written in `checks.allow`.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+        #[derive(Serialize, Deserialize, JsonSchema)]
+        #[non_exhaustive]
+        pub enum Waiver {
+            $($(#[doc = $doc])+ #[serde(rename = $name)] $Code,)+
+        }
+
+        impl Waiver {
+            /// Every code.
+            pub const ALL: &[Waiver] = &[$(Waiver::$Code),+];
+
+            /// The valid entries of `checks.deny`.
+            pub(crate) const DENIABLE: &[&str] = &[ALL_WARNINGS, $($name),+];
+
+            /// Returns the code as written in `checks.allow`.
+            #[must_use]
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Waiver::$Code => $name,)+
+                }
+            }
+
+            #[doc(hidden)]
+            #[must_use]
+            pub const fn severity(self) -> Severity {
+                match self {
+                    $(Waiver::$Code => Severity::$severity,)+
+                }
+            }
+
+            #[doc(hidden)]
+            #[must_use]
+            pub fn explanation(self) -> &'static str {
+                let text = match self {
+                    $(Waiver::$Code => concat!($($doc),+),)+
+                };
+                text.trim_start()
+            }
+        }
+    };
+}
+
+/// The entry of `checks.deny` that stands for every warning which is not allowed.
+pub(crate) const ALL_WARNINGS: &str = "warnings";
+
+// Append new codes: the order of the released variants is public.
+warning_codes! {
+    /// The scenario has faults, but none of them took effect. Allowing this code also allows
+    /// `unused-faults`.
+    NoFaults = "no-faults", Vacuous;
+    /// A fault in `[[faults]]` never took effect, or the scenario prevents a kind of fault in
+    /// `[chaos]`.
+    UnusedFaults = "unused-faults", Warning;
+    /// The protocol has clients, but `cluster.clients` is omitted. This is only a warning if more
+    /// than the clients' history is checked.
+    NoClients = "no-clients", Vacuous;
+    /// No operation succeeded.
+    NoOperations = "no-operations", Vacuous;
+    /// No read succeeded. This is only a warning if clients invoked none.
+    NoReads = "no-reads", Vacuous;
+    /// No write succeeded. This is only a warning if clients invoked none.
+    NoWrites = "no-writes", Vacuous;
+    /// One kind of operation never succeeded. The runs are vacuous if the model declares no
+    /// `READS`.
+    FailingOperations = "failing-operations", Warning;
+    /// All operations ended before the first fault, or none succeeded until the last fault had
+    /// ended.
+    IdleClients = "idle-clients", Warning;
+    /// A property was never checked, or one in `checks.eventually` had no calm. This is only a
+    /// warning if the scenario checks nothing.
+    UncheckedProperties = "unchecked-properties", Vacuous;
+    /// A measure has a bound, but no samples.
+    NoSamples = "no-samples", Vacuous;
+    /// Real programs had no traffic, and no client, command or assertion checked them. Add clients
+    /// or a driver. This is only a warning with `checks.sometimes`.
+    NoPackets = "no-packets", Vacuous;
+    /// A route of a server has only failed since the faults ended, or a port did not accept
+    /// squall's connection after the run. `checks.responds_within` makes that a violation.
+    IdleNodes = "idle-nodes", Warning;
+    /// No longer reported: a real program kept printing the same line.
+    RepeatedLines = "repeated-lines", Retired;
+    /// A process died of a crash signal and was replaced, or a program with `restart` failed before
+    /// any fault. Allowing this code also allows `ambiguous-exit`.
+    UnexpectedExit = "unexpected-exit", Warning;
+    /// A real program survived a panic or an uncaught exception. `fail_on = ["{panic}"]` makes that
+    /// a violation.
+    ThreadPanic = "thread-panic", Warning;
+    /// A real program has assertions that squall does not receive.
+    UnreadAssertions = "unread-assertions", Warning;
+    /// A real program uses a version of an Antithesis SDK that can drop assertions.
+    OutdatedSdk = "outdated-sdk", Warning;
+    /// Several nodes had the role that a fault selects, and none had the highest `term` or `epoch`.
+    /// The fault took the first.
+    AmbiguousRole = "ambiguous-role", Warning;
+    /// No longer reported: a real program had long polls or event streams.
+    LongPolls = "long-polls", RetiredNote;
+    /// No request of the drivers succeeded. The row `requests` shows what they got.
+    NoSuccessfulRequests = "no-successful-requests", Vacuous;
+    /// No driver ever finished, so the drivers checked nothing.
+    NoFinishedDrivers = "no-finished-drivers", Vacuous;
+    /// A node sent a message to a node or client that does not exist.
+    MessageToNobody = "message-to-nobody", Mistake;
+    /// A timer fired in a node without `on_timer`.
+    TimerUnhandled = "timer-unhandled", Mistake;
+    /// Clients received messages, but `Protocol::answer` recognised none as a reply.
+    AnswersUnheard = "answers-unheard", Mistake;
+    /// A request that was sent once was answered `ok`, and then `failed`.
+    AnswersConflict = "answers-conflict", Mistake;
+    /// `[checks]` names a property that needs a kind of node which the cluster lacks.
+    PropertyUnchecked = "property-unchecked", Mistake;
+    /// Final reads failed while half or more of the nodes of a kind were permanently down, so lost
+    /// writes would go unnoticed.
+    FinalReadsUnanswered = "final-reads-unanswered", Mistake;
+    /// A node no longer reads its messages, for example because a task has ended.
+    StoppedServing = "stopped-serving", Warning;
+    /// A session broke because its sender exceeded `network.stream.buffer`.
+    StreamOverflow = "stream-overflow", Warning;
+    /// A node passed the name of a slot to an operation on single files, which does nothing.
+    SlotAsFile = "slot-as-file", Warning;
+    /// The selectors of a partition's groups resolved to the same node.
+    OverlappingGroups = "overlapping-groups", Warning;
+    /// `convergent` held, although a write was lost or never read back.
+    UnconfirmedWrites = "unconfirmed-writes", Warning;
+    /// A real program never became ready while half or more of the nodes of a kind were permanently
+    /// down.
+    ReadinessUnchecked = "readiness-unchecked", Warning;
+    /// Operations did not succeed after the faults, but `checks.recovers_within` could not decide:
+    /// nodes were permanently down, or `convergent` forbids further operations.
+    RecoveryUnchecked = "recovery-unchecked", Warning;
+    /// A process ended and was not replaced, and the scenario does not say whether it was the
+    /// server. Set `ready.port`, or start the server with `exec`.
+    AmbiguousExit = "ambiguous-exit", Warning;
+    /// Other nodes tried to reach a port that is bound only to 127.0.0.1. Bind it to 0.0.0.0.
+    LoopbackOnly = "loopback-only", Warning;
+    /// A driver never finished, so its checks have no result.
+    DriverInterrupted = "driver-interrupted", Warning;
+    /// A file in a test template never runs, because its prefix is unknown.
+    UnknownTestCommand = "unknown-test-command", Warning;
+    /// Under `limits.stall`, a real program needed most of the run to start. Set
+    /// `config.start = "ready"`.
+    LateStart = "late-start", Warning;
+    /// A real program reports assertions without declaring them, so one that is never reached goes
+    /// unnoticed. List them in `checks.sometimes`.
+    NoAssertionCatalog = "no-assertion-catalog", Warning;
+    /// A real program violated a property that `checks.always` omits.
+    UncheckedViolation = "unchecked-violation", Warning;
+    /// A consistency violation may come from retries, which take effect twice unless the server
+    /// deduplicates them. `workload.retry.attempts = 1` rules that out.
+    RetriedOperations = "retried-operations", Warning;
+    /// A real program made a syscall that squall does not emulate, and got an error.
+    RefusedSyscall = "refused-syscall", Warning;
+    /// A real program uses a feature that squall does not control, so runs of one seed can differ.
+    NotRepeatable = "not-repeatable", Warning;
+    /// A real program stores to large mapped files, so a power loss keeps only sampled versions of
+    /// their unsynced pages.
+    SampledStores = "sampled-stores", Warning;
+    /// A real program syncs files in a directory that each boot resets. Add it to `volumes` if the
+    /// files must last.
+    SyncOutsideVolume = "sync-outside-volume", Warning;
+    /// A yield point is in a very long loop. If the point is inside a spin lock, other threads
+    /// starve.
+    LongLoop = "long-loop", Warning;
+    /// A point in `limits.preempt_at` or `limits.yield_at` is in no program or library that was
+    /// loaded.
+    UnmatchedPoint = "unmatched-point", Warning;
+    /// A point in `limits.preempt_at` was never reached. The compiler may have inlined it.
+    UnreachedPoint = "unreached-point", Warning;
+    /// No longer reported: a request without a response may have been a long poll.
+    AmbiguousRequest = "ambiguous-request", Retired;
+    /// No longer reported: processes of a real program ended.
+    EndedProcesses = "ended-processes", RetiredNote;
+    /// No longer reported: the last requests of a route failed.
+    FailedRequests = "failed-requests", RetiredNote;
+    /// No longer reported: requests had no response at the end of the run.
+    OpenRequests = "open-requests", RetiredNote;
+    /// No longer reported: a real program printed a line at regular intervals.
+    PeriodicLines = "periodic-lines", RetiredNote;
+    /// No longer reported: a client stopped sending requests.
+    StoppedClients = "stopped-clients", RetiredNote;
+    /// No longer reported: a script stopped starting a command.
+    StoppedLoop = "stopped-loop", RetiredNote;
+    /// No longer reported: responses could not be matched with requests.
+    UnmatchedRequests = "unmatched-requests", RetiredNote;
+}
+
+impl Waiver {
+    /// Returns the code with the given name, if there is one.
+    #[must_use]
+    pub fn from_name(name: &str) -> Option<Waiver> {
+        Waiver::ALL.iter().copied().find(|code| code.name() == name)
+    }
+
+    /// Returns true if allowing this code allows warnings with the code `name`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn includes(self, name: &str) -> bool {
+        let weaker = match self {
+            Waiver::NoFaults => Waiver::UnusedFaults,
+            Waiver::UnexpectedExit => Waiver::AmbiguousExit,
+            _ => self,
+        };
+        name == self.name() || name == weaker.name()
+    }
+}
+
+impl Severity {
+    /// Returns the severity of the code `name`. A user's own code counts as a mistake.
+    #[must_use]
+    pub fn of(name: &str) -> Severity {
+        Waiver::from_name(name).map_or(Severity::Mistake, Waiver::severity)
+    }
+}

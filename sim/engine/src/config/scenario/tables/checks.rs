@@ -1,0 +1,276 @@
+//! The `[checks]` table.
+
+use super::{Consistency, Isolation, RoleBounds, TimeLimit};
+use crate::base::units::{NonZeroSpan, Span, not_zero};
+use crate::base::warning_codes::{ALL_WARNINGS, Waiver};
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+/// Defines [`Checks`], and its file type with the keys that were added after its release.
+macro_rules! checks_tables {
+    ($(
+        $(#[doc = $doc:literal])* $(#[serde $serde:tt])? $(#[schemars $schemars:tt])?
+        pub $field:ident: $Field:ty,
+    )+) => {
+        /// `[checks]`: the properties to check.
+        ///
+        /// The keys `responds_within` and `deny` have no fields. They are stored as a reserved
+        /// entry of `roles`, which bounds nothing.
+        #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(try_from = "ChecksFile", into = "ChecksFile")]
+        pub struct Checks {
+            $($(#[doc = $doc])* pub $field: $Field,)+
+        }
+
+        /// `[checks]`: the properties to check.
+        #[derive(Default, Serialize, Deserialize, JsonSchema)]
+        #[serde(rename = "Checks", expecting = "struct Checks", deny_unknown_fields, default)]
+        struct ChecksFile {
+            $($(#[doc = $doc])* $(#[serde $serde])? $(#[schemars $schemars])? $field: $Field,)+
+            /// The codes of the warnings that fail a command or a test. `"warnings"` stands for all
+            /// that are not in `allow`.
+            #[serde(skip_serializing_if = "Vec::is_empty")]
+            deny: Vec<Denial>,
+            /// For `programs`: after the faults and `recovers_within`, each route that drivers used
+            /// successfully must respond within this time, and not only with server errors.
+            /// Default: not checked.
+            #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+            #[schemars(with = "Option<NonZeroSpan>")]
+            responds_within: Option<Span>,
+        }
+
+        impl From<Checks> for ChecksFile {
+            fn from(mut checks: Checks) -> ChecksFile {
+                let AddedChecks { deny, responds_within } = checks.added();
+                checks.set_added(&AddedChecks::default());
+                ChecksFile { $($field: checks.$field,)+ deny, responds_within }
+            }
+        }
+
+        impl TryFrom<ChecksFile> for Checks {
+            type Error = &'static str;
+
+            fn try_from(file: ChecksFile) -> Result<Checks, Self::Error> {
+                let ChecksFile { $($field,)+ deny, responds_within } = file;
+                let mut checks = Checks { $($field,)+ };
+                if checks.roles.keys().any(|role| role.starts_with(RESERVED_PREFIX)) {
+                    return Err("a name must not begin with a NUL character");
+                }
+                checks.set_added(&AddedChecks { deny, responds_within });
+                Ok(checks)
+            }
+        }
+    };
+}
+
+checks_tables! {
+    /// The consistency model that the client history must satisfy. Default: the protocol's. The
+    /// levels between linearizable and convergent suit only short histories: most take time
+    /// quadratic in the number of operations, and a check that exceeds `limits.check` is undecided.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub consistency: Option<Consistency>,
+    /// The isolation level that transactions must satisfy, for models with transactions. Default:
+    /// the protocol's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub isolation: Option<Isolation>,
+    /// Properties that must always hold. Default: all of the protocol's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub always: Option<Vec<String>>,
+    /// Marks and `sometimes` properties that must be reached in at least one run.
+    pub sometimes: Vec<String>,
+    /// Properties that must hold at some point in the calm. Default: all of the protocol's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub eventually: Option<Vec<String>>,
+    /// In the calm, every operation must complete within this time, counted from its invocation or
+    /// from the start of the calm, whichever is later. After a timeout, the client's next
+    /// operations add to that time until it gets a response. Default: not checked.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+    #[schemars(with = "Option<NonZeroSpan>")]
+    pub progress_within: Option<Span>,
+    /// While clients are waiting, even during the storm, at least one must get a response within
+    /// this time. Default: not checked.
+    #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_zero")]
+    #[schemars(with = "Option<NonZeroSpan>")]
+    pub served_within: Option<Span>,
+    /// Whether clients read back all written data after the run and all faults have ended. A
+    /// duration sets how long they retry without any success; `true` means 30 s or ten times
+    /// `workload.timeout`, whichever is longer. Default: `true` for `programs`, otherwise `false`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub final_reads: Option<TimeLimit>,
+    /// For `programs`: reads and writes must succeed again after the faults. If none succeeded in
+    /// the calm, clients retry for this long at the end of the run. Default: `true`, which means
+    /// the same duration as for `final_reads`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovers_within: Option<TimeLimit>,
+    /// For `programs` and `maelstrom`: whether the run continues without faults until every node is
+    /// ready. Time under faults then does not count towards a readiness timeout. Default: `true`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_for_ready: Option<bool>,
+    /// For each role, bounds on how many nodes may have it at the same time.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub roles: BTreeMap<String, RoleBounds>,
+    /// The codes of the warnings and vacuity rules to turn off. `squall describe warnings` lists
+    /// them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub allow: Vec<Waiver>,
+}
+
+/// Precedes the JSON of [`AddedChecks`] in the name of the reserved entry of `roles`.
+const RESERVED_PREFIX: &str = "\0checks ";
+
+/// The keys of `[checks]` that have no field in [`Checks`].
+#[derive(Default, PartialEq, Serialize, Deserialize)]
+struct AddedChecks {
+    deny: Vec<Denial>,
+    responds_within: Option<Span>,
+}
+
+impl Checks {
+    /// Returns the key `responds_within`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn responds_within(&self) -> Option<Span> {
+        self.added().responds_within
+    }
+
+    /// Returns the key `deny`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn deny(&self) -> Vec<Denial> {
+        self.added().deny
+    }
+
+    /// Replaces the key `deny`.
+    #[doc(hidden)]
+    pub fn set_deny(&mut self, deny: Vec<Denial>) {
+        self.set_added(&AddedChecks { deny, ..self.added() });
+    }
+
+    /// Returns true if `allow` covers the warning `code`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows(&self, code: &str) -> bool {
+        self.allow.iter().any(|allowed| allowed.includes(code))
+    }
+
+    /// Returns true if `deny` covers the warning `code`, and `allow` does not.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn denies(&self, code: &str) -> bool {
+        !self.allows(code) && self.deny().iter().any(|denial| denial.includes(code))
+    }
+
+    /// Returns `roles` without the reserved entry.
+    #[doc(hidden)]
+    pub fn role_bounds(&self) -> impl Iterator<Item = (&String, &RoleBounds)> {
+        self.roles.iter().filter(|(role, _)| !role.starts_with(RESERVED_PREFIX))
+    }
+
+    fn added(&self) -> AddedChecks {
+        let json = self.roles.keys().find_map(|role| role.strip_prefix(RESERVED_PREFIX));
+        json.map(|json| serde_json::from_str(json).expect("only `set_added` writes this entry"))
+            .unwrap_or_default()
+    }
+
+    fn set_added(&mut self, added: &AddedChecks) {
+        self.roles.retain(|role, _| !role.starts_with(RESERVED_PREFIX));
+        if *added != AddedChecks::default() {
+            let json = serde_json::to_string(added).expect("the keys are plain data");
+            self.roles.insert(format!("{RESERVED_PREFIX}{json}"), RoleBounds::default());
+        }
+    }
+}
+
+impl JsonSchema for Checks {
+    fn schema_name() -> Cow<'static, str> {
+        ChecksFile::schema_name()
+    }
+
+    fn schema_id() -> Cow<'static, str> {
+        ChecksFile::schema_id()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        ChecksFile::json_schema(generator)
+    }
+}
+
+/// An entry of `checks.deny`.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Denial {
+    /// Every warning, including those with a user's own code.
+    Warnings,
+    /// The warnings with one code.
+    Code(Waiver),
+}
+
+impl Denial {
+    /// Returns true if this entry covers the warning `code`.
+    #[must_use]
+    pub fn includes(self, code: &str) -> bool {
+        self == Denial::Warnings || self.name() == code
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Denial::Warnings => ALL_WARNINGS,
+            Denial::Code(code) => code.name(),
+        }
+    }
+}
+
+impl Serialize for Denial {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+impl<'de> Deserialize<'de> for Denial {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Denial, D::Error> {
+        let name = String::deserialize(deserializer)?;
+        match Waiver::from_name(&name) {
+            Some(code) => Ok(Denial::Code(code)),
+            None if name == ALL_WARNINGS => Ok(Denial::Warnings),
+            None => Err(D::Error::unknown_variant(&name, Waiver::DENIABLE)),
+        }
+    }
+}
+
+impl JsonSchema for Denial {
+    fn schema_name() -> Cow<'static, str> {
+        "Denial".into()
+    }
+
+    fn json_schema(generator: &mut SchemaGenerator) -> Schema {
+        let all = json_schema!({ "type": "string", "const": ALL_WARNINGS });
+        json_schema!({ "anyOf": [all, generator.subschema_for::<Waiver>()] })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn added_keys_survive_edits_and_files() {
+        let text = r#"{"sometimes":[],"deny":["warnings","idle-nodes"],"responds_within":"2s"}"#;
+        let mut checks: Checks = serde_json::from_str(text).expect("the table is valid");
+        assert_eq!(serde_json::to_string(&checks).expect("the table serializes"), text);
+        checks.allow = vec![Waiver::UnexpectedExit];
+        checks.roles.extend(["", "leader"].map(|role| (role.to_string(), RoleBounds::default())));
+        assert_eq!(checks.responds_within(), Some(Span::secs(2)));
+        assert_eq!(checks.role_bounds().count(), 2);
+        assert!(checks.denies("thread-panic") && checks.denies("a-code-of-a-user"));
+        assert!(!checks.denies("unexpected-exit") && !checks.denies("ambiguous-exit"));
+    }
+
+    #[test]
+    fn file_cannot_contain_the_reserved_entry() {
+        let error = serde_json::from_str::<Checks>(r#"{"roles":{"\u0000checks x":{}}}"#);
+        assert!(error.expect_err("the name is reserved").to_string().contains("NUL"));
+    }
+}

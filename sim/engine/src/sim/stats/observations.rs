@@ -1,0 +1,126 @@
+//! What real programs did in a run, without interpretation. [`Stats`] cannot gain fields, so the
+//! observations are stored as JSON in the name of the only part of a measure.
+
+use super::{MeasureStats, Stats, Tally};
+use crate::base::ids::Time;
+use crate::base::measure::Distribution;
+use crate::base::units::Span;
+use serde::{Deserialize, Serialize};
+
+/// The name of the measure. No protocol's measure has a space in its name.
+pub(super) const NAME: &str = "program observations";
+
+/// The requests, ended processes and repeated output lines of real programs.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Observations {
+    pub requests: Vec<RouteStats>,
+    pub ended_processes: Vec<EndedProcess>,
+    pub repeated_lines: Vec<RepeatedLine>,
+}
+
+/// The requests of one client to one route of a server.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RouteStats {
+    /// The name of the node that sent the requests.
+    pub client: String,
+    /// The name of the node that the requests were sent to.
+    pub server: String,
+    pub port: u16,
+    /// Such as `GET /orders/*`, a gRPC method, a Redis command or `connect`.
+    pub route: String,
+    /// Whether a driver or a built-in client sent the requests.
+    pub is_load: bool,
+    /// The sum of `succeeded`, `rejected`, `failed` and `open`.
+    pub sent: u64,
+    pub succeeded: u64,
+    /// Requests that got a client error, such as 404.
+    pub rejected: u64,
+    /// Requests that got a server error, whose connection failed, or that the client gave up.
+    pub failed: u64,
+    /// Requests that had no response at the end of the run.
+    pub open: u64,
+    pub latency_p50: Option<Span>,
+    pub latency_max: Option<Span>,
+    pub last_success: Option<Time>,
+    pub last_error: Option<String>,
+}
+
+/// The processes of one node that ran the same command and ended in the same way.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EndedProcess {
+    pub node: String,
+    pub command: String,
+    /// Such as `status 1` or `SIGSEGV`.
+    pub status: String,
+    pub count: u64,
+    pub last_at: Time,
+}
+
+/// A line that a node printed repeatedly.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RepeatedLine {
+    pub node: String,
+    pub line: String,
+    pub count: u64,
+    pub last_at: Time,
+}
+
+impl Stats {
+    /// Returns what real programs did in the run.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observations(&self) -> Observations {
+        let measure = self.measures.iter().find(|measure| measure.name == NAME);
+        let part = measure.and_then(|measure| measure.by.first());
+        part.and_then(|(json, _)| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    /// Stores the result of [`Stats::observations`] in the statistics of a finished run.
+    #[doc(hidden)]
+    pub fn set_observations(&mut self, observations: &Observations) {
+        self.measures.retain(|measure| measure.name != NAME);
+        if *observations == Observations::default() {
+            return;
+        }
+        let json = serde_json::to_string(observations).expect("observations are plain data");
+        let measure = MeasureStats {
+            name: NAME.to_string(),
+            time: false,
+            count: 0,
+            samples: Distribution::default(),
+            by: vec![(json, Tally::default())],
+        };
+        self.measures.insert(self.declared_measures().len(), measure);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sim::{CrashLosses, ErrorCounts};
+
+    #[test]
+    fn observations_share_the_measures_with_other_reserved_entries() {
+        let (latency_p50, latency_max) = (Some(Span::ZERO), Some(Span::nanos(1_234_567_891)));
+        let route = RouteStats { latency_p50, latency_max, ..RouteStats::default() };
+        let observations = Observations { requests: vec![route], ..Observations::default() };
+        let (mut stats, mut errors) = (Stats::default(), ErrorCounts::default());
+        errors.record("503");
+        stats.set_observations(&observations);
+        stats.set_crash_losses(CrashLosses::default());
+        stats.set_client_errors(&errors);
+        assert_eq!((stats.observations(), stats.client_errors()), (observations, errors));
+        assert_eq!(stats.crash_losses(), Some(CrashLosses::default()));
+        assert_eq!(stats.declared_measures(), []);
+        stats.set_observations(&Observations::default());
+        assert_eq!(stats.observations(), Observations::default());
+    }
+}
