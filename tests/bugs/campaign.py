@@ -197,10 +197,12 @@ def table_row(bug: str, campaign: Campaign, records: list[Record]) -> str:
     others: Counter[str] = Counter()
     for failure in (failure for record in records for failure in record["failures"]):
         if failure["bug"] != bug:
-            name = failure["symptom"] if failure["bug"] == UNKNOWN else failure["bug"]
+            other = BUGS.get(failure["bug"])
+            name = other.name if other and not other.ambiguous else failure["symptom"]
             others[name] += failure["runs"]
     cells = [bug, campaign.variant, campaign.strategy, campaign.label]
-    cells.append("yes" if has_found(bug, records) else "no")
+    found = "symptom only" if BUGS[bug].ambiguous else "yes"
+    cells.append(found if has_found(bug, records) else "no")
     cells.append(f"{cpu_seconds(records) / 60:.2f}")
     cells.append(str(sum(record["runs"] for record in records)))
     cells.append("; ".join(f"{runs} × {name}" for name, runs in others.most_common()))
@@ -282,7 +284,7 @@ def main() -> int:
             )
             campaigns.append(campaign)
             outcome = "found" if search(target, campaign, 60 * arguments.cap, results) else "absent"
-            if arguments.expect not in (None, outcome):
+            if arguments.expect not in (None, outcome) and not bug.ambiguous:
                 unexpected.append(bug.name)
     if campaigns:
         print_table(results, names, campaigns)

@@ -44,6 +44,7 @@ class Bug:
     symptom: str
     evidence: list[str] = field(default_factory=list)
     unless: list[str] = field(default_factory=list)
+    ambiguous: bool = False
     targeted: list[str] = field(default_factory=list)
 
     def has_symptom(self, symptom: str) -> bool:
