@@ -4,6 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
+/// The commits of all releases, oldest first. Each has a directory in `tests/released`.
+pub const RELEASES: [&str; 4] = ["d686107", "7ece5b9", "b5eac9a", "01cbaad"];
+
 /// Returns the root directory of the workspace.
 pub fn root() -> PathBuf {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent();

@@ -42,7 +42,7 @@ pages! {
         hosting "hosting": "an existing Rust library as a node"
     }
     "real programs" {
-        programs "programs": "every scenario key for real programs"
+        programs "programs": "the main scenario keys for real programs"
         images "images": "container images as nodes"
         compose "compose": "Compose projects and Antithesis test templates"
         servers "servers": "shipped scenarios for real servers, and how the models compare"

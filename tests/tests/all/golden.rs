@@ -2,7 +2,7 @@
 //!
 //! A digest in `golden.txt` must only change intentionally. Regenerate the file with
 //! `UPDATE_EXPECT=1 cargo test -p squall-tests golden`. This test executes many runs on each
-//! thread. `.ci/run` checks that runs in separate processes give the same digests.
+//! thread. `.ci/long golden` checks that runs in separate processes give the same digests.
 
 use expect_test::expect_file;
 use squall::engine::digest::Digest;

@@ -6,6 +6,7 @@
 )]
 
 mod allocations;
+mod architecture;
 mod cli;
 mod conformance;
 mod dependencies;

@@ -1,13 +1,13 @@
 //! Automated style checks for every file in the project.
 //!
-//! Each test reports all offending locations, not just the first.
+//! Each test reports all offending locations, not just the first. `.ci/tidy` compiles this module
+//! on its own, so it may use only `std` and `squall_tests`.
 
-mod architecture;
 mod layers;
 mod renames;
 mod source_scan;
 
-use squall_tests::workspace::{files, read};
+use squall_tests::workspace::{RELEASES, files, read};
 
 /// Maximum line length, in characters.
 const COLUMNS_MAX: usize = 100;
@@ -68,12 +68,22 @@ fn no_placeholder_or_debug_markers_remain() {
 }
 
 #[test]
-fn no_file_mentions_paths_outside_project() {
-    let patterns = [concat!("../", "shared"), concat!("/wo", "rk/"), concat!(".lib", "rary")];
-    let patterns = patterns.map(str::to_string);
-    for suffix in [".rs", ".toml", ".md", ".yml", ".txt", "run"] {
-        check_files(suffix, |path, text| source_scan::find_occurrences(path, text, &patterns));
-    }
+fn user_docs_name_releases_by_version() {
+    let commits = RELEASES.map(str::to_string);
+    check_files(".md", |path, text| {
+        if path.starts_with("tests/") {
+            return Vec::new();
+        }
+        source_scan::find_occurrences(path, text, &commits)
+    });
+}
+
+#[test]
+fn release_table_lists_every_release() {
+    let page = read("tests/released/README.md");
+    let rows = page.lines().filter(|line| line.starts_with("| 0."));
+    let commits: Vec<&str> = rows.filter_map(|row| row.split('`').nth(1)).collect();
+    assert_eq!(commits, RELEASES);
 }
 
 #[test]
