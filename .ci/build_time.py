@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Compares the build times and the speed of the working tree with those of release b5eac9a.
+"""Compares the build times and the speed of the working tree with those of the last release.
 
 Usage: build_time.py DIR [PART...]. The parts are install, new, workspace and speed; the last three
 run install first if they need its binaries. Every figure is CPU time of all processes, and both
@@ -17,12 +17,12 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-RELEASE = "b5eac9a"
+RELEASE = "01cbaad"
 ROOT = Path(__file__).resolve().parent.parent
 VERSIONS = ("release", "current")
 
-# The highest build time relative to the release: the figures in benchmarks.md, plus a quarter.
-BUILD_LIMITS = {"install": 0.71, "first test": 1.03, "test after an edit": 0.92, "workspace": 1.06}
+# The highest build time relative to the release.
+BUILD_LIMIT = 1.15
 # The lowest speed relative to the release.
 SPEED_LIMIT = 0.95
 SPEED_ROUNDS = 15
@@ -67,10 +67,9 @@ def binary(version: str) -> Path:
 
 
 def report_build(name: str, release: float, current: float) -> None:
-    ratio, limit = current / release, BUILD_LIMITS.get(name)
-    bound = f" (at most {limit})" if limit else ""
+    ratio, bound = current / release, f" (at most {BUILD_LIMIT})"
     print(f"{name:<22} {release:8.1f} s {current:8.1f} s {ratio:6.2f}{bound}", flush=True)
-    if limit and ratio > limit:
+    if ratio > BUILD_LIMIT:
         failures.append(name)
 
 
@@ -120,7 +119,7 @@ def workspace() -> None:
     for version in VERSIONS:
         source = export_sources(version)
         built.append(run(["cargo", "test", "--workspace", "--no-run"], source)[0])
-        # The release's test of the memory limit depends on host speed, and sometimes fails.
+        # A test of the release that fails on this host cannot be fixed any more.
         tests: list[str | Path] = ["cargo", "test", "--workspace", "--no-fail-fast"]
         total.append(built[-1] + run(tests, source, may_fail=version == "release")[0])
         shutil.rmtree(source / "target")

@@ -261,7 +261,7 @@ fn relative_links_name_existing_pages() {
     }
 }
 
-/// `.ci/run` checks the files, and a page needs a copy because Markdown cannot include one.
+/// CI checks the files, and a page needs a copy because Markdown cannot include one.
 #[test]
 fn yaml_in_the_guide_equals_the_recipe_files() {
     let guide = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(GUIDE);

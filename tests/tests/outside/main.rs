@@ -1,8 +1,8 @@
 //! Tests that build crates outside the workspace with a separate cargo process, as a protocol
 //! author would.
 //!
-//! These tests recompile squall, so they only run on request:
-//! `cargo test -p squall-tests --features outside --test outside`.
+//! These tests recompile squall, so they only run on request: `.ci/run` runs those with `clippy` in
+//! their names, and `.ci/long outside` runs all.
 
 mod released_crates;
 mod tutorial;
@@ -59,4 +59,11 @@ fn external_crate_builds_and_passes_its_tests() {
     for test in ["issued_numbers_are_unique", "unsynced_counter_issues_duplicate_number"] {
         assert!(printed.contains(&format!("{test} ... ok")), "{test} was not run:\n{printed}");
     }
+}
+
+#[test]
+fn external_crate_passes_clippy() {
+    let arguments = ["clippy", "--locked", "--all-targets", "--", "-D", "warnings"];
+    let printed = run_external_cargo(&arguments, &root().join("tests/outside"));
+    assert!(!printed.contains("cargo did not succeed"), "{printed}");
 }
