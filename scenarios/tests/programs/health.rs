@@ -32,9 +32,9 @@ fn stdout_of(dir: &Path, arguments: &str, code: i32) -> String {
 pub(crate) fn silent_cluster_is_vacuous() {
     let dir = create_scenario("silent", 2, "sleep 99");
     for (arguments, code, text) in [
-        ("run it.toml --seed 1", 0, "; nothing was tested: the nodes exchanged no packet\n"),
-        ("run it.toml --seeds 2", 1, "vacuous     the nodes exchanged no packet"),
-        ("sweep it.toml --seeds 2", 1, "vacuous     the nodes exchanged no packet"),
+        ("run it.toml --seed 1", 0, "warning     no-packets: "),
+        ("run it.toml --seeds 2", 1, "vacuous     no-packets in 2 runs: "),
+        ("sweep it.toml --seeds 2", 1, "vacuous     no-packets in 2 runs: "),
         ("run it.toml --seeds 2 --json", 1, r#""rule":"no-packets""#),
         ("run it.toml --seeds 2 --set checks.allow=['no-packets']", 0, "passed: 2 seeds"),
     ] {
@@ -44,7 +44,7 @@ pub(crate) fn silent_cluster_is_vacuous() {
     let test = squall::programs(dir.join("it.toml")).with_executable(env!("CARGO_BIN_EXE_squall"));
     let panic = std::panic::catch_unwind(|| test.seeds(0..2).holds()).expect_err("it is vacuous");
     let message = panic.downcast_ref::<String>().expect("the message is formatted");
-    assert!(message.contains("vacuous: the nodes exchanged no packet"), "{message}");
+    assert!(message.contains("vacuous: no-packets in 2 runs: "), "{message}");
 }
 
 pub(crate) fn warnings_are_part_of_every_kind_of_output() {
@@ -59,4 +59,9 @@ pub(crate) fn warnings_are_part_of_every_kind_of_output() {
     let run = stdout_of(&dir, "run it.toml --seed 1 --json", 0);
     let run: Value = serde_json::from_str(&run).expect("the output is JSON");
     assert_eq!(run["warnings"][0]["reason"], "thread-panic");
+    let test = squall::programs(dir.join("it.toml")).with_executable(env!("CARGO_BIN_EXE_squall"));
+    let test = test.set("checks.deny=['thread-panic']").seeds(0..2);
+    let panic = std::panic::catch_unwind(|| test.holds()).expect_err("the warning is denied");
+    let message = panic.downcast_ref::<String>().expect("the message is formatted");
+    assert!(message.contains("denied: thread-panic in 2 runs: "), "{message}");
 }

@@ -9,6 +9,16 @@ use squall_engine::logs::LogFilter;
 use squall_explore::sweep::StrategyKind;
 use std::time::Duration;
 
+/// Returns `sets`, followed by the setting for `--deny-warnings` if `is_denied` is true. As a
+/// setting, the flag also reaches suggested commands, repros and `squall merge`.
+pub(crate) fn with_denied_warnings(sets: &[String], is_denied: bool) -> Vec<String> {
+    let mut sets = sets.to_vec();
+    if is_denied {
+        sets.push(r#"checks.deny=["warnings"]"#.to_string());
+    }
+    sets
+}
+
 /// The headings under which `--help` groups options.
 pub(crate) mod heading {
     pub(crate) const SELECTION: &str = "Choosing runs";

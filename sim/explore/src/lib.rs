@@ -27,6 +27,8 @@ pub use results::bounded::BoundedCoverage;
 pub use results::code_coverage;
 pub use results::coverage::{Coverage, MissingCoverage};
 pub use results::crash_coverage::{CrashCounts, CrashCoverage};
+#[doc(hidden)]
+pub use results::observations::{ObservationTotals, RequestCounts};
 pub use results::symptom::Symptom;
 pub use results::tally::{Failures, Tally};
 pub use results::vacuity::Gap;

@@ -226,13 +226,9 @@ impl Results {
     fn gaps(&self) -> Vec<String> {
         let describe = |gap: &Value| {
             let label = if gap["vacuous"] == true { "vacuous" } else { "warning" };
-            let label = gap["severity"].as_str().unwrap_or(label);
-            let mut line = format!("{label}: {}", text(&gap["problem"]));
-            line.extend(gap["fix"].as_str().map(|fix| format!("; {fix}")));
-            if let Some(rule) = gap["rule"].as_str() {
-                line += &format!("; if this is intended, add `allow = [\"{rule}\"]` to `[checks]`");
-            }
-            line
+            let label = if gap["denied"] == true { "denied" } else { label };
+            // The executable may be of an earlier release, which has no `message`.
+            format!("{label}: {}", text(gap.get("message").unwrap_or(&gap["problem"])))
         };
         // A sweep has a list for each scenario.
         let lists = self.records.iter().flat_map(|summary| match &summary["gaps"] {
@@ -247,7 +243,13 @@ impl Results {
         let failed = self.records.iter().filter(|run| run["kind"] == "run" && run["exit"] != 0);
         for run in failed.take(MAX_LISTED_RUNS) {
             let violation = &run["violation"];
-            let result = if violation.is_null() {
+            let mut warnings = run["warnings"].as_array().into_iter().flatten();
+            let denied = warnings.find(|warning| warning["denied"] == true);
+            let result = if let Some(warning) = denied
+                && run["outcome"] == "passed"
+            {
+                format!("denied: {}", text(&warning["reason"]))
+            } else if violation.is_null() {
                 format!("{} {}", text(&run["outcome"]), text(&run["reason"]))
             } else {
                 let (property, event) = (text(&violation["property"]), &violation["event"]);

@@ -46,11 +46,7 @@ def check(squall: str, name: str, seeds: int, repeats: int) -> bool:
     elif runs[0]["expected"] is not None and 2 * violated < seeds:
         problems.append("the anomaly shows in fewer than half of the seeds")
     elif runs[0]["expected"] is None:
-        for gap in summary["gaps"]:
-            if gap["severity"] == "not checked":
-                print(f"{name}: not checked: {gap['problem']}")
-            else:
-                problems.append(f"warning: {gap['problem']}")
+        problems.extend(f"warning: {gap['problem']}" for gap in summary["gaps"])
     if repeats > 0:
         again, _ = run_seeds(squall, name, repeats)
         if [run["digest"] for run in again] != [run["digest"] for run in runs[:repeats]]:

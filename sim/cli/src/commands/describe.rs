@@ -16,13 +16,14 @@ use squall_engine::scenario::schema::{
     FAULTS_EXAMPLE, KeyDoc, TableDoc, common_fault_key_docs, fault_kind_docs, table_docs,
 };
 use squall_engine::scenario::tables::Consistency;
+use squall_engine::scenario::{Severity, Waiver};
 use squall_engine::subject::Subject;
 use std::collections::BTreeMap;
 
 /// Arguments of `squall describe`.
 #[derive(Clone, Debug, clap::Args)]
 pub(crate) struct DescribeArgs {
-    /// A scenario, protocol or model, or a topic: faults, checks, models, format.
+    /// A scenario, protocol or model, or a topic: faults, checks, warnings, models, format.
     #[arg(value_name = "NAME")]
     name: String,
     /// Print only the scenario's TOML file, to use as a template.
@@ -31,7 +32,7 @@ pub(crate) struct DescribeArgs {
 }
 
 /// The topics that `describe` accepts in addition to scenario, protocol and model names.
-const TOPICS: [&str; 4] = ["faults", "checks", "models", "format"];
+const TOPICS: [&str; 5] = ["faults", "checks", "warnings", "models", "format"];
 
 pub(crate) fn describe(
     catalogue: &Catalogue,
@@ -46,6 +47,7 @@ pub(crate) fn describe(
     match name {
         "faults" => page.add_faults_topic(),
         "checks" => page.add_checks_topic(),
+        "warnings" => page.add_warnings_topic(),
         "models" => page.add_models_topic(catalogue),
         "format" => table_docs().iter().for_each(|table| page.add_table(table)),
         _ => page.add_by_name(catalogue, name, console)?,
@@ -243,6 +245,27 @@ impl ManualPage {
         self.add_section("see also");
         self.add_entry("squall describe PROTOCOL", "The properties and measures of one protocol.");
         self.add_entry("squall help guide checks", "How to write [checks], with examples.");
+    }
+
+    fn add_warnings_topic(&mut self) {
+        self.add_title(
+            "warnings",
+            "In [checks], `allow = [\"CODE\"]` turns a code off, and `deny = [\"CODE\"]` makes it \
+             a failure with exit code 1. `deny = [\"warnings\"]` and --deny-warnings deny every \
+             code that is not allowed.",
+        );
+        let codes = |severity| Waiver::ALL.iter().filter(move |code| code.severity() == severity);
+        for (severity, title) in [
+            (Severity::Vacuous, "vacuous: a set of runs fails if this is true of all of them"),
+            (Severity::Mistake, "mistakes: commands warn, and tests of a Rust protocol fail"),
+            (Severity::Warning, "warnings: commands and tests pass"),
+        ] {
+            self.add_section(title);
+            codes(severity).for_each(|code| self.add_entry(code.name(), code.explanation()));
+        }
+        let retired = codes(Severity::Retired).chain(codes(Severity::RetiredNote));
+        let retired: Vec<&str> = retired.map(|code| code.name()).collect();
+        self.add_name_list("retired: accepted, but never reported", &retired);
     }
 
     /// Adds the built-in models, followed by the custom models that protocols define.

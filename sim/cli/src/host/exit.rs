@@ -3,9 +3,9 @@
 use crate::host::console::Console;
 use squall_engine::scenario::ScenarioError;
 use squall_engine::subject::PlanError;
-use squall_explore::RunVerdict;
 use squall_explore::text::to_single_line;
 use squall_explore::trace_file::TraceError;
+use squall_explore::{FinishedRun, RunVerdict};
 use std::io;
 use std::process::ExitCode;
 
@@ -16,7 +16,8 @@ pub enum Exit {
     /// The run passed, or produced the violation that the scenario expects.
     #[default]
     Fine = 0,
-    /// A property was violated, the runs were vacuous, or an expected violation did not occur.
+    /// A property was violated, the runs were vacuous or had a denied warning, or an expected
+    /// violation did not occur.
     Violated = 1,
     /// The arguments or the scenario are invalid.
     Usage = 2,
@@ -35,6 +36,11 @@ impl Exit {
     #[must_use]
     pub const fn code(self) -> u8 {
         self as u8
+    }
+
+    /// Returns the status for the verdict and the denied warnings of a single run.
+    pub(crate) fn of_run(run: &FinishedRun) -> Exit {
+        if run.denied_warning().is_some() { Exit::Violated } else { run.judgement.into() }
     }
 
     /// Returns the more severe of two statuses. From most to least severe, the codes are 130, 2,

@@ -4,6 +4,7 @@
 //! parsers cannot represent 64-bit integers.
 
 use crate::host::exit::Exit;
+use crate::output::observations::with_observations;
 use serde_json::{Map, Value, json};
 use squall_engine::derived::Quantity;
 use squall_engine::measure::Distribution;
@@ -14,8 +15,8 @@ use squall_engine::sim::{
     DerivedValue, MeasureSeries, MeasureStats, PhaseStats, Progress, PropertyStatus,
     ProtocolWarning, SampleSummary, Stats, Tally, TimeSeries,
 };
-use squall_explore::FinishedRun;
 use squall_explore::verdict::ending_name;
+use squall_explore::{FinishedRun, ObservationTotals};
 
 /// The version of the JSON output format.
 pub(crate) const VERSION: u32 = 1;
@@ -40,7 +41,9 @@ pub(crate) fn with_crashes(mut object: Value, losses: Option<CrashLosses>) -> Va
 }
 
 pub(crate) fn run_to_json(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
-    with_crashes(run_fields(scenario, run, rerun_command), run.report.outcome.stats.crash_losses())
+    let stats = &run.report.outcome.stats;
+    let fields = with_crashes(run_fields(scenario, run, rerun_command), stats.crash_losses());
+    with_observations(fields, &ObservationTotals::of_run(stats))
 }
 
 fn run_fields(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
@@ -64,7 +67,7 @@ fn run_fields(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
         "seed": run.plan.seed.to_string(),
         "outcome": ending_name(&outcome.ending),
         "expected": heading.expect.as_ref().map(|expect| &expect.violated),
-        "exit": Exit::from(run.judgement).code(),
+        "exit": Exit::of_run(run).code(),
         "violation": violation_to_json(run),
         "reason": undecided_reason(&outcome.ending),
         "events": outcome.events,
@@ -89,23 +92,25 @@ fn run_fields(scenario: &str, run: &FinishedRun, rerun_command: &str) -> Value {
         "phases": phases,
         "unfired": outcome.unfired,
         "unsampled": outcome.unsampled,
-        "warnings": warnings_to_json(&outcome.oversights, false),
-        "not_checked": warnings_to_json(&outcome.oversights, true),
+        "warnings": warnings_to_json(run, false),
+        "not_checked": warnings_to_json(run, true),
         "again": rerun_command,
     })
 }
 
-fn warnings_to_json(warnings: &[ProtocolWarning], are_notes: bool) -> Value {
-    warnings.iter().filter(|it| it.is_note() == are_notes).map(warning_to_json).collect()
+fn warnings_to_json(run: &FinishedRun, are_notes: bool) -> Value {
+    let warnings = run.report.outcome.oversights.iter().filter(|it| it.is_note() == are_notes);
+    warnings.map(|it| warning_to_json(it, run.plan.checks.denies(&it.reason))).collect()
 }
 
-fn warning_to_json(warning: &ProtocolWarning) -> Value {
+fn warning_to_json(warning: &ProtocolWarning, is_denied: bool) -> Value {
     json!({
         "reason": warning.reason,
         "sentence": warning.sentence,
         "event": warning.event,
         "at_ns": warning.at.as_nanos(),
         "times": warning.times,
+        "denied": is_denied,
     })
 }
 

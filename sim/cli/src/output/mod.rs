@@ -5,6 +5,7 @@ pub(crate) mod event_log;
 pub(crate) mod formatting;
 pub(crate) mod ingredients;
 pub(crate) mod json;
+pub(crate) mod observations;
 pub(crate) mod program_logs;
 pub(crate) mod shrink_summary;
 pub(crate) mod space_time;

@@ -4,9 +4,10 @@ use crate::host::console::OutputStyle;
 use crate::host::exit::Exit;
 use crate::output::formatting::{format_count, format_duration, format_number};
 use crate::output::json::{VERSION, distribution_to_json, with_crashes};
+use crate::output::observations::{format_observations, with_observations};
 use crate::output::verdict::{
-    crash_items, format_event_count, format_injected_faults, format_operation_counts,
-    format_paragraph, format_row,
+    DENIED_VERDICT, crash_items, format_client_errors, format_event_count, format_injected_faults,
+    format_operation_counts, format_paragraph, format_row, format_warning_hint,
 };
 use serde_json::{Value, json};
 use squall_engine::scenario::Waiver;
@@ -18,7 +19,7 @@ const MAX_EXAMPLES: usize = 3;
 
 /// Returns the exit code for a set of runs of one scenario.
 pub(crate) fn exit_code(tally: &Tally) -> Exit {
-    let is_unmet = tally.lacks_expected_violation() || tally.is_vacuous();
+    let is_unmet = tally.lacks_expected_violation() || tally.gaps().iter().any(Gap::is_failure);
     let base_exit = if is_unmet { Exit::Violated } else { Exit::Fine };
     let failures = tally.failures.values().map(|failures| Exit::from(failures.judgement));
     failures.fold(base_exit, Exit::max_severity)
@@ -40,40 +41,54 @@ pub(crate) fn format_progress(failed: u64, done: u64, total: u64) -> String {
 pub(crate) fn format_summary(tally: &Tally, paint: OutputStyle) -> Vec<String> {
     let mut lines = vec![String::new(), format_verdict(tally, paint)];
     lines.extend(format_rows(tally, summary_rows(tally), paint));
-    lines.extend(format_gaps(tally, tally.gaps(), tally.passed < tally.runs, paint));
+    let gaps = select_gaps(tally, tally.gaps(), tally.passed < tally.runs);
+    lines.extend(format_gaps(&gaps, paint));
+    lines.extend(format_gap_hint(&gaps, paint));
     if !tally.failures.is_empty() || exit_code(tally) != Exit::Fine {
         lines.push(String::new());
     }
     lines
 }
 
-/// Formats the non-empty `rows`. The errors that clients got follow the row of operations.
+/// Formats the non-empty `rows`. Errors and observations follow the row of operations.
 pub(crate) fn format_rows(
     tally: &Tally,
     rows: Vec<(&str, Vec<String>)>,
     paint: OutputStyle,
 ) -> Vec<String> {
     let mut lines = Vec::new();
-    for (label, items) in rows.into_iter().filter(|(_, items)| !items.is_empty()) {
+    for (label, items) in rows {
         lines.extend(format_row(label, &items, paint));
         if let ("operations", Some(errors)) = (label, tally.client_errors()) {
-            lines.extend(super::verdict::format_client_errors(errors, paint));
+            let has_clients = tally.coverage.answered.is_some();
+            lines.extend(format_client_errors(errors, paint));
+            lines.extend(format_observations(&tally.observations(), has_clients, paint));
         }
     }
     lines
 }
 
-/// Formats a row for each coverage gap. If `reports_failure` is true, shows only the warnings that
-/// the runs raised. Failing runs end early, so gaps in their coverage are expected.
-pub(crate) fn format_gaps(
-    tally: &Tally,
-    gaps: Vec<Gap>,
-    reports_failure: bool,
-    paint: OutputStyle,
-) -> Vec<String> {
-    let gaps = if reports_failure { tally.warnings().collect() } else { gaps };
-    let lines = |gap: &Gap| format_paragraph(gap.severity(), &gap.message(), paint);
-    gaps.iter().flat_map(lines).collect()
+/// Returns the gaps to print. If `reports_failure` is true, these are only denied gaps and the
+/// warnings that the runs raised. Failing runs end early, so gaps in their coverage are expected.
+pub(crate) fn select_gaps(tally: &Tally, mut gaps: Vec<Gap>, reports_failure: bool) -> Vec<Gap> {
+    if reports_failure {
+        gaps.retain(|gap| gap.is_denied && !gap.is_run_warning);
+        gaps.extend(tally.warnings());
+    }
+    gaps
+}
+
+pub(crate) fn format_gaps(gaps: &[Gap], paint: OutputStyle) -> Vec<String> {
+    gaps.iter().flat_map(|gap| format_paragraph(gap.heading(), &gap.message(), paint)).collect()
+}
+
+/// Formats the hint about codes, if any of the gaps has one.
+pub(crate) fn format_gap_hint(gaps: &[Gap], paint: OutputStyle) -> Vec<String> {
+    if gaps.iter().any(|gap| gap.waiver.is_some()) {
+        format_warning_hint(paint)
+    } else {
+        Vec::new()
+    }
 }
 
 fn format_verdict(tally: &Tally, paint: OutputStyle) -> String {
@@ -93,10 +108,11 @@ fn format_verdict(tally: &Tally, paint: OutputStyle) -> String {
             let head = paint.failure(&format!("{failed} of {seeds} failed"));
             format!("{head}{elapsed}")
         }
-        _ if tally.expects => {
+        _ if tally.lacks_expected_violation() => {
             let head = paint.failure("the expected violation did not occur");
             format!("{head}: {seeds}{elapsed}")
         }
+        _ if !tally.is_vacuous() => format!("{}: {seeds}{elapsed}", paint.failure(DENIED_VERDICT)),
         _ => format!("{}: {seeds}{elapsed}", paint.failure("passed, but vacuous")),
     }
 }
@@ -153,12 +169,16 @@ pub(crate) fn coverage_rows(tally: &Tally) -> Vec<(&'static str, Vec<String>)> {
 pub(crate) fn gaps_json(gaps: &[Gap]) -> Value {
     let object = |gap: &Gap| {
         let rule = gap.waiver.map(Waiver::name);
+        let prefix = if gap.is_run_warning { format!("{}: ", gap.label) } else { String::new() };
         json!({
             "vacuous": gap.is_vacuous,
             "severity": gap.severity(),
             "rule": rule,
-            "problem": gap.problem,
+            "problem": prefix + &gap.problem,
             "fix": gap.fix,
+            "runs": gap.runs,
+            "denied": gap.is_denied,
+            "message": gap.message(),
         })
     };
     gaps.iter().map(object).collect()
@@ -209,5 +229,5 @@ pub(crate) fn summary_json(tally: &Tally, scenario_name: &str, (first, last): (u
         "wall_ns": tally.wall_ns,
         "exit": exit_code(tally).code(),
     });
-    with_crashes(summary, tally.crash_losses())
+    with_observations(with_crashes(summary, tally.crash_losses()), &tally.observations())
 }

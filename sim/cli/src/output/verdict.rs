@@ -1,6 +1,6 @@
 //! Formats the verdict of a single run as a compact summary.
 //!
-//! A passing run takes at most 15 lines, including the heading.
+//! A passing run takes at most 15 lines, apart from warnings and observations of real programs.
 
 use crate::host::console::OutputStyle;
 use crate::output::checked_measure::{checked_item, checked_latency};
@@ -8,34 +8,37 @@ use crate::output::formatting::{
     format_count, format_distribution, format_duration, format_fault_count, format_node_count,
     format_number, format_rate, format_ratio, wrap_list,
 };
+use crate::output::observations::format_observations;
 use crate::output::program_logs::ProgramLogs;
 use squall_engine::fault_points::FaultPointStats;
 use squall_engine::measure::Distribution;
 use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{NamedDelivery, Plan};
 use squall_engine::run::{Ending, Outcome};
-use squall_engine::scenario::Waiver;
 use squall_engine::scenario::fault::Fault;
 use squall_engine::scenario::protocol_info::ISOLATION;
 use squall_engine::scenario::tables::{Cluster, Consistency, Isolation, Nodes};
 use squall_engine::sim::{
-    CrashLosses, DerivedValue, ErrorCounts, Injection, MeasureStats, PhaseStats, Progress,
-    ProtocolWarning, Stats, Tally, Violation,
+    CrashLosses, DerivedValue, ErrorCounts, Injection, MeasureStats, PhaseStats, Progress, Stats,
+    Tally, Violation,
 };
 use squall_engine::subject::Subject;
 use squall_explore::bound_chart::format_bound_chart;
 use squall_explore::repro::Origin;
 use squall_explore::shrink::SettingChange;
 use squall_explore::story::Story;
-use squall_explore::text::{truncate_middle, wrap_words};
-use squall_explore::{FinishedRun, RunVerdict};
+use squall_explore::text::{to_single_line, truncate_middle, wrap_words};
+use squall_explore::{FinishedRun, ObservationTotals, RunVerdict};
 use std::collections::BTreeMap;
 
 /// Explains the marks of a failure excerpt.
 pub(crate) const EXCERPT_LEGEND: &str = "(> the key event, * other evidence, <- what an event did)";
 
+/// The verdict of runs that would have succeeded without `checks.deny`.
+pub(crate) const DENIED_VERDICT: &str = "failed by a denied warning";
+
 /// Width of the label column, in characters.
-const LABEL_WIDTH: usize = 12;
+pub(super) const LABEL_WIDTH: usize = 12;
 /// Maximum width of a program's log line, in characters.
 const MAX_LOG_LINE_WIDTH: usize = 400;
 
@@ -64,6 +67,8 @@ pub(crate) struct VerdictInput<'a> {
     pub(crate) changed: &'a [SettingChange],
     /// An optional caveat that is printed below the verdict.
     pub(crate) note: Option<&'a str>,
+    /// Whether the run or its scenario has a denied warning.
+    pub(crate) is_denied: bool,
 }
 
 /// Formats the lines of the verdict that follow the heading.
@@ -82,16 +87,48 @@ pub(crate) fn format_verdict(input: &VerdictInput<'_>, paint: OutputStyle) -> Ve
     if let Some(roles) = input.story.map(|story| &story.roles).filter(|roles| !roles.is_empty()) {
         lines.extend(format_row("roles", roles, paint));
     }
+    lines.extend(format_workload(input.run, paint));
     for (label, items) in detail_rows(input) {
         lines.extend(format_row(label, &items, paint));
-        if label == "operations" {
-            let errors = input.run.report.outcome.stats.client_errors();
-            lines.extend(format_client_errors(&errors, paint));
-        }
     }
     lines.extend(format_phases(&input.run.report.outcome.stats, paint));
+    lines.extend(format_warnings(input.run, paint));
     lines.extend(format_next_commands(input, paint));
     lines
+}
+
+/// Formats the clients' operations and errors, and the observations of real programs.
+fn format_workload(run: &FinishedRun, paint: OutputStyle) -> Vec<String> {
+    let (stats, has_clients) = (&run.report.outcome.stats, run.plan.cluster.clients > 0);
+    let observations = ObservationTotals::of_run(stats);
+    let mut lines = Vec::new();
+    if has_clients || observations.rows.requests.is_empty() {
+        lines = format_row("operations", &operation_items(run), paint);
+    }
+    lines.extend(format_client_errors(&stats.client_errors(), paint));
+    lines.extend(format_observations(&observations, has_clients, paint));
+    lines
+}
+
+fn format_warnings(run: &FinishedRun, paint: OutputStyle) -> Vec<String> {
+    let mut lines = Vec::new();
+    for warning in run.report.outcome.oversights.iter().filter(|it| !it.is_note()) {
+        let label = if run.plan.checks.denies(&warning.reason) { "denied" } else { "warning" };
+        lines.extend(format_paragraph(label, &to_single_line(&warning.message()), paint));
+    }
+    if !lines.is_empty() {
+        lines.extend(format_warning_hint(paint));
+    }
+    lines
+}
+
+/// Formats the hint that follows the last warning of a report.
+pub(crate) fn format_warning_hint(paint: OutputStyle) -> Vec<String> {
+    format_paragraph(
+        "hint",
+        "`squall describe warnings` explains each code and how to allow it",
+        paint,
+    )
 }
 
 fn format_last_lines(
@@ -139,6 +176,7 @@ fn format_next_commands(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<Str
     };
     let (again, watch) = (("again", input.rerun_command), ("watch", at.as_str()));
     let commands = match input.run.judgement {
+        RunVerdict::Passed if input.is_denied => vec![again, watch],
         RunVerdict::Passed => return Vec::new(),
         RunVerdict::NotCome => std::iter::once(again)
             .chain(input.more_seeds_command.map(|more| ("more", more)))
@@ -195,6 +233,9 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
             let head = paint.warning("passed, but a violation was expected");
             vec![format!("{head}: {expected} held; {timing}")]
         }
+        (Ending::Passed, _) if input.is_denied => {
+            vec![format!("{}: {timing}", paint.failure(DENIED_VERDICT))]
+        }
         (Ending::Passed, _) => match untested_reason(input.run) {
             Some(reason) => vec![format!("{}: {timing}; {reason}", paint.warning("passed"))],
             None => vec![format!("{}: {timing}", paint.success("passed"))],
@@ -202,14 +243,9 @@ fn format_headline(input: &VerdictInput<'_>, paint: OutputStyle) -> Vec<String> 
     }
 }
 
-/// Returns the reason why a run that passed had nothing to check: no client operation succeeded, or
-/// its programs exchanged no packet.
+/// If no client operation succeeded, returns the reason why the history had nothing to check.
 fn untested_reason(run: &FinishedRun) -> Option<&'static str> {
-    let Outcome { stats, oversights, .. } = &run.report.outcome;
-    let is_silent = oversights.iter().any(|warning| warning.reason == Waiver::NoPackets.name());
-    if is_silent && run.plan.checks.sometimes.is_empty() {
-        return Some("nothing was tested: the nodes exchanged no packet");
-    }
+    let stats = &run.report.outcome.stats;
     match (stats.operations(), stats.ok, stats.failed) {
         _ if run.plan.cluster.clients == 0 => None,
         (0, ..) => Some("no client operations"),
@@ -255,7 +291,7 @@ fn format_violation(
 /// Returns the non-empty detail rows of the verdict, each with its label.
 fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     let run = input.run;
-    let mut rows = vec![("operations", operation_items(run)), ("faults", fault_items(run))];
+    let mut rows = vec![("faults", fault_items(run))];
     rows.push(("data loss", crash_items(run.report.outcome.stats.crash_losses())));
     let format_varied = |(key, value): &(String, String)| format!("{key} = {value}");
     rows.push(("varied", run.plan.varied.iter().map(format_varied).collect()));
@@ -266,18 +302,6 @@ fn detail_rows(input: &VerdictInput<'_>) -> Vec<(&'static str, Vec<String>)> {
     rows.push(("measures", measure_items(run)));
     rows.push(("by node", per_node_items(&run.report.outcome.stats)));
     rows.push(("no samples", run.report.outcome.unsampled.clone()));
-    let format_warning = |warning: &ProtocolWarning| {
-        let ProtocolWarning { reason, sentence, event, .. } = warning;
-        if warning.is_note() || reason.starts_with("ambiguous-") {
-            format!("{reason}: {sentence} ({event})")
-        } else {
-            format!("{sentence} ({event})")
-        }
-    };
-    for (label, are_notes) in [("warnings", false), ("not checked", true)] {
-        let own = run.report.outcome.oversights.iter().filter(|it| it.is_note() == are_notes);
-        rows.push((label, own.map(format_warning).collect()));
-    }
     rows.push(("events", event_items(run)));
     rows.retain(|(_, items)| !items.is_empty());
     rows
@@ -309,7 +333,7 @@ pub(crate) fn format_paragraph(label: &str, text: &str, paint: OutputStyle) -> V
     )
 }
 
-fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<String> {
+pub(super) fn prefix_with_label(label: &str, lines: &[String], paint: OutputStyle) -> Vec<String> {
     let label = |index: usize| if index == 0 { label } else { "" };
     let line = |(index, line): (usize, &String)| {
         let label = format!("{:<LABEL_WIDTH$}", label(index));
@@ -641,7 +665,7 @@ fn format_phase_table(stats: &Stats, max_width: usize) -> Vec<String> {
 }
 
 /// Removes the columns that have only placeholders below their heading.
-fn remove_empty_columns(rows: &mut [Vec<String>]) {
+pub(super) fn remove_empty_columns(rows: &mut [Vec<String>]) {
     for column in (0..rows[0].len()).rev() {
         if rows[1..].iter().all(|row| row[column] == "-") {
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
@@ -651,12 +675,12 @@ fn remove_empty_columns(rows: &mut [Vec<String>]) {
 
 /// Formats a table, dropping optional columns while the table is wider than `max_width`.
 fn fit_table_to_width(mut rows: Vec<Vec<String>>, max_width: usize) -> Vec<String> {
-    let mut lines = align_columns(&rows);
+    let mut lines = align_columns(&rows, &|column| column == 0);
     for optional in OPTIONAL_COLUMNS {
         let column = rows[0].iter().position(|name| name == optional);
         if let Some(column) = column.filter(|_| lines[0].chars().count() > max_width) {
             rows.iter_mut().for_each(|row| drop(row.remove(column)));
-            lines = align_columns(&rows);
+            lines = align_columns(&rows, &|column| column == 0);
         }
     }
     lines
@@ -683,17 +707,15 @@ fn format_phase_row(phase: &PhaseStats, measure_indices: &[usize]) -> Vec<String
     cells
 }
 
-/// Aligns cells in columns. The first column is left-aligned and the others are right-aligned.
-fn align_columns(rows: &[Vec<String>]) -> Vec<String> {
+/// Aligns cells in columns: to the left if `is_text` holds for the column, and else to the right.
+pub(super) fn align_columns(rows: &[Vec<String>], is_text: &dyn Fn(usize) -> bool) -> Vec<String> {
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max();
     let widths: Vec<usize> = (0..rows[0].len()).map(|column| width(column).unwrap_or(0)).collect();
     let line = |row: &Vec<String>| {
-        let cells =
-            row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| match column {
-                0 => format!("{cell:<width$}"),
-                _ => format!("  {cell:>width$}"),
-            });
-        cells.collect::<String>()
+        let cells = row.iter().zip(&widths).enumerate().map(|(column, (cell, width))| {
+            if is_text(column) { format!("{cell:<width$}") } else { format!("{cell:>width$}") }
+        });
+        cells.collect::<Vec<String>>().join("  ")
     };
     rows.iter().map(line).collect()
 }

@@ -24,6 +24,14 @@ pub struct FinishedRun {
 }
 
 impl FinishedRun {
+    /// Returns the code of the run's first warning that `checks.deny` turns into a failure.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn denied_warning(&self) -> Option<&str> {
+        let mut codes = self.report.outcome.oversights.iter().map(|it| it.reason.as_str());
+        codes.find(|code| self.plan.checks.denies(code))
+    }
+
     /// Creates a placeholder for a run whose ending is known but whose report is unavailable.
     #[must_use]
     pub fn from_ending(plan: Plan, ending: Ending) -> FinishedRun {

@@ -2,7 +2,7 @@
 //!
 //! Invariant: the totals do not depend on the order in which runs are added or tallies are merged.
 
-use crate::results::vacuity::IntentCoverage;
+use crate::results::observations::ObservationTotals;
 use crate::{BoundedCoverage, Coverage, FinishedRun, Gap, MissingCoverage, RunVerdict};
 use serde::{Deserialize, Serialize};
 use squall_engine::measure::Distribution;
@@ -139,6 +139,13 @@ impl Tally {
         Some(&self.coverage.exercised.as_ref()?.client_errors)
     }
 
+    /// Returns what real programs did in the runs.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn observations(&self) -> ObservationTotals {
+        self.coverage.exercised.as_ref().map(|it| it.observations.clone()).unwrap_or_default()
+    }
+
     /// Returns true if a bounded exhaustive search was stopped before it reached its bound or a
     /// violation.
     #[must_use]
@@ -152,7 +159,7 @@ impl Tally {
     #[must_use]
     pub fn gaps(&self) -> Vec<Gap> {
         if self.runs == 0 || self.as_expected > 0 || self.is_cut_short() {
-            return Vec::new();
+            return self.warnings().filter(|warning| warning.is_denied).collect();
         }
         let mut gaps = self.coverage.gaps(self.passed == self.runs);
         gaps.iter_mut().for_each(|gap| gap.is_vacuous &= !self.expects);
@@ -163,7 +170,7 @@ impl Tally {
     /// Returns one example of each warning raised by individual runs. A warning may explain a
     /// failure.
     pub fn warnings(&self) -> impl Iterator<Item = Gap> {
-        self.coverage.exercised.iter().flat_map(IntentCoverage::warnings)
+        self.coverage.warnings(self.passed == self.runs).into_iter()
     }
 
     /// Returns true if any of the [gaps](Tally::gaps) makes the runs vacuous.

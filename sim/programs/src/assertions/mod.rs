@@ -8,7 +8,6 @@ mod record;
 
 pub(crate) use failure::{FirstFailure, is_property};
 
-use crate::health::allow_hint;
 use crate::log_patterns::LogPatterns;
 use reader::Reader;
 use record::{Assertion, Record};
@@ -139,7 +138,7 @@ impl NodeReports {
         })
     }
 
-    fn warnings(&self, name: &str, allowed: &[Waiver]) -> Vec<ProtocolWarning> {
+    fn warnings(&self, name: &str) -> Vec<ProtocolWarning> {
         let outdated = self.outdated_go_sdk.as_ref().map(|version| {
             format!(
                 "uses version {version} of the Go SDK, which silently drops an assertion if its \
@@ -150,10 +149,8 @@ impl NodeReports {
         for (rule, problem) in
             [(Waiver::UnreadAssertions, self.describe_loss()), (Waiver::OutdatedSdk, outdated)]
         {
-            if let Some(problem) = problem
-                && !allowed.contains(&rule)
-            {
-                let sentence = format!("{name} {problem}, or {}", allow_hint(rule));
+            if let Some(problem) = problem {
+                let sentence = format!("{name} {problem}");
                 warnings.push(failure::warning(rule.name(), sentence));
             }
         }
@@ -271,7 +268,7 @@ impl Assertions {
         }
         let roster = Roster::new(&plan.cluster, &[]);
         for (id, node) in nodes.iter() {
-            outcome.oversights.extend(node.warnings(&roster.name(*id), &plan.checks.allow));
+            outcome.oversights.extend(node.warnings(&roster.name(*id)));
         }
         let is_milestone = |id: &String| outcome.standings.iter().any(|status| status.name == *id);
         let lists_assertions = !plan.checks.sometimes.iter().all(is_milestone);

@@ -9,6 +9,7 @@ mod charts;
 mod drawing;
 mod findings;
 mod logs;
+mod observations;
 pub(crate) mod sweep_index;
 mod table;
 
@@ -79,6 +80,7 @@ pub fn render_html(
     if let Some(table) = logs::render_log_table(recording, &events) {
         push_section(&mut page, "Logs", &table);
     }
+    observations::push_sections(&mut page, &recording.outcome.stats.observations());
     push_section(&mut page, "History", &drawing::render_history(recording, view.cursor));
     push_section(&mut page, "Over time", &charts::render_charts(recording));
     if !recording.outcome.standings.is_empty() {
@@ -191,9 +193,10 @@ fn render_verdict(recording: &Recording) -> String {
         }
         None => format!("<p>The run ended {}</p>\n", escape_markup(&recording.describe_ending())),
     };
-    let warnings = outcome.oversights.iter().map(|warning| {
-        let label = if warning.is_note() { "not checked" } else { "warning" };
-        format!("<p>{label}: {} ({})</p>\n", escape_markup(&warning.sentence), warning.event)
+    let warnings = outcome.oversights.iter().filter(|it| !it.is_note()).map(|warning| {
+        let is_denied = recording.header.plan.checks.denies(&warning.reason);
+        let start = if is_denied { "<p class=\"bad\">denied" } else { "<p>warning" };
+        format!("{start}: {}</p>\n", escape_markup(&warning.message()))
     });
     summary + &warnings.collect::<String>() + &details
 }

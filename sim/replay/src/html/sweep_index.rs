@@ -61,6 +61,9 @@ fn render_verdict(summary: &Summary) -> String {
     if new_groups == 0 && tallies().any(|tally| tally.is_vacuous()) {
         problems.push("vacuous: the runs did not cover what a scenario requires".to_string());
     }
+    if tallies().any(|tally| tally.gaps().iter().any(|gap| gap.is_denied)) {
+        problems.push("a warning is denied".to_string());
+    }
     let shards = summary.shards.first().map_or(1, |shard| shard.count());
     if (summary.shards.len() as u64) < shards {
         problems.push(format!("incomplete: only {} of {shards} shards", summary.shards.len()));

@@ -100,11 +100,19 @@ impl Failure {
         failure
     }
 
-    /// Creates the failure for runs that passed but were vacuous. `runs` describes them, such as
-    /// `20 seeds`.
+    /// Creates the failure for runs that passed, but were vacuous or had a denied warning. `runs`
+    /// describes them, such as `20 seeds`.
     pub(super) fn vacuous(name: &str, runs: &str, gaps: &[Gap]) -> Failure {
-        let mut failure = Failure::from_message(format!("{name}: vacuous: {runs} passed, but"));
+        let heading = gaps.first().map_or("vacuous", Gap::heading);
+        let mut failure = Failure::from_message(format!("{name}: {heading}: {runs} passed, but"));
         failure.lines.extend(gaps.iter().map(Gap::message));
+        let vacuous = gaps.iter().filter(|gap| gap.is_vacuous);
+        let mut codes: Vec<&str> = vacuous.filter_map(|gap| Some(gap.waiver?.name())).collect();
+        codes.dedup();
+        if !codes.is_empty() {
+            let hint = format!("if this is intended, add `allow = {codes:?}` to `[checks]`");
+            failure.lines.push(hint);
+        }
         failure
     }
 

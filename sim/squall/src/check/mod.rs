@@ -142,9 +142,8 @@ impl Check {
         Check { regressions: Some(dir.into()), ..self }
     }
 
-    /// Allows a protocol warning that would otherwise fail the test: `message-to-nobody`,
-    /// `timer-unhandled`, `answers-unheard` or `answers-conflict`. Like `checks.allow`, this method
-    /// can also waive a vacuity rule such as `no-faults`. For `stale-repro`, see [`Check::repro`].
+    /// Turns off a warning or a vacuity rule by its code, such as `message-to-nobody` or
+    /// `no-faults`, like `checks.allow`. For `stale-repro`, see [`Check::repro`].
     pub fn allow(mut self, warning: &str) -> Check {
         self.allowed.push(warning.to_string());
         self

@@ -15,13 +15,13 @@ pub(super) fn empty_coverage(planner: &Planner<'_>, allowed: &[String]) -> Cover
     Coverage::from_intent(intent)
 }
 
-/// Prints coverage warnings for a set of passing runs, and returns the gaps that make the runs
-/// vacuous.
+/// Prints the warnings of a set of passing runs, and returns the gaps that fail the test: those
+/// that are vacuous or denied.
 pub(super) fn check_vacuity(scenario: &str, coverage: &Coverage) -> Vec<Gap> {
-    let (vacuous, warnings): (Vec<Gap>, Vec<Gap>) =
-        coverage.gaps(true).into_iter().partition(|gap| gap.is_vacuous);
+    let gaps = coverage.gaps(true).into_iter().chain(coverage.warnings(true));
+    let (failures, warnings): (Vec<Gap>, Vec<Gap>) = gaps.partition(Gap::is_failure);
     warnings.iter().for_each(|gap| warn(scenario, &gap.message()));
-    vacuous
+    failures
 }
 
 /// Writes directly to stderr, because the test runner discards `eprintln!` output when the test

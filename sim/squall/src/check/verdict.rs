@@ -4,15 +4,20 @@ use super::failure::{self, Failure};
 use super::{ViolationMatch, match_violation};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
+use squall_engine::scenario::Waiver;
 use squall_explore::FinishedRun;
 
-/// Returns an error if the run did not pass or raised a protocol warning that is not `allowed`.
+/// Returns an error if the run did not pass or raised a mistake or a denied warning that is not
+/// `allowed`.
 pub(super) fn check_holds(run: &FinishedRun, allowed: &[String]) -> Result<(), Failure> {
     if run.report.outcome.ending != Ending::Passed {
         return Err(Failure::from_failed_run(run));
     }
-    let mut warnings = run.report.outcome.oversights.iter();
-    match warnings.find(|warning| !warning.is_advisory() && !allowed.contains(&warning.reason)) {
+    let is_allowed = |code: &str| {
+        allowed.iter().filter_map(|name| Waiver::from_name(name)).any(|it| it.includes(code))
+    };
+    let mut warnings = run.report.outcome.oversights.iter().filter(|it| !is_allowed(&it.reason));
+    match warnings.find(|it| !it.is_advisory() || run.plan.checks.denies(&it.reason)) {
         Some(warning) => Err(Failure::from_protocol_warning(run, warning)),
         None => Ok(()),
     }

@@ -164,3 +164,13 @@ fn overflow_is_named_in_failure_and_fails_no_test() {
     assert!(message.contains(want), "{message}");
     check::<Handlers<false>>("[checks]\nalways = []").holds();
 }
+
+#[test]
+fn overflow_can_be_denied_or_allowed() {
+    let denied = check::<Handlers<false>>("[checks]\nalways = []\ndeny = ['stream-overflow']");
+    let message = failure_message(denied.clone());
+    assert!(message.contains("stream-overflow at #"), "{message}");
+    denied.allow("stream-overflow").holds();
+    let allowed = check::<Handlers<false>>("[checks]\nallow = ['stream-overflow']");
+    assert_eq!(outcome(allowed).oversights, []);
+}

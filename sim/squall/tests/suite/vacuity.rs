@@ -203,6 +203,27 @@ fn partial_coverage_gaps_only_warn() {
     store_check("none", CRASHES).seeds(0..6).holds();
 }
 
+#[test]
+fn unused_fault_is_a_warning_only_if_it_is_listed() {
+    let denying = |tables: &str| {
+        let check = store_check("none", &format!("{CRASHES}\n{tables}"));
+        check.set("checks.deny=['unused-faults']").seeds(0..6)
+    };
+    let listed = denying("[[faults]]\nat = '1s'\nnodes = 'leader'\ncrash = {}");
+    let message = panic_message(|| listed.holds());
+    assert!(
+        message.starts_with("single: denied: 6 seeds passed, but\n  unused-faults"),
+        "{message}"
+    );
+    // These pauses are so rare that only other seeds have one.
+    let rare = denying("pause = { every = '12s', for = '50ms' }");
+    let outcomes = rare.clone().outcomes();
+    let unpaused = outcomes.filter(|(_, it)| it.strikes.iter().all(|fault| fault.kind != "pause"));
+    let seeds: Vec<u64> = unpaused.map(|(seed, _)| seed).collect();
+    assert!(seeds.len() > 1, "{seeds:?}");
+    rare.seeds(seeds).holds();
+}
+
 /// Runs one test of this module in a subprocess. Returns whether the test passed, and its output.
 fn run_test_in_subprocess(name: &str, variables: &[(&str, &str)]) -> (bool, String) {
     let mut command = Command::new(std::env::current_exe().expect("the test binary has a path"));

@@ -17,7 +17,7 @@ tests![
     merged_shards_cover_the_whole_search,
     crash_points_lists_each_step_and_why_it_was_skipped,
     chaos_tears_writes_and_the_repro_shrinks,
-    summary_warns_if_no_crash_lost_data,
+    summary_counts_lossy_crashes_without_a_warning,
     test_with_a_strategy_keeps_its_find,
     crash_prefers_append_across_blocks_and_falls_back_to_any_sync,
     search_says_that_stores_to_a_mapping_are_no_crash_points,
@@ -205,24 +205,18 @@ fn chaos_tears_writes_and_the_repro_shrinks() {
     assert!(replay.0 == 1 && texts.any(is_torn), "{:?}", replay.1);
 }
 
-fn summary_warns_if_no_crash_lost_data() {
+fn summary_counts_lossy_crashes_without_a_warning() {
     // A sync takes so little time that only a crash that waits for one comes before its end.
     let settings = format!("{CHAOS}\ndisk.sync = '1us'");
     let store = Store::new("warning", "none", &settings);
-    for (revision, warns) in [(0, true), (1, false)] {
+    for (revision, is_lossless) in [(0, true), (1, false)] {
         let output =
             store.squall(&format!("run store.toml --seeds 4 --set chaos.revision={revision}"));
         let summary = output.one("summary");
         assert!(output.0 == 0 && number(&summary["crashes"]["total"]) > 4, "{summary}");
-        assert_eq!(summary["crashes"]["lossy"] == 0, warns, "{summary}");
-        assert_eq!(summary["gaps"].to_string().contains("no crash lost"), warns, "{summary}");
+        assert_eq!(summary["crashes"]["lossy"] == 0, is_lossless, "{summary}");
+        assert!(!summary["gaps"].to_string().contains("unused-faults"), "{summary}");
     }
-    let listed =
-        "faults = [{ at = '300ms', nodes = 'n1', crash = { down = '1ms', unsynced = 'drop' } }]";
-    let output = Store::new("listed", "none", listed).squall("run store.toml --seeds 2");
-    let summary = output.one("summary");
-    let warns = summary["gaps"].to_string().contains("no crash lost");
-    assert!(summary["crashes"]["lossy"] == 0 && !warns, "{summary}");
 }
 
 fn search_says_that_stores_to_a_mapping_are_no_crash_points() {

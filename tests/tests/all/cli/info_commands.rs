@@ -63,7 +63,10 @@ fn every_builtin_scenario_can_be_listed_and_described() {
     assert_eq!((list.exit, list.err.as_str()), (0, ""));
     let names: Vec<&str> =
         list.out.lines().filter_map(|line| line.split_whitespace().next()).collect();
-    for name in names.into_iter().chain(["raft", "relay", "faults", "checks", "models", "format"]) {
+    for name in names
+        .into_iter()
+        .chain(["raft", "relay", "faults", "checks", "warnings", "models", "format"])
+    {
         let output = run_cli(&shipped, &format!("describe {name}"));
         assert_eq!((output.exit, output.err.as_str()), (0, ""), "{name}");
         // Skip quoted program arguments, which cannot be wrapped.

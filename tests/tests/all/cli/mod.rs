@@ -42,3 +42,4 @@ mod sweep;
 mod sweep_report;
 mod trace;
 mod trigger_counts;
+mod warnings;

@@ -66,7 +66,8 @@ fn chaos_blocked_by_budget_is_reported_as_vacuous() {
     for command in ["run", &sweep] {
         let output = run_squall(&format!("{command} {wipes} --seeds 4"));
         assert!(
-            output.exit == 1 && output.out.contains(&format!("vacuous     {fix}")),
+            output.exit == 1
+                && output.out.contains(&format!("vacuous     no-faults in 4 runs: {fix}")),
             "{}",
             output.out
         );
@@ -83,7 +84,8 @@ fn warns_if_chaos_cannot_crash_a_node_kind() {
     let catalogue = squall_scenarios::catalogue();
     let run = "run two-phase-commit/steady --seeds 2 --set chaos.crash.every=200ms \
                --set chaos.crash.down=10ms";
-    let warning = "warning     `chaos.crash` never crashes any `coordinator`";
+    let warning =
+        "warning     unused-faults in 2 runs: `chaos.crash` never crashes any `coordinator`";
     assert!(run_cli(&catalogue, run).out.contains(warning));
     assert!(!run_cli(&catalogue, &format!("{run} --set budget.down=1")).out.contains(warning));
 }
@@ -93,7 +95,8 @@ fn liveness_property_is_vacuous_without_calm_phase() {
     let run = r#"run raft/steady --seeds 2 --set scenario.duration=2s --set scenario.calm=0s
                  --set checks={eventually=["all-applied"]} --set measures={}"#;
     let output = run_cli(&squall_scenarios::catalogue(), run);
-    let gap = "vacuous     `all-applied` is checked in the calm, but the scenario has no calm";
+    let gap = "vacuous     unchecked-properties in 2 runs: `all-applied` is checked in the calm, \
+               but the scenario has no calm";
     assert!(output.exit == 1 && output.out.contains(gap), "{}{}", output.out, output.err);
 }
 

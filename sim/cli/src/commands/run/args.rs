@@ -5,8 +5,10 @@ use crate::ops::inspection::DEFAULT_DUMP_LIMIT;
 use crate::ops::limits::job_count;
 use crate::options::{LimitArgs, LogArgs, heading};
 use squall_engine::ids::EventId;
+use squall_engine::scenario::tables::Denial;
 use squall_engine::units::Bytes;
 use squall_explore::breakpoint::parse_event;
+use squall_explore::repro::Repro;
 use std::time::Duration;
 
 /// Arguments of `squall run`.
@@ -27,6 +29,9 @@ pub(crate) struct RunArgs {
     /// Override a scenario key, such as network.loss=5%, even if [vary] sets it.
     #[arg(long = "set", value_name = "KEY=VALUE", help_heading = heading::SELECTION)]
     pub(super) sets: Vec<String>,
+    /// Exit with 1 on any warning that checks.allow does not list.
+    #[arg(long, help_heading = heading::OUTPUT)]
+    pub(super) deny_warnings: bool,
     /// Print every event as it happens.
     #[arg(long, help_heading = heading::OUTPUT)]
     pub(super) events: bool,
@@ -74,6 +79,19 @@ pub(crate) struct RunArgs {
 }
 
 impl RunArgs {
+    /// Returns the assignments of `--set`, and the one that `--deny-warnings` stands for.
+    pub(super) fn settings(&self) -> Vec<String> {
+        crate::options::with_denied_warnings(&self.sets, self.deny_warnings)
+    }
+
+    /// Applies `--deny-warnings` to the plans of a repro, which takes no settings.
+    pub(super) fn apply_to_repro(&self, repro: &mut Repro) {
+        if self.deny_warnings {
+            repro.plan.checks.set_deny(vec![Denial::Warnings]);
+            repro.origin.sets = crate::options::with_denied_warnings(&repro.origin.sets, true);
+        }
+    }
+
     pub(super) fn runs_once(&self) -> bool {
         self.once || self.break_at.is_some()
     }

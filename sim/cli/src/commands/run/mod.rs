@@ -59,11 +59,8 @@ pub(crate) fn run(
     }
     let seeds = parse_seed_selection(options)?;
     let selected =
-        select_runnable_scenarios(catalogue, &options.scenarios, &options.sets, console)?;
+        select_runnable_scenarios(catalogue, &options.scenarios, &options.settings(), console)?;
     let several = selected.len() > 1;
-    if !matches!(seeds, SeedSelection::Many(_)) {
-        selected.iter().for_each(|selected| warn_if_chaos_faults_cannot_occur(selected, console));
-    }
     let single_seed = match &seeds {
         SeedSelection::Many(_) => None,
         SeedSelection::One(seed) if !several => Some(*seed),
@@ -72,6 +69,11 @@ pub(crate) fn run(
     };
     if let (Some(seed), [selected]) = (single_seed, selected.as_slice()) {
         return run_single_seed(selected, seed, options, console, &mut watchdog);
+    }
+    if !matches!(seeds, SeedSelection::Many(_)) {
+        for selected in &selected {
+            warn_if_chaos_faults_cannot_occur(selected, console);
+        }
     }
     reject_single_run_options(options)?;
     let (range, single) = match seeds {
@@ -103,11 +105,17 @@ pub(crate) fn run(
 }
 
 /// Warns if the scenario has `[chaos]` faults that no seed can inject. It is not an error, because
-/// the vacuity rules do not apply to a single run.
-fn warn_if_chaos_faults_cannot_occur(selected: &SelectedScenario<'_>, console: &mut Console<'_>) {
-    for gap in Tally::for_planner(&selected.planner).coverage.gaps(true) {
-        console.eprint_line(&format!("squall: warning: {}: {}", selected.name, gap.message()));
+/// the vacuity rules do not apply to a single run. Returns true if the warning is denied.
+fn warn_if_chaos_faults_cannot_occur(
+    selected: &SelectedScenario<'_>,
+    console: &mut Console<'_>,
+) -> bool {
+    let gaps = Tally::for_planner(&selected.planner).coverage.gaps(true);
+    for gap in &gaps {
+        let (heading, message) = (gap.heading(), gap.message());
+        console.eprint_line(&format!("squall: {heading}: {}: {message}", selected.name));
     }
+    gaps.iter().any(|gap| gap.is_denied)
 }
 
 /// The seeds requested on the command line.

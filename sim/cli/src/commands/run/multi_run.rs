@@ -13,6 +13,7 @@ use crate::host::exit::{CliError, Exit};
 use crate::ops::repro_file;
 use crate::ops::run_progress::{RunProgress, show_on_stderr};
 use crate::output::formatting::{format_count, to_single_line, truncate_middle};
+use crate::output::verdict::DENIED_VERDICT;
 use crate::output::{json, tally};
 use squall_engine::plan::Plan;
 use squall_engine::run::Ending;
@@ -140,7 +141,8 @@ pub(super) fn run_repros(
 ) -> Result<Exit, CliError> {
     // Read all repros first, so that an invalid file is reported before anything runs.
     let read = |path: &String| repro_file::read(catalogue, path);
-    let repros = paths.iter().map(read).collect::<Result<Vec<_>, CliError>>()?;
+    let mut repros = paths.iter().map(read).collect::<Result<Vec<_>, CliError>>()?;
+    repros.iter_mut().for_each(|(_, repro)| options.apply_to_repro(&mut repro.repro));
     print_heading(&format_count(paths.len() as u64, "repro"), options, console)?;
     let width = paths.iter().map(|path| path.chars().count()).max().unwrap_or(0);
     let mut exit = Exit::Fine;
@@ -156,7 +158,7 @@ pub(super) fn run_repros(
         drop(progress);
         let stale = StaleRepro::detect(&mut executor, repro, &repro_run, &mut |_| Ok(()))?;
         let run = stale.as_ref().and_then(StaleRepro::deciding_run).unwrap_or(&repro_run);
-        exit = exit.max_severity(run.judgement.into());
+        exit = exit.max_severity(Exit::of_run(run));
         let line = if options.json {
             let rerun_command = format_repro_command(&console.program, "run", path, options);
             let mut object = json::run_to_json(path, &repro_run, &rerun_command);
@@ -204,7 +206,7 @@ fn run_in_parallel(
     let mut strategy = StrategyKind::Uniform.build_strategy(&variants)?;
     let space = RunSpace { lanes: variants.len(), seeds: seeds.clone(), shard: Shard::WHOLE };
     let total_runs = space.run_count();
-    let (sets, findings) = (options.sets.clone(), Findings::default());
+    let (sets, findings) = (options.settings(), Findings::default());
     let jobs = options.job_count()?.min(usize::try_from(total_runs).unwrap_or(usize::MAX));
     let sweep_all = Sweep { lanes: variants, space, jobs, sets, stop_after: None, findings };
     let mut printer = ResultPrinter { lines, max_lines, received: 0, error: None };
@@ -388,6 +390,11 @@ pub(super) fn verdict_label(
 
 /// Formats the result of a run as one line.
 fn format_run_line(run: &FinishedRun, indent: usize, paint: OutputStyle) -> String {
+    if let Some(code) = run.denied_warning()
+        && Exit::from(run.judgement) == Exit::Fine
+    {
+        return format!("{}  {code}", paint.failure(DENIED_VERDICT));
+    }
     let outcome = &run.report.outcome;
     let details = match &outcome.ending {
         Ending::Passed => {

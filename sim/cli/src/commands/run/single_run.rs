@@ -8,7 +8,7 @@ use super::stale_repro::StaleRepro;
 use super::suggestions::{
     format_command, format_repro_command, format_rerun_command, format_run_command,
 };
-use super::{RunArgs, print_heading, validate};
+use super::{RunArgs, print_heading, validate, warn_if_chaos_faults_cannot_occur};
 use crate::catalogue::Catalogue;
 use crate::host::console::{Console, ignore_broken_pipe};
 use crate::host::exit::{CliError, Exit};
@@ -37,6 +37,7 @@ pub(super) fn run_single_seed(
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<Exit, CliError> {
+    let has_denied_gap = warn_if_chaos_faults_cannot_occur(selected, console);
     let plan = selected.planner.plan(seed)?;
     let name = selected.name.as_str();
     let program = console.program.as_str();
@@ -45,7 +46,7 @@ pub(super) fn run_single_seed(
     let seed_flag = format!("--seed {seed}");
     let shrink_command = format_command(program, "shrink", name, &seed_flag, options);
     let replay_command = format_command(program, "replay", name, &seed_flag, options);
-    let origin = repro_file::build_origin(selected, seed, &options.sets);
+    let origin = repro_file::build_origin(selected, seed, &options.settings());
     let subject = selected.planner.subject();
     let explain_command = None;
     let case = RunCase {
@@ -60,6 +61,7 @@ pub(super) fn run_single_seed(
         origin,
         repro: None,
         is_shrunk: false,
+        has_denied_gap,
     };
     run_plan(&case, plan, options, console, watchdog)
 }
@@ -71,9 +73,10 @@ pub(super) fn run_repro(
     console: &mut Console<'_>,
     watchdog: &mut Watchdog,
 ) -> Result<Exit, CliError> {
-    let (subject, repro) = repro_file::read(catalogue, path)?;
+    let (subject, mut repro) = repro_file::read(catalogue, path)?;
     repro_file::warn_changed_files(subject, &repro, path, console);
     let is_shrunk = repro.is_shrunk(Some(subject));
+    options.apply_to_repro(&mut repro.repro);
     let command = |subcommand| format_repro_command(&console.program, subcommand, path, options);
     let case = RunCase {
         name: path,
@@ -87,6 +90,7 @@ pub(super) fn run_repro(
         origin: repro.origin.clone(),
         repro: Some(&repro),
         is_shrunk,
+        has_denied_gap: false,
     };
     // A stored `config.keep` or `config.strace` names the files of the original run, or of whoever
     // sent the repro, so it is ignored.
@@ -111,6 +115,8 @@ struct RunCase<'a> {
     /// The repro being run, if any.
     repro: Option<&'a StoredRepro>,
     is_shrunk: bool,
+    /// Whether a warning about the scenario itself is denied.
+    has_denied_gap: bool,
 }
 
 /// Runs one plan, prints the verdict, and writes the requested trace and repro files.
@@ -265,6 +271,7 @@ fn print_verdict(
     let rerun = stale.and_then(StaleRepro::deciding_run);
     let decisive = rerun.map_or(finished, |run| ReplayableRun { run, capture: None });
     let run = decisive.run;
+    let exit = if case.has_denied_gap { Exit::Violated } else { Exit::of_run(run) };
     // Print the verdict even if the failure excerpt cannot be built.
     let (story, story_error) = match decisive.build_story(executor, is_shrunk) {
         Ok(story) => (story, None),
@@ -273,6 +280,7 @@ fn print_verdict(
     if options.json {
         let mut object = json::run_with_time_series(name, this_run, rerun_command);
         stale.iter().for_each(|stale| stale.add_to_json(&mut object));
+        object["exit"] = exit.code().into();
         console.print_line(&object.to_string())?;
     } else {
         let note = stale.map(|stale| stale.verdict_note(name, this_run));
@@ -289,6 +297,7 @@ fn print_verdict(
             explain_command: case.explain_command.as_deref(),
             changed: &if is_shrunk { changed_settings(case, &run.plan) } else { Vec::new() },
             note: note.as_deref(),
+            is_denied: case.has_denied_gap || run.denied_warning().is_some(),
             inspect_command: subject.capabilities().saves_files.then_some(&case.inspect_command),
             core_notes: &executor.take_core_notes(),
         };
@@ -307,6 +316,6 @@ fn print_verdict(
             Cause::find(*subject, Some(&run.report.outcome)).report_divergence(console);
             Ok(Exit::Nondeterministic)
         }
-        Some(_) | None => Ok(run.judgement.into()),
+        Some(_) | None => Ok(exit),
     }
 }

@@ -107,7 +107,7 @@ impl<'a> StaleRepro<'a> {
         object["original"] = to_json(&self.reruns.original);
         object["unexercised"] = self.reruns.unexercised.clone().into();
         if let Some(run) = self.deciding_run() {
-            object["exit"] = Exit::from(run.judgement).code().into();
+            object["exit"] = Exit::of_run(run).code().into();
         }
     }
 }

@@ -42,7 +42,7 @@ pub(super) fn format_command(
     options: &RunArgs,
 ) -> String {
     let sets: String =
-        options.sets.iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
+        options.settings().iter().map(|set| format!(" --set {}", shell_quote(set))).collect();
     let flags = options.limit.format_flags() + &format_log_flag(subcommand, options);
     format!("{program} {subcommand} {} {seeds}{sets}{flags}", shell_quote_path(name))
 }
@@ -55,7 +55,8 @@ pub(super) fn format_repro_command(
     options: &RunArgs,
 ) -> String {
     let flags = options.limit.format_flags() + &format_log_flag(subcommand, options);
-    format!("{program} {subcommand} {}{flags}", shell_quote_path(path))
+    let deny = if options.deny_warnings && subcommand == "run" { " --deny-warnings" } else { "" };
+    format!("{program} {subcommand} {}{deny}{flags}", shell_quote_path(path))
 }
 
 /// Formats `--log` for a suggested command that accepts it.

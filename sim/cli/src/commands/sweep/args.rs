@@ -55,6 +55,9 @@ pub(crate) struct SweepArgs {
     /// acknowledged operations equal those of an earlier one.
     #[arg(long, help_heading = heading::SEARCH)]
     pub(super) keep_duplicates: bool,
+    /// Exit with 1 on any warning that checks.allow does not list.
+    #[arg(long, help_heading = heading::FAILURES)]
+    pub(super) deny_warnings: bool,
     /// A file of known failures, which are reported but do not fail the sweep.
     #[arg(long, value_name = "FILE", help_heading = heading::FAILURES)]
     pub(super) baseline: Option<String>,
@@ -169,6 +172,11 @@ added to the step summary.
 `squall help guide exit-codes` lists the exit codes and the fields of --json.";
 
 impl SweepArgs {
+    /// Returns the assignments of `--set`, and the one that `--deny-warnings` stands for.
+    pub(super) fn settings(&self) -> Vec<String> {
+        crate::options::with_denied_warnings(&self.sets, self.deny_warnings)
+    }
+
     /// Formats the command that repeats this sweep.
     pub(super) fn format_rerun_command(&self, program: &str) -> String {
         let names: String =
@@ -192,7 +200,7 @@ impl SweepArgs {
         add("--crash-points", self.crash_points.clone());
         add("--crash-states", self.crash_states.map(|limit| limit.to_string()));
         add("--baseline", self.baseline.clone());
-        self.sets.iter().for_each(|set| add("--set", Some(set.clone())));
+        self.settings().iter().for_each(|set| add("--set", Some(set.clone())));
         add(
             "--handler-timeout",
             non_default(&self.limit.handler_timeout, LimitArgs::DEFAULT_TIMEOUT),

@@ -40,7 +40,7 @@ pub(super) fn report_to_github(
     }
     for (variant, gap) in gaps(summary) {
         let (level, title) =
-            if gap.is_vacuous { ("error", "vacuous") } else { ("warning", "not tested") };
+            if gap.is_failure() { ("error", gap.heading()) } else { ("warning", "not tested") };
         let message =
             escape_data(&paths.redact(&format!("{}: {}", variant.scenario, gap.message())));
         console.eprint_line(&format!("::{level} title={title}::{message}"));
@@ -116,10 +116,11 @@ fn format_step_summary(
             text.push_str(&format!("\n{name}: {line}.\n"));
         }
     }
-    for (variant, gap) in gaps(summary).filter(|(_, gap)| gap.is_vacuous) {
+    for (variant, gap) in gaps(summary).filter(|(_, gap)| gap.is_failure()) {
         text.push_str(&format!(
-            "\n{}: vacuous: {}.\n",
+            "\n{}: {}: {}.\n",
             escape_markdown(&variant.scenario),
+            gap.heading(),
             escape_markdown(&gap.problem)
         ));
     }

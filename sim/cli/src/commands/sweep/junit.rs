@@ -4,7 +4,7 @@
 //! element's body repeats the message, because some systems ignore the `message` attribute.
 
 use super::exhaustive::describe_coverage;
-use super::output::has_unmet_expectations;
+use super::output::{has_denied_warning, has_unmet_expectations, lacks_expected_violation};
 use squall_check::markup::escape_markup;
 use squall_explore::sweep::{Summary, SweepStatus, VariantSummary};
 use squall_explore::{Failures, Gap, RunVerdict};
@@ -85,13 +85,14 @@ fn variant_test_cases(summary: &Summary, variant: &VariantSummary) -> Vec<TestCa
             failure_test_case(summary, variant, &name, (symptom, failures))
         })
         .collect();
-    if has_unmet_expectations(summary, variant) {
-        let missing: Vec<String> = match variant.tally.lacks_expected_violation() {
+    let is_unmet = has_unmet_expectations(summary, variant);
+    if is_unmet || has_denied_warning(summary, variant) {
+        let kind = if is_unmet { "vacuous" } else { "denied" };
+        let missing: Vec<String> = match lacks_expected_violation(summary, variant) {
             true => vec!["the expected violation did not occur".to_string()],
             false => variant.tally.gaps().iter().map(Gap::message).collect(),
         };
-        let failure_text =
-            ["vacuous".to_string(), missing.join("; "), run_count(variant.tally.runs)];
+        let failure_text = [kind.to_string(), missing.join("; "), run_count(variant.tally.runs)];
         cases.push(TestCase {
             name: name.clone(),
             seconds: 0.0,

@@ -72,7 +72,8 @@ pub(crate) fn sweep(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let settings = SweepSettings::new(options)?;
-    let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &options.sets, console)?;
+    let chosen =
+        select_runnable_scenarios(catalogue, &options.scenarios, &options.settings(), console)?;
     let variants = build_variants(chosen, options.grid)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
     let known = read_known_failures(options)?;
@@ -93,7 +94,7 @@ pub(crate) fn sweep(
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
-    let (sets, stop_after) = (options.sets.clone(), options.stop_after);
+    let (sets, stop_after) = (options.settings(), options.stop_after);
     let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);
@@ -193,7 +194,7 @@ fn sweep_params(options: &SweepArgs, settings: &SweepSettings) -> SweepParams {
         first_seed: *settings.seeds.start(),
         last_seed: *settings.seeds.end(),
         strategy,
-        sets: options.sets.clone(),
+        sets: options.settings(),
     }
 }
 

@@ -69,7 +69,10 @@ impl SummaryBuilder<'_> {
 pub(super) fn sweep_exit_code(summary: &Summary) -> Exit {
     let new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
     let failure_exits = new_groups.map(|group| Exit::from(group.judgement));
-    let any_unmet = summary.lanes.iter().any(|it| has_unmet_expectations(summary, it));
+    let any_unmet = summary
+        .lanes
+        .iter()
+        .any(|it| has_unmet_expectations(summary, it) || has_denied_warning(summary, it));
     let base_exit = if any_unmet {
         Exit::Violated
     } else if exhaustive::is_cut_short(summary) {
@@ -89,22 +92,33 @@ pub(super) fn has_unmet_expectations(summary: &Summary, variant: &VariantSummary
             || coverage_gaps(summary, variant).iter().any(|gap| gap.is_vacuous))
 }
 
+pub(super) fn has_denied_warning(summary: &Summary, variant: &VariantSummary) -> bool {
+    coverage_gaps(summary, variant).iter().any(|gap| gap.is_denied)
+}
+
 /// Another shard may have found the violation.
 pub(super) fn lacks_expected_violation(summary: &Summary, variant: &VariantSummary) -> bool {
     exhaustive::has_all_shards(summary) && variant.tally.lacks_expected_violation()
 }
 
-/// Another shard may close a gap, so a shard is vacuous only if its runs tested nothing.
+/// Another shard may close a gap, so a shard fails only if its runs tested nothing or raised a
+/// denied warning themselves.
 pub(super) fn coverage_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<Gap> {
-    use Waiver::{NoClients, NoFaults, NoOperations, NoPackets, NoReads, NoWrites};
+    const UNTESTED: [Waiver; 8] = [
+        Waiver::NoClients,
+        Waiver::NoFaults,
+        Waiver::NoFinishedDrivers,
+        Waiver::NoOperations,
+        Waiver::NoPackets,
+        Waiver::NoReads,
+        Waiver::NoSuccessfulRequests,
+        Waiver::NoWrites,
+    ];
     let mut gaps = variant.tally.gaps();
-    for gap in gaps.iter_mut().filter(|gap| gap.is_vacuous) {
-        let is_untested = matches!(
-            gap.waiver,
-            Some(NoClients | NoFaults | NoOperations | NoPackets | NoReads | NoWrites)
-        );
+    for gap in gaps.iter_mut().filter(|gap| gap.is_failure() && !gap.is_run_warning) {
+        let is_untested = gap.waiver.is_some_and(|code| UNTESTED.contains(&code));
         if !is_untested && !exhaustive::has_all_shards(summary) {
-            gap.is_vacuous = false;
+            (gap.is_vacuous, gap.is_denied) = (false, false);
             gap.fix = Some("`squall merge` fails if that is so in all shards".to_string());
         }
     }

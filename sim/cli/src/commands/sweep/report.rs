@@ -3,7 +3,8 @@
 use super::code_coverage::CoverageSummary;
 use super::exhaustive;
 use super::output::{
-    coverage_gaps, has_unmet_expectations, lacks_expected_violation, sweep_exit_code,
+    coverage_gaps, has_denied_warning, has_unmet_expectations, lacks_expected_violation,
+    sweep_exit_code,
 };
 use super::shrinking::Variants;
 use crate::host::console::{Console, OutputStyle};
@@ -13,10 +14,13 @@ use crate::output::formatting::{
     format_count, format_duration, format_number, shell_quote, shell_quote_path,
 };
 use crate::output::json::{VERSION, with_crashes};
+use crate::output::observations::with_observations;
 use crate::output::shrink_summary::{format_changed_settings, format_obstacles};
 use crate::output::tally;
+use crate::output::verdict::DENIED_VERDICT;
 use serde_json::{Value, json};
 use squall_engine::sim::CrashLosses;
+use squall_explore::Gap;
 use squall_explore::shrink::Obstacle;
 use squall_explore::sweep::{
     Finding, ShrinkSummary, StrategyKind, Summary, SweepStatus, VariantSummary,
@@ -94,6 +98,8 @@ pub(super) fn print_sweep_report(
         lines.extend(format_obstacles(obstacles, 5, paint).iter().map(|line| paint.dim(line)));
     }
     lines.extend(format_variants(summary, paint));
+    let gaps: Vec<Gap> = summary.lanes.iter().flat_map(|it| printed_gaps(summary, it)).collect();
+    lines.extend(tally::format_gap_hint(&gaps, paint));
     lines.extend(unshrunk_warning(summary));
     lines.extend(coverage.map(|coverage| coverage.format(options.out)).unwrap_or_default());
     lines.extend(format_next_commands(summary, options, console));
@@ -104,7 +110,7 @@ fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {
     match summary.lanes.as_slice() {
         [variant] => [
             format_coverage_rows(&variant.tally, paint),
-            format_variant_gaps(summary, variant, paint),
+            tally::format_gaps(&printed_gaps(summary, variant), paint),
         ]
         .concat(),
         variants => {
@@ -114,7 +120,7 @@ fn format_variants(summary: &Summary, paint: OutputStyle) -> Vec<String> {
                 .max()
                 .unwrap_or(0);
             let lines = |variant: &VariantSummary| {
-                let gaps = format_variant_gaps(summary, variant, paint)
+                let gaps = tally::format_gaps(&printed_gaps(summary, variant), paint)
                     .into_iter()
                     .map(|line| format!("  {line}"));
                 let covered = exhaustive::describe_coverage(summary, variant)
@@ -157,6 +163,9 @@ fn format_verdict(summary: &Summary, is_merge: bool, paint: OutputStyle) -> Stri
             format!("{head}: in {} of {total}", format_number(expected))
         }
         Exit::Fine => format!("{}: {total}", paint.success("passed")),
+        _ if !summary.lanes.iter().any(|variant| has_unmet_expectations(summary, variant)) => {
+            format!("{}: {total}", paint.failure(DENIED_VERDICT))
+        }
         _ if missing_violations > 0 => {
             let scope = match summary.lanes.len() {
                 1 => String::new(),
@@ -281,18 +290,13 @@ fn format_coverage_rows(tally: &Tally, paint: OutputStyle) -> Vec<String> {
     std::iter::once(String::new()).chain(rows).collect()
 }
 
-fn format_variant_gaps(
-    summary: &Summary,
-    variant: &VariantSummary,
-    paint: OutputStyle,
-) -> Vec<String> {
+fn printed_gaps(summary: &Summary, variant: &VariantSummary) -> Vec<Gap> {
     let mut new_groups = summary.groups.iter().filter(|group| group.is_new_failure());
     let has_failed = variant.tally.passed < variant.tally.runs;
-    tally::format_gaps(
+    tally::select_gaps(
         &variant.tally,
         coverage_gaps(summary, variant),
         has_failed && new_groups.any(|group| group.scenario == variant.scenario),
-        paint,
     )
 }
 
@@ -329,6 +333,7 @@ fn format_variant_line(
             paint.failure("the expected violation did not occur")
         }
         () if has_unmet_expectations(summary, variant) => paint.failure("vacuous"),
+        () if has_denied_warning(summary, variant) => paint.failure(DENIED_VERDICT),
         () if tally.as_expected > 0 => {
             paint.success(&format!("VIOLATED as expected in {}", format_number(tally.as_expected)))
         }
@@ -477,9 +482,17 @@ fn summary_json(summary: &Summary, options: &ReportOptions<'_>) -> Value {
     for losses in summary.lanes.iter().filter_map(|variant| variant.tally.crash_losses()) {
         crashes.get_or_insert_default().merge(losses);
     }
+    let mut observations = serde_json::Map::new();
+    for variant in &summary.lanes {
+        let totals = variant.tally.observations();
+        if !totals.is_empty() {
+            observations.insert(variant_name(variant), with_observations(json!({}), &totals));
+        }
+    }
     let fields = json!({
         "version": VERSION,
         "kind": "sweep",
+        "observations": observations,
         "gaps": gaps,
         "state": summary.state,
         "first_seed": summary.swept.first_seed.to_string(),

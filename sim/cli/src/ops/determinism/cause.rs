@@ -30,7 +30,9 @@ impl Cause {
             let warnings = outcome.oversights.iter().filter(|it| it.reason == NOT_REPEATABLE);
             warnings.map(|warning| warning.sentence.as_str()).collect()
         });
-        Cause::from_warnings(warnings.as_deref())
+        // `checks.allow` removes the warning, but the run stays marked as not reproducible.
+        let is_reproducible = outcome.is_some_and(|outcome| outcome.reproducible);
+        Cause::from_warnings(warnings.as_deref().filter(|it| is_reproducible || !it.is_empty()))
     }
 
     fn from_warnings(warnings: Option<&[&str]>) -> Cause {

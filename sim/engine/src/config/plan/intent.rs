@@ -2,9 +2,10 @@
 //! a fault that cannot be generated, the plan has no record of it.
 
 use super::Planner;
+use crate::base::sorted::VecSet;
 use crate::config::scenario::budget::{BudgetCategory, CHAOS_PREFIX};
 use crate::config::scenario::fault::Fault;
-use crate::config::scenario::tables::{Consistency, Isolation, Scenario};
+use crate::config::scenario::tables::{Consistency, Denial, Isolation, Scenario};
 use crate::config::scenario::tree::steps;
 use crate::config::scenario::{ProtocolInfo, Roster, Waiver};
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,9 @@ pub struct Intent {
     pub checks_history: bool,
     /// The waivers listed in `checks.allow`.
     pub waivers: BTreeSet<Waiver>,
+    /// The entries of `checks.deny`.
+    #[serde(default, skip_serializing_if = "VecSet::is_empty")]
+    denials: VecSet<Denial>,
 }
 
 /// The reason why `[chaos]` never generates a given kind of fault.
@@ -77,6 +81,7 @@ impl Intent {
         for document in std::iter::once(document).chain(&variations) {
             let Ok((scenario, _)) = subject.typed(document) else { continue };
             intent.waivers.extend(&scenario.checks.allow);
+            intent.denials.extend(scenario.checks.deny());
             intent.checks_history |= is_history_checked(&scenario, &facts);
             intent.omits_clients &= !facts.operations.is_empty()
                 && scenario.cluster.clients == 0
@@ -108,6 +113,27 @@ impl Intent {
             }
         }
         intent
+    }
+
+    /// Returns true if `waivers` covers the warning `code`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn allows(&self, code: &str) -> bool {
+        self.waivers.iter().any(|allowed| allowed.includes(code))
+    }
+
+    /// Returns true if `checks.deny` covers the warning `code`, and `waivers` does not.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn denies(&self, code: &str) -> bool {
+        !self.allows(code) && self.denials.iter().any(|denial| denial.includes(code))
+    }
+
+    /// Returns true if `source` is a kind of fault in `[chaos]`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_chaos_source(source: &str) -> bool {
+        source.starts_with(&chaos_source_key(""))
     }
 
     /// Returns the scenario entry that produced `fault`: a key such as `chaos.crash` for a

@@ -1,6 +1,6 @@
 //! Warnings about likely mistakes in a protocol, such as messages to nonexistent nodes, timers
 //! without a handler and responses that no client recognises. Warnings are reported with the
-//! verdict and affect neither the verdict nor the digest.
+//! verdict, and affect neither the ending of a run nor its digest.
 
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::warning_codes::{Severity, Waiver};
@@ -44,6 +44,18 @@ impl ProtocolWarning {
     #[must_use]
     pub fn is_note(&self) -> bool {
         ProtocolWarning::is_note_reason(&self.reason)
+    }
+
+    /// Formats the code and the sentence, and the first event if the warning has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn message(&self) -> String {
+        let ProtocolWarning { reason, sentence, event, .. } = self;
+        if *event == EventId::BEGINNING {
+            format!("{reason}: {sentence}")
+        } else {
+            format!("{reason}: {sentence} ({event})")
+        }
     }
 
     #[doc(hidden)]
@@ -225,5 +237,18 @@ fn describe_valid_ids(roster: &Roster, clients: bool) -> String {
         _ if clients => format!("only {first} to {} exist", name(NodeId::client(count - 1))),
         _ if roster.kinds().count() > 1 => format!("only {} exist", roster.summary()),
         _ => format!("only {first} to {} exist", name(NodeId::node(count - 1))),
+    }
+}
+
+#[cfg(all(test, debug_assertions))]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[should_panic(expected = "`new-code` is not registered")]
+    fn unregistered_code_is_a_bug() {
+        let (reason, sentence, event) = ("new-code".to_string(), String::new(), EventId::BEGINNING);
+        let warning = ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 };
+        Checks::default().remove_allowed(&mut vec![warning]);
     }
 }

@@ -2,20 +2,23 @@
 //! testing anything are vacuous. Runs that test less than intended get a warning.
 
 mod assertion_hints;
+mod run_warnings;
 
 use crate::exec::finished_run::FinishedRun;
 use crate::results::bounded::BoundedCoverage;
 use crate::results::coverage::{
     Coverage, MissingCoverage, VARIED_PREFIX, is_generated_chaos_fault, record_skip_reason,
 };
+use crate::results::observations::ObservationTotals;
+use crate::text::to_single_line;
 use serde::{Deserialize, Serialize};
+use squall_check::markup::format_number;
 use squall_engine::ids::Time;
 use squall_engine::monitor::PropertyKind;
 use squall_engine::plan::{Intent, Obstacle, OperationKind};
 use squall_engine::scenario::Waiver;
-use squall_engine::scenario::fault::Unsynced;
 use squall_engine::scenario::tables::TimeLimit;
-use squall_engine::sim::{CrashLosses, ErrorCounts, KindStats, Progress, ProtocolWarning};
+use squall_engine::sim::{CrashLosses, ErrorCounts, KindStats, Progress};
 use squall_engine::units::Span;
 use std::collections::BTreeMap;
 
@@ -34,11 +37,35 @@ pub struct Gap {
     pub fix: Option<String>,
     /// The rule that the scenario can waive to allow this gap.
     pub waiver: Option<Waiver>,
+    /// Whether the gap is a warning that `checks.deny` turns into a failure.
+    #[doc(hidden)]
+    pub is_denied: bool,
+    /// Whether individual runs raised the warning. `label` is then its code.
+    #[doc(hidden)]
+    pub is_run_warning: bool,
+    /// The number of runs that had the gap. Earlier releases did not store it for warnings.
+    #[doc(hidden)]
+    pub runs: Option<u64>,
+    total_runs: u64,
 }
 
 impl Gap {
     fn new(waiver: Waiver, is_vacuous: bool, label: &str, problem: String) -> Gap {
-        Gap { is_vacuous, label: label.to_string(), problem, fix: None, waiver: Some(waiver) }
+        Gap { is_vacuous, waiver: Some(waiver), ..Gap::warning(label.to_string(), problem) }
+    }
+
+    fn warning(label: String, problem: String) -> Gap {
+        Gap {
+            is_vacuous: false,
+            label,
+            problem,
+            fix: None,
+            waiver: None,
+            is_denied: false,
+            is_run_warning: false,
+            runs: None,
+            total_runs: 0,
+        }
     }
 
     fn with_fix(self, fix: impl Into<Option<String>>) -> Gap {
@@ -62,29 +89,49 @@ impl Gap {
             | MissingCoverage::Taken(_) => (None, None),
         };
         let (label, problem) = (missing.to_string(), missing.message());
-        Gap { is_vacuous: true, label, problem, fix: fix.map(String::from), waiver }
+        Gap { is_vacuous: true, fix: fix.map(String::from), waiver, ..Gap::warning(label, problem) }
     }
 
-    /// Returns the heading of the gap in a report: `vacuous`, `warning` or `not checked`.
+    /// Returns `vacuous` or `warning`.
     #[must_use]
     pub fn severity(&self) -> &'static str {
-        if self.is_vacuous {
-            "vacuous"
-        } else if ProtocolWarning::is_note_reason(&self.label) {
-            "not checked"
-        } else {
-            "warning"
-        }
+        if self.is_vacuous { "vacuous" } else { "warning" }
     }
 
-    /// Returns the problem description, followed by hints on how to fix or waive it.
+    /// Returns the heading of the gap in a report: `denied`, or else its severity.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn heading(&self) -> &'static str {
+        if self.is_denied { "denied" } else { self.severity() }
+    }
+
+    /// Returns true if the gap fails a command or a test.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_failure(&self) -> bool {
+        self.is_vacuous || self.is_denied
+    }
+
+    /// A requirement that the scenario states itself, such as `checks.sometimes`, has no code.
+    fn code(&self) -> Option<&str> {
+        if self.is_run_warning { Some(&self.label) } else { self.waiver.map(Waiver::name) }
+    }
+
+    /// Returns one line with the code, the number of runs, the problem and its fix.
     #[must_use]
     pub fn message(&self) -> String {
-        let fix = self.fix.iter().map(|fix| format!("; {fix}"));
-        let waiver = self.waiver.iter().map(|rule| {
-            format!("; if this is intended, add `allow = [\"{}\"]` to `[checks]`", rule.name())
-        });
-        fix.chain(waiver).fold(self.problem.clone(), |message, more| message + &more)
+        let total = format_number(self.total_runs);
+        let share = match self.runs {
+            Some(runs) if runs < self.total_runs => {
+                format!(" in {} of {total} runs", format_number(runs))
+            }
+            Some(2..) => format!(" in {total} runs"),
+            _ => String::new(),
+        };
+        let mut message = self.code().map(|code| format!("{code}{share}: ")).unwrap_or_default();
+        message += &self.problem;
+        message.extend(self.fix.iter().map(|fix| format!("; {fix}")));
+        to_single_line(&message)
     }
 }
 
@@ -115,20 +162,24 @@ pub struct IntentCoverage {
     due: BTreeMap<String, bool>,
     /// One example warning per reason code. Only the alphabetically first message is kept.
     warnings: BTreeMap<String, String>,
-    /// Number of runs of real programs in which the nodes sent no packet and nothing else was
-    /// checked.
+    /// Number of runs that had each code of `warnings`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    warning_runs: BTreeMap<String, u64>,
+    /// Number of runs that had `no-packets`, in a file of a release without `warning_runs`.
     #[serde(default, skip_serializing_if = "is_zero")]
     runs_without_packets: u64,
     /// What the crashes of real programs lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) crash_losses: Option<CrashLosses>,
-    /// Whether `[chaos]` has generated a crash of real programs that was allowed to lose data. A
-    /// listed crash comes at a chosen time, at which a correct program may have synced everything.
+    /// Unused, but present in the files of earlier releases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     has_power_losses: bool,
     /// The errors that real programs returned to clients.
     #[serde(default, skip_serializing_if = "ErrorCounts::is_empty")]
     pub(crate) client_errors: ErrorCounts,
+    /// What real programs did.
+    #[serde(default, skip_serializing_if = "ObservationTotals::is_empty")]
+    pub(crate) observations: ObservationTotals,
     /// What a bounded exhaustive search covered, if the runs come from one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) bounded: Option<BoundedCoverage>,
@@ -163,22 +214,12 @@ impl IntentCoverage {
         for name in outcome.unfired.iter().filter(|name| !is_generated_chaos_fault(name)) {
             record_skip_reason(&mut self.reasons, name, "its trigger never fired");
         }
-        for warning in &outcome.oversights {
-            if warning.reason == Waiver::NoPackets.name() {
-                self.runs_without_packets += 1;
-                continue;
-            }
-            let message = format!("{} (seed {})", warning.sentence, plan.seed);
-            record_skip_reason(&mut self.warnings, &warning.reason, &message);
-        }
+        self.add_warnings(run);
         let stats = &outcome.stats;
         self.add_operations(&stats.kinds);
         self.add_crash_losses(stats.crash_losses());
         self.client_errors.merge(&stats.client_errors());
-        let generated = plan.faults.iter().filter(|fault| is_generated_chaos_fault(&fault.name));
-        let mut crashes = generated.filter_map(|fault| fault.crash.as_ref());
-        self.has_power_losses |=
-            stats.crash_losses().is_some() && crashes.any(|crash| crash.unsynced != Unsynced::Keep);
+        self.observations.merge(&ObservationTotals::of_run(stats));
         let is_busy = |at| stats.last_operation_end >= at || stats.called > stats.operations();
         self.runs_busy_during_faults += u64::from(first_fault.is_some_and(is_busy));
         let is_served = stats.first_success.is_some() && stats.first_success <= faults_end;
@@ -199,15 +240,6 @@ impl IntentCoverage {
         if let Some(more) = more {
             self.crash_losses.get_or_insert_default().merge(more);
         }
-    }
-
-    /// Warns if real programs write and were crashed, but recovery from a loss was never tested.
-    fn lossless_crashes_gap(&self) -> Option<Gap> {
-        self.crash_losses.filter(|crashes| self.has_power_losses && crashes.lossy == 0)?;
-        let problem = "no crash lost or tore unsynced data, although the programs write";
-        let fix = "run more seeds, or `sweep --strategy exhaustive --bound 1`";
-        let gap = Gap::new(Waiver::UnusedFaults, false, "a crash lost data", problem.to_string());
-        Some(gap.with_fix(fix.to_string()))
     }
 
     fn add_operations(&mut self, more: &[KindStats]) {
@@ -232,6 +264,9 @@ impl IntentCoverage {
         for (reason, message) in &other.warnings {
             record_skip_reason(&mut self.warnings, reason, message);
         }
+        for (code, runs) in &other.warning_runs {
+            *self.warning_runs.entry(code.clone()).or_default() += runs;
+        }
         match (&mut self.bounded, &other.bounded) {
             (Some(own), Some(more)) => own.merge(more),
             (None, more) => self.bounded.clone_from(more),
@@ -240,7 +275,7 @@ impl IntentCoverage {
         self.add_operations(&other.operations);
         self.add_crash_losses(other.crash_losses);
         self.client_errors.merge(&other.client_errors);
-        self.has_power_losses |= other.has_power_losses;
+        self.observations.merge(&other.observations);
         self.runs_busy_during_faults += other.runs_busy_during_faults;
         self.runs_served_before_faults_end += other.runs_served_before_faults_end;
         self.runs_without_packets += other.runs_without_packets;
@@ -257,17 +292,6 @@ impl IntentCoverage {
         self.intent.omits_clients &= other.intent.omits_clients;
     }
 
-    /// Returns one example of each warning raised by individual runs.
-    pub(crate) fn warnings(&self) -> impl Iterator<Item = Gap> {
-        self.warnings.iter().map(|(reason, message)| Gap {
-            is_vacuous: false,
-            label: reason.clone(),
-            problem: format!("{reason}: {message}"),
-            fix: None,
-            waiver: None,
-        })
-    }
-
     /// Returns gaps for faults that never took effect. If `only_obstructed` is set, reports only
     /// faults that no seed could inject. Skips faults for which `is_listed` returns true, since
     /// they already have a gap.
@@ -276,7 +300,9 @@ impl IntentCoverage {
         let waiver = if is_vacuous { Waiver::NoFaults } else { Waiver::UnusedFaults };
         let mut gaps = Vec::new();
         for (source, obstacle) in &self.intent.faults {
-            let may_be_injected = only_obstructed && obstacle.is_none();
+            // A random fault that found nothing to act on may find something with another seed.
+            let is_optional = only_obstructed || (Intent::is_chaos_source(source) && !is_vacuous);
+            let may_be_injected = is_optional && obstacle.is_none();
             if self.injected.contains_key(source) || may_be_injected || is_listed(source) {
                 continue;
             }
@@ -409,12 +435,6 @@ impl IntentCoverage {
     }
 }
 
-fn no_packets_gap(is_vacuous: bool) -> Gap {
-    let problem = "the nodes exchanged no packet, and no client, command or assertion checked them";
-    let fix = "read `--seed 0 --logs`, or add clients or a driver".to_string();
-    Gap::new(Waiver::NoPackets, is_vacuous, "a packet sent", problem.to_string()).with_fix(fix)
-}
-
 /// Returns the reason why a fault cannot be injected, and a suggested fix.
 fn describe_obstacle(obstacle: &Obstacle) -> (&'static str, Option<String>) {
     let (reason, fix) = match obstacle {
@@ -454,19 +474,26 @@ impl Coverage {
         if applies_all_rules {
             gaps.extend(exercised.workload_gaps(self.answered));
             gaps.extend(exercised.unchecked_property_gaps());
-            gaps.extend(exercised.lossless_crashes_gap());
         }
-        if self.runs > 0 && exercised.runs_without_packets == self.runs {
-            let has_milestones = self.reached.values().any(|seen| seen.asked);
-            gaps.push(no_packets_gap(applies_all_rules && !has_milestones));
+        gaps.iter_mut().for_each(|gap| gap.runs = Some(self.runs));
+        let mut gaps = self.apply_allow_and_deny(gaps);
+        if let Some(untested) = self.untested_gap(all_passed) {
+            // Warnings about parts of the test add nothing if the whole test is missing.
+            gaps.retain(|gap| gap.is_vacuous);
+            gaps.insert(0, untested);
         }
-        let waivers = &exercised.intent.waivers;
-        let is_waived = |rule| {
-            waivers.contains(&rule)
-                || (rule == Waiver::UnusedFaults && waivers.contains(&Waiver::NoFaults))
-        };
-        gaps.retain(|gap| !gap.waiver.is_some_and(is_waived));
         gaps.sort_by_key(|gap| !gap.is_vacuous);
+        gaps
+    }
+
+    /// Removes the gaps that the scenario allows, and marks the warnings that it denies.
+    fn apply_allow_and_deny(&self, mut gaps: Vec<Gap>) -> Vec<Gap> {
+        let Some(IntentCoverage { intent, .. }) = &self.exercised else { return gaps };
+        gaps.retain(|gap| !gap.code().is_some_and(|code| intent.allows(code)));
+        for gap in &mut gaps {
+            gap.is_denied = !gap.is_vacuous && gap.code().is_some_and(|code| intent.denies(code));
+            gap.total_runs = self.runs;
+        }
         gaps
     }
 }

@@ -1,0 +1,195 @@
+//! Formats the requests, ended processes and repeated lines of real programs, as text or JSON.
+
+use crate::host::console::OutputStyle;
+use crate::output::formatting::{format_duration, format_number, to_single_line, truncate_middle};
+use crate::output::verdict::{
+    LABEL_WIDTH, align_columns, format_row, prefix_with_label, remove_empty_columns,
+};
+use serde_json::{Value, json};
+use squall_engine::ids::Time;
+use squall_engine::sim::{EndedProcess, RepeatedLine, RouteStats};
+use squall_engine::sorted::sort_small_by_key;
+use squall_engine::units::Span;
+use squall_explore::text::truncate_end;
+use squall_explore::{ObservationTotals, RequestCounts};
+use std::cmp::Reverse;
+
+/// Maximum number of routes in the table.
+const MAX_ROUTES: usize = 5;
+/// Maximum number of ended processes, and of repeated lines.
+const MAX_ITEMS: usize = 2;
+/// Maximum width of a program's text in a cell of the table, in characters.
+const MAX_CELL_WIDTH: usize = 28;
+/// Maximum width of a command or an output line, in characters.
+const MAX_TEXT_WIDTH: usize = 60;
+
+const COLUMNS: [&str; 11] = [
+    "client", "server", "route", "ok", "rejected", "failed", "open", "p50", "max", "last ok",
+    "error",
+];
+const TEXT_COLUMNS: [&str; 4] = ["client", "server", "route", "error"];
+/// The columns that a narrow terminal omits, in this order.
+const OPTIONAL_COLUMNS: [&str; 4] = ["max", "error", "p50", "last ok"];
+
+/// Formats the rows `requests`, `ended` and `repeated`. With built-in clients, the row `operations`
+/// describes the load, so `requests` omits it.
+pub(crate) fn format_observations(
+    totals: &ObservationTotals,
+    has_clients: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let ended = totals.rows.ended_processes.iter().map(|it| {
+        let command = truncate_middle(&it.command, MAX_TEXT_WIDTH);
+        (it.count, format!("{}: {command} ({})", it.node, it.status))
+    });
+    let repeated = totals.rows.repeated_lines.iter().map(|it| {
+        (it.count, format!("{}: {}", it.node, truncate_middle(&it.line, MAX_TEXT_WIDTH)))
+    });
+    let mut lines = format_requests(totals, has_clients, paint);
+    lines.extend(format_most_frequent("ended", ended.collect(), paint));
+    lines.extend(format_most_frequent("repeated", repeated.collect(), paint));
+    lines
+}
+
+fn format_requests(
+    totals: &ObservationTotals,
+    has_clients: bool,
+    paint: OutputStyle,
+) -> Vec<String> {
+    let (counts, source) = if has_clients || totals.load.sent == 0 {
+        (totals.between_services, "between services")
+    } else {
+        (totals.load, "by drivers")
+    };
+    let RequestCounts { sent, succeeded, rejected, failed, open } = counts;
+    if sent == 0 {
+        return Vec::new();
+    }
+    let sent_label = format!("sent {source}");
+    let items = [
+        (sent, &*sent_label),
+        (succeeded, "ok"),
+        (rejected, "rejected"),
+        (failed, "failed"),
+        (open, "open"),
+    ];
+    let items = items.map(|(count, label)| format!("{} {label}", format_number(count)));
+    let mut routes: Vec<&RouteStats> =
+        totals.rows.requests.iter().filter(|route| !(has_clients && route.is_load)).collect();
+    sort_small_by_key(&mut routes, |it| {
+        (it.failed == 0 && it.open == 0, it.rejected == 0, !it.is_load, Reverse(it.sent))
+    });
+    let shown = &routes[..routes.len().min(MAX_ROUTES)];
+    let table = if shown.is_empty() { Vec::new() } else { format_table(shown, row_width(paint)) };
+    let table = format_lines("", table, routes.len() - shown.len(), paint);
+    [format_row("requests", &items, paint), table].concat()
+}
+
+fn format_table(routes: &[&RouteStats], max_width: usize) -> Vec<String> {
+    let mut rows = vec![COLUMNS.map(String::from).to_vec()];
+    rows.extend(routes.iter().map(|route| route_cells(route)));
+    remove_empty_columns(&mut rows);
+    let align = |rows: &[Vec<String>]| {
+        align_columns(rows, &|column| TEXT_COLUMNS.contains(&rows[0][column].as_str()))
+    };
+    for optional in OPTIONAL_COLUMNS {
+        if align(&rows)[0].chars().count() > max_width
+            && let Some(column) = rows[0].iter().position(|name| name == optional)
+        {
+            rows.iter_mut().for_each(|row| drop(row.remove(column)));
+        }
+    }
+    align(&rows)
+}
+
+fn route_cells(route: &RouteStats) -> Vec<String> {
+    let count = |count: u64| if count == 0 { "-".to_string() } else { format_number(count) };
+    let duration = |nanos: Option<u64>| nanos.map_or("-".to_string(), format_duration);
+    vec![
+        route.client.clone(),
+        format!("{}:{}", route.server, route.port),
+        truncate_middle(&route.route, MAX_CELL_WIDTH),
+        format_number(route.succeeded),
+        count(route.rejected),
+        count(route.failed),
+        count(route.open),
+        duration(route.latency_p50.map(Span::as_nanos)),
+        duration(route.latency_max.map(Span::as_nanos)),
+        duration(route.last_success.map(Time::as_nanos)),
+        truncate_end(route.last_error.as_deref().unwrap_or("-"), MAX_CELL_WIDTH),
+    ]
+}
+
+fn format_most_frequent(
+    label: &str,
+    mut items: Vec<(u64, String)>,
+    paint: OutputStyle,
+) -> Vec<String> {
+    sort_small_by_key(&mut items, |(count, _)| Reverse(*count));
+    let shown = items.iter().take(MAX_ITEMS);
+    let lines = shown.map(|(count, text)| format!("{} × {text}", format_number(*count)));
+    format_lines(label, lines.collect(), items.len().saturating_sub(MAX_ITEMS), paint)
+}
+
+/// Formats a row whose lines contain a program's text, without its control characters.
+fn format_lines(
+    label: &str,
+    mut lines: Vec<String>,
+    omitted: usize,
+    paint: OutputStyle,
+) -> Vec<String> {
+    if omitted > 0 {
+        lines.push(format!("{} more in --json", format_number(omitted as u64)));
+    }
+    for line in &mut lines {
+        *line = truncate_end(to_single_line(line).trim_end(), row_width(paint));
+    }
+    prefix_with_label(label, &lines, paint)
+}
+
+fn row_width(paint: OutputStyle) -> usize {
+    paint.max_width().saturating_sub(LABEL_WIDTH + 2)
+}
+
+/// Adds the fields of the observations to a JSON object.
+pub(crate) fn with_observations(mut object: Value, totals: &ObservationTotals) -> Value {
+    let process = |EndedProcess { node, command, status, count, last_at }: &EndedProcess| {
+        json!({
+            "node": node,
+            "command": command,
+            "status": status,
+            "count": count,
+            "last_at_ns": last_at.as_nanos(),
+        })
+    };
+    let line = |RepeatedLine { node, line, count, last_at }: &RepeatedLine| {
+        let last_at = last_at.as_nanos();
+        json!({ "node": node, "line": line, "count": count, "last_at_ns": last_at })
+    };
+    object["requests"] = totals.rows.requests.iter().map(route_to_json).collect();
+    object["ended_processes"] = totals.rows.ended_processes.iter().map(process).collect();
+    object["repeated_lines"] = totals.rows.repeated_lines.iter().map(line).collect();
+    if totals.is_truncated {
+        object["rows_truncated"] = true.into();
+    }
+    object
+}
+
+fn route_to_json(route: &RouteStats) -> Value {
+    json!({
+        "client": route.client,
+        "server": route.server,
+        "port": route.port,
+        "route": route.route,
+        "is_load": route.is_load,
+        "sent": route.sent,
+        "succeeded": route.succeeded,
+        "rejected": route.rejected,
+        "failed": route.failed,
+        "open": route.open,
+        "latency_p50_ns": route.latency_p50.map(Span::as_nanos),
+        "latency_max_ns": route.latency_max.map(Span::as_nanos),
+        "last_success_ns": route.last_success.map(Time::as_nanos),
+        "last_error": route.last_error,
+    })
+}

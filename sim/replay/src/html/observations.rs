@@ -1,0 +1,72 @@
+//! Renders the requests, ended processes and repeated lines of real programs.
+
+use super::push_section;
+use super::table::{Row, render_table};
+use squall_check::markup::{escape_markup, format_number};
+use squall_engine::ids::Time;
+use squall_engine::sim::{Observations, RouteStats};
+use squall_engine::units::Span;
+
+const ROUTE_HEADINGS: [&str; 13] = [
+    "client",
+    "server",
+    "route",
+    "load",
+    "sent",
+    "succeeded",
+    "rejected",
+    "failed",
+    "open",
+    "p50 (ms)",
+    "max (ms)",
+    "last success (ms)",
+    "last error",
+];
+
+/// Adds a section for each list that is not empty.
+pub(super) fn push_sections(page: &mut String, observations: &Observations) {
+    let routes = observations.requests.iter().map(route_row);
+    let processes = observations.ended_processes.iter().map(|it| {
+        let (count, last_at) = (format_number(it.count), it.last_at.to_string());
+        text_row(&[&it.node, &it.command, &it.status, &count, &last_at])
+    });
+    let lines = observations.repeated_lines.iter().map(|it| {
+        text_row(&[&it.node, &it.line, &format_number(it.count), &it.last_at.to_string()])
+    });
+    let mut push = |name: &str, headings: &[&str], rows: Vec<Row>| {
+        if !rows.is_empty() {
+            push_section(page, name, &render_table(headings, &rows));
+        }
+    };
+    push("Requests", &ROUTE_HEADINGS, routes.collect());
+    push(
+        "Ended processes",
+        &["node", "command", "status", "count", "last (ms)"],
+        processes.collect(),
+    );
+    push("Repeated lines", &["node", "line", "count", "last (ms)"], lines.collect());
+}
+
+fn route_row(route: &RouteStats) -> Row {
+    let time = |time: Option<Time>| time.map(|time| time.to_string()).unwrap_or_default();
+    let latency = |span: Option<Span>| time(span.map(|span| Time::ZERO + span));
+    text_row(&[
+        &route.client,
+        &format!("{}:{}", route.server, route.port),
+        &route.route,
+        if route.is_load { "yes" } else { "no" },
+        &format_number(route.sent),
+        &format_number(route.succeeded),
+        &format_number(route.rejected),
+        &format_number(route.failed),
+        &format_number(route.open),
+        &latency(route.latency_p50),
+        &latency(route.latency_max),
+        &time(route.last_success),
+        route.last_error.as_deref().unwrap_or_default(),
+    ])
+}
+
+fn text_row(cells: &[&str]) -> Row {
+    Row { class: None, cells: cells.iter().map(|text| escape_markup(text)).collect() }
+}
