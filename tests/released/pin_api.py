@@ -31,11 +31,14 @@ THIRD_PARTY_PATHS = {
 }
 
 
+def is_old_name(item: Json) -> bool:
+    source = item["inner"].get("use", {}).get("source", "")
+    return "compat" in source or "/compat" in (item["span"] or {}).get("filename", "")
+
+
 def is_public(item: Json) -> bool:
     """Hidden items are internal, except for the old names in the `compat` modules."""
-    source = item["inner"].get("use", {}).get("source", "")
-    is_old_name = "compat" in source or "/compat" in (item["span"] or {}).get("filename", "")
-    return is_old_name or "doc(hidden)" not in str(item["attrs"])
+    return is_old_name(item) or "doc(hidden)" not in str(item["attrs"])
 
 
 def enclose(left: str, parts: list[str], right: str) -> str:
@@ -68,6 +71,8 @@ class Crate:
                 continue
             use = item["inner"].get("use")
             target = self.resolve(use["id"]) if use else (self, item)
+            if target and not is_public(target[1]) and not is_old_name(item):
+                continue
             if use and use["is_glob"] and target:
                 yield from target[0].members(target[1])
             elif not (use and use["name"] == "_"):

@@ -41,9 +41,9 @@ paths! {
     Properties PropertyFailure PropertyKind RunHistory WitnessLog World at_rest
 }
 paths! {
-    squall_engine::network => ALL_SIDES Course Cut Degradation DeliveryDecision EVERYWHERE Envelope
-    Fate GROUPS_MAX Graph LinkOutcome LinkOverrides LinkSet Loss Network NetworkModel Partial
-    Passage Ring Transit Worsening
+    squall_engine::network => Course Cut Degradation DeliveryDecision Envelope Fate GROUPS_MAX Graph
+    LinkOutcome LinkOverrides LinkSet Loss Network NetworkModel Partial Passage Ring Transit
+    Worsening
 }
 paths! { squall_engine::node => Context DiskError Never Node Peers Session Ticket Waits }
 paths! {
@@ -74,9 +74,10 @@ paths! {
     SERVICE
 }
 paths! {
-    squall_engine::scenario::fault => Chance ClientSide Clock Clog Crash Degrade Disk Ends Fault
-    FaultKind HANDLER_EVENTS Hold Join Lag LinkEndpoints Membership Partition Pause Point Restart
-    Shape Slow Stall Strobe TOLD Target Trigger Unsynced Wipe assign_default_names name_faults
+    squall_engine::scenario::fault => Address AtSite BeforeSync Chance ClientSide Clock Clog
+    Connection ConnectionAction Crash Damage DamageAction Degrade Direction Disk Dns Ends Exhaust
+    Fault FaultKind Hold Join Lag LinkEndpoints Membership Partition Pause Point Restart Shape Slow
+    Stall Strobe SyscallClass TOLD Target ThreadStall Trigger Unsynced Wipe name_faults
 }
 paths! {
     squall_engine::scenario::protocol_info => ASSERTIONS FINAL_READS Facts Form ISOLATION LATENCY
@@ -89,21 +90,21 @@ paths! {
     config_key_docs config_keys fault_keys fault_kind_docs fault_kinds schema table_docs tables
 }
 paths! {
-    squall_engine::scenario::tables => Arrivals Bandwidth Bounds By Chaos ChaosChance ChaosClock
-    ChaosClog ChaosCrash ChaosDegrade ChaosDisk ChaosHold ChaosLag ChaosMembership ChaosPartition
-    ChaosPause ChaosRestart ChaosSlow ChaosWipe Checks Clocks Cluster Consistency Disk Expect Extent
-    GroupBy Heading InFlightRule Isolation Latency Limits Link Network Nodes Phase Priorities
-    Reordering Retry RoleBounds Scenario ScenarioHeader Streams TimeLimit Workload ZoneLatencies
-    Zones
+    squall_engine::scenario::tables => Arrivals Bandwidth Bounds By Chaos ChaosAddress ChaosChance
+    ChaosClock ChaosClog ChaosConnection ChaosCrash ChaosDamage ChaosDegrade ChaosDisk ChaosDns
+    ChaosExhaust ChaosHold ChaosLag ChaosMembership ChaosPartition ChaosPause ChaosRestart ChaosSlow
+    ChaosStall ChaosWipe Checks Clocks Cluster Consistency Disk Expect Extent GroupBy Heading
+    InFlightRule Isolation Latency Limits Link Network Nodes Phase Priorities Reordering Retry
+    RoleBounds Scenario ScenarioHeader Streams TimeLimit Workload ZoneLatencies Zones
 }
 paths! { squall_engine::scenario::target => Selector Target Word }
 paths! { squall_engine::scenario::validate => PARTICIPANTS_MAX validate }
 paths! {
-    squall_engine::sim => BoundKey BoundSeries Brief ChoicePoint Crossing DerivedValue InPhase
-    Injection KindStats Made MeasureKind MeasureSeries MeasureStats OverTime Overflow Oversight
-    Pending PendingEntry PhaseStats PhaseValue Progress PropertyStatus ProtocolWarning Reported
-    SampleSummary Sent SentMessage SeriesPoint Sim Standing Stats Strike Sums Tally TimeSeries
-    Totals Track Violation
+    squall_engine::sim => BoundKey BoundSeries Brief ChoicePoint CrashLosses Crossing DerivedValue
+    ErrorCounts InPhase Injection KindStats Made MeasureKind MeasureSeries MeasureStats OverTime
+    Overflow Oversight Pending PendingEntry PhaseStats PhaseValue Progress PropertyStatus
+    ProtocolWarning Reported SampleSummary Sent SentMessage SeriesPoint Sim Standing Stats Strike
+    Sums Tally TimeSeries Totals Track Violation
 }
 paths! { squall_engine::storm => Alarm HandlerInput Injection Slowness Step Storm Strike System }
 paths! {
@@ -111,16 +112,16 @@ paths! {
     philox_hash
 }
 paths! {
-    squall_engine::subject => Decisions Finding Of PlanError Planner ProgramCommand ProtocolSubject
-    Report RunOptions RunOutput Subject
+    squall_engine::subject => Capabilities Decisions DelayScript Finding Of OutputPaths PlanError
+    Planner ProgramCommand ProtocolSubject Report RunOptions RunOutput Subject ThreadDelay
 }
 paths! {
     squall_engine::trace => Header Line LogRecord OperationRecord Plain RawJson Reader Recorded
     Recorder RunState Scene Shown Sides TRACE_VERSION ViewRecord
 }
 paths! {
-    squall_engine::units => Bytes DataRate DriftRange FACTOR_ONE FactorRange NonZeroSpan ONCE
-    OffsetRange Rate Ratio Span SpanRange scale_span stretched
+    squall_engine::units => Bytes DataRate DriftRange FactorRange NonZeroSpan ONCE OffsetRange Rate
+    Ratio Span SpanRange stretched
 }
 paths! { squall_engine::view => View }
 fields! { squall_engine::chance::FaultPointStats => { name, reached, taken } }
@@ -333,7 +334,7 @@ variants! { squall_engine::monitor::HistoryVerdict => Holds, Undecided(_), Broke
 variants! { squall_engine::monitor::Moment => Rest(_), Mark(_, _), Down(_) }
 methods! {
     impl<P> for squall_engine::monitor::Properties<P> where [P: squall_engine::protocol::Protocol]
-    => checks_deadline descriptions facts none
+    => checks_deadline descriptions facts none requires_kind
 }
 fields! { squall_engine::monitor::PropertyFailure => { reason, sentence, witnesses } }
 variants! { squall_engine::monitor::PropertyKind => Always, Sometimes, Eventually }
@@ -558,7 +559,9 @@ fields! {
 fields! { squall_engine::scenario::ScenarioError => { name, position, message, help } }
 variants! {
     squall_engine::scenario::Waiver => NoFaults, UnusedFaults, NoClients, NoOperations, NoReads,
-    NoWrites, FailingOperations, IdleClients, UncheckedProperties, NoSamples; _
+    NoWrites, FailingOperations, IdleClients, UncheckedProperties, NoSamples, NoPackets, IdleNodes,
+    RepeatedLines, UnexpectedExit, ThreadPanic, UnreadAssertions, OutdatedSdk, AmbiguousRole,
+    LongPolls; _
 }
 methods! { impl for squall_engine::scenario::Waiver => ALL from_name name }
 variants! { squall_engine::scenario::bound::Bound => Span(_), Ratio(_), Rate(_), Number(_) }
@@ -573,30 +576,45 @@ variants! { squall_engine::scenario::budget::BudgetCategory => Down, Wiped, Cut 
 methods! { impl for squall_engine::scenario::budget::BudgetCategory => ALL key }
 fields! { squall_engine::scenario::facts::MeasureInfo => { name, about, unit, derived } }
 fields! { squall_engine::scenario::facts::PropertyInfo => { name, form, about } }
+fields! { squall_engine::scenario::fault::Address => { down, dns_delay, .. } }
+fields! { squall_engine::scenario::fault::AtSite => { nth, within, .. } }
+methods! { impl for squall_engine::scenario::fault::AtSite => new }
+fields! { squall_engine::scenario::fault::BeforeSync => { nth, within, across_blocks, .. } }
 fields! { squall_engine::scenario::fault::Chance => { points, enabled, taken } }
 variants! { squall_engine::scenario::fault::ClientSide => Both, Stay, Follow }
 fields! { squall_engine::scenario::fault::Clock => { drift, offset, jump, strobe } }
 fields! { squall_engine::scenario::fault::Clog => { between, from, to } }
 methods! { impl for squall_engine::scenario::fault::Clog => ends }
+fields! {
+    squall_engine::scenario::fault::Connection => { action, peers, port, direction, count, .. }
+}
+methods! {
+    impl for squall_engine::scenario::fault::Connection => dropped_directions limit peers_of
+}
+variants! { squall_engine::scenario::fault::ConnectionAction => Reset, Drop, CutResponse; _ }
 fields! { squall_engine::scenario::fault::Crash => { down, for_good, unsynced } }
+fields! { squall_engine::scenario::fault::Damage => { files, action, bits, offset, down, .. } }
+variants! { squall_engine::scenario::fault::DamageAction => Flip, Truncate, Zero, Delete; _ }
 fields! {
     squall_engine::scenario::fault::Degrade => { between, from, to, latency, loss, duplication,
     reordering, corruption, bandwidth }
 }
 methods! { impl for squall_engine::scenario::fault::Degrade => ends is_empty }
+variants! { squall_engine::scenario::fault::Direction => Both, Inbound, Outbound; _ }
 fields! {
     squall_engine::scenario::fault::Disk => { rot, misread, miswrite, phantom, read_error,
     write_error, sync_error, lie, full, latency, stall }
 }
 methods! { impl for squall_engine::scenario::fault::Disk => loses loses_data }
+fields! { squall_engine::scenario::fault::Dns => { fail, delay, stale, .. } }
 fields! {
     squall_engine::scenario::fault::Fault => { name, at, past, step, after_step, of, handler, when,
     after, delay, lasts, through_calm, nodes, within, bind, partition, crash, pause, degrade, lag,
     clog, hold, wipe, restart, slow, disk, clock, chance, join, membership }
 }
 methods! {
-    impl for squall_engine::scenario::fault::Fault => KINDS counted default_name ends has_end kind
-    kinds length link_ends selectors set_length step_node words
+    impl for squall_engine::scenario::fault::Fault => ALL_KINDS KINDS counted default_name ends
+    has_end kind kinds length link_ends magnitude selectors set_length step_node words
 }
 variants! {
     squall_engine::scenario::fault::FaultKind<'a> => Partition(_), Crash(_), Pause(_), Degrade(_),
@@ -640,8 +658,10 @@ methods! {
 fields! { squall_engine::scenario::fault::Slow => { cpu, disk } }
 fields! { squall_engine::scenario::fault::Stall => { share, by } }
 fields! { squall_engine::scenario::fault::Strobe => { by, period } }
+variants! { squall_engine::scenario::fault::SyscallClass => Any, Disk, Sync, Network; _ }
 variants! { squall_engine::scenario::fault::Target => One(_), Many(_) }
 methods! { impl for squall_engine::scenario::fault::Target => selectors words }
+fields! { squall_engine::scenario::fault::ThreadStall => { syscall, skip, .. } }
 fields! {
     squall_engine::scenario::fault::Trigger => { nodes, event, role, field, message, prints,
     assertion, changed, point, file, nth, within, required }
@@ -662,19 +682,24 @@ fields! {
     clog, hold, wipe, restart, disk, chance, slow, membership }
 }
 methods! { impl for squall_engine::scenario::tables::Chaos => rates }
+fields! { squall_engine::scenario::tables::ChaosAddress => { every, down, dns_delay, whom, .. } }
 fields! { squall_engine::scenario::tables::ChaosChance => { every, lasts, points, enabled, taken } }
 fields! {
     squall_engine::scenario::tables::ChaosClock => { every, lasts, drift, offset, jump, strobe }
 }
 methods! { impl for squall_engine::scenario::tables::ChaosClock => variants ways }
 fields! { squall_engine::scenario::tables::ChaosClog => { every, lasts } }
+fields! { squall_engine::scenario::tables::ChaosConnection => { every, actions, port, .. } }
 fields! { squall_engine::scenario::tables::ChaosCrash => { every, down, whom, for_good, unsynced } }
+fields! { squall_engine::scenario::tables::ChaosDamage => { every, down, files, actions, .. } }
 fields! {
     squall_engine::scenario::tables::ChaosDegrade => { every, lasts, loss, duplication, reordering,
     corruption, latency, bandwidth }
 }
 methods! { impl for squall_engine::scenario::tables::ChaosDegrade => worst worst_case }
 fields! { squall_engine::scenario::tables::ChaosDisk => { every, lasts, ways } }
+fields! { squall_engine::scenario::tables::ChaosDns => { every, lasts, fail, delay, stale, .. } }
+fields! { squall_engine::scenario::tables::ChaosExhaust => { every, lasts, .. } }
 fields! { squall_engine::scenario::tables::ChaosHold => { every, lasts } }
 fields! { squall_engine::scenario::tables::ChaosLag => { every, lasts, by } }
 fields! { squall_engine::scenario::tables::ChaosMembership => { every, lasts, least, most, stop } }
@@ -684,6 +709,7 @@ fields! {
 fields! { squall_engine::scenario::tables::ChaosPause => { every, lasts } }
 fields! { squall_engine::scenario::tables::ChaosRestart => { every, down, config } }
 fields! { squall_engine::scenario::tables::ChaosSlow => { every, lasts, cpu, disk } }
+fields! { squall_engine::scenario::tables::ChaosStall => { every, lasts, syscalls, .. } }
 fields! { squall_engine::scenario::tables::ChaosWipe => { every, down } }
 fields! {
     squall_engine::scenario::tables::Checks => { consistency, isolation, always, sometimes,
@@ -725,6 +751,10 @@ fields! {
     squall_engine::scenario::tables::Network => { latency, loss, duplication, reordering,
     corruption, bandwidth, zones, links, priorities, stream, in_flight }
 }
+methods! {
+    impl for squall_engine::scenario::tables::Network => idle_timeout link_overrides
+    set_idle_timeout
+}
 variants! { squall_engine::scenario::tables::Nodes => Count(_), Kinds(_) }
 fields! { squall_engine::scenario::tables::Phase => { name, at, lasts, arrivals, mix } }
 fields! { squall_engine::scenario::tables::Priorities => { hold, order, demote } }
@@ -762,10 +792,15 @@ methods! {
     is_out_of_bounds scaled scope title
 }
 variants! {
-    squall_engine::sim::ChoicePoint => Step { node, number, at }, Datagram(_), Segment(_); _
+    squall_engine::sim::ChoicePoint => Step { node, number, at }, Datagram(_), Segment(_), Crash(_);
+    _
 }
+fields! { squall_engine::sim::CrashLosses => { total, lossy, torn, .. } }
+methods! { impl for squall_engine::sim::CrashLosses => merge }
 fields! { squall_engine::sim::Crossing => { at, until, event, at_end, .. } }
 fields! { squall_engine::sim::DerivedValue => { name, whole, judged, asked } }
+fields! { squall_engine::sim::ErrorCounts => { total, .. } }
+methods! { impl for squall_engine::sim::ErrorCounts => is_empty iter merge record }
 fields! {
     squall_engine::sim::Injection => { fault, number, kind, event, at, until, whom, skipped,
     no_effect }
@@ -781,7 +816,7 @@ fields! { squall_engine::sim::PhaseStats => { name, from, until, sums, latency, 
 variants! { squall_engine::sim::Progress => Held(_), Reached(_), NotReached, NotDue, Failed }
 fields! { squall_engine::sim::PropertyStatus => { name, form, progress } }
 fields! { squall_engine::sim::ProtocolWarning => { reason, sentence, event, at, times } }
-methods! { impl for squall_engine::sim::ProtocolWarning => is_advisory }
+methods! { impl for squall_engine::sim::ProtocolWarning => is_advisory is_note }
 fields! { squall_engine::sim::SampleSummary => { count, sum, max } }
 fields! { squall_engine::sim::SentMessage => { event, at, from, to, kind, nth, arrival, copy } }
 fields! { squall_engine::sim::SeriesPoint => { from, until, value, .. } }
@@ -803,7 +838,7 @@ fields! {
     good, failed, unknown, retries, latency, measures, derived, phases, over_time, kinds,
     first_success, last_operation_end }
 }
-methods! { impl for squall_engine::sim::Stats => operations }
+methods! { impl for squall_engine::sim::Stats => client_errors crash_losses operations }
 fields! { squall_engine::sim::Tally => { count, samples } }
 fields! {
     squall_engine::sim::TimeSeries => { window, called, ok, good, failed, unknown, retries, sent,
@@ -1007,9 +1042,18 @@ variants! {
     squall_engine::stream::StreamKind => Vary, Workload, Chaos, Fault, Network, Node, Disk, Clock,
     Chance, Client
 }
+fields! {
+    squall_engine::subject::Capabilities => { expensive_runs, external_processes, retransmits,
+    opaque_messages, dynamic_properties, saves_files, output_paths_in_config, .. }
+}
+methods! { impl for squall_engine::subject::Capabilities => PROGRAMS }
 fields! { squall_engine::subject::Decisions => { operations, sends } }
+fields! { squall_engine::subject::DelayScript => { only, counts_per_thread, has_stacks, .. } }
+methods! { impl for squall_engine::subject::DelayScript => KEY }
 fields! { squall_engine::subject::Finding => { what, remedy } }
 methods! { impl for squall_engine::subject::Finding => good lacks missing satisfied }
+fields! { squall_engine::subject::OutputPaths => { keep, strace, cores, .. } }
+methods! { impl for squall_engine::subject::OutputPaths => or take_from_plan }
 fields! { squall_engine::subject::PlanError => (_) }
 fields! { squall_engine::subject::ProgramCommand => { kind, words, changed_files, .. } }
 methods! { impl for squall_engine::subject::ProgramCommand => new }
@@ -1020,13 +1064,16 @@ methods! {
 fields! { squall_engine::subject::Report => { outcome, history, faults, unapplied } }
 fields! {
     squall_engine::subject::RunOptions<'a> => { reader, tracker, history, decisions, choice_points,
-    log_filter, .. }
+    crash_survey, log_filter, output_paths, .. }
 }
 methods! {
     impl for squall_engine::subject::RunOptions<'_> => with_decisions with_log_filter with_reader
     with_tracker without_history
 }
-fields! { squall_engine::subject::RunOutput => { report, decisions, choice_points, .. } }
+fields! {
+    squall_engine::subject::RunOutput => { report, decisions, choice_points, thread_delays,
+    core_notes, .. }
+}
 methods! { impl for squall_engine::subject::RunOutput => new }
 impl<Inner> squall_engine::subject::Subject for Implementor<Inner>
 where
@@ -1085,6 +1132,10 @@ where
     fn config_keys(self: &Self) -> squall_engine::scenario::schema::TableDoc {
         unreachable!()
     }
+}
+fields! {
+    squall_engine::subject::ThreadDelay => { node, boot, thread, thread_name, place, nth_in_node,
+    nth_in_thread, at, event, stall_ns, fault, stack, .. }
 }
 fields! { squall_engine::trace::Header => { version, squall, plan, nodes, clients } }
 methods! { impl for squall_engine::trace::Header => new }

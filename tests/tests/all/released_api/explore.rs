@@ -4,11 +4,11 @@
 use super::Implementor;
 
 paths! {
-    squall_explore => BoundedCoverage Coverage Crew Executor Failures FinishedRun Gap Judgement
-    Missing MissingCoverage Ran Readers Run RunVerdict Symptom Tally WorkerPool bound_chart
-    breakpoint campaign capture causal_history coverage determinism execute explain files
-    fingerprint isolated judgement log_filter panics past pretty repro repro_test seeds shrink story
-    sweep symptom text trace_file vacuity verdict watch watchdog what_if worker
+    squall_explore => BoundedCoverage Coverage CrashCounts CrashCoverage Crew Executor Failures
+    FinishedRun Gap Judgement Missing MissingCoverage Ran Readers Run RunVerdict Symptom Tally
+    WorkerPool bound_chart breakpoint campaign capture causal_history coverage determinism execute
+    explain files fingerprint isolated judgement log_filter panics past pretty repro repro_test
+    seeds shrink story sweep symptom text trace_file vacuity verdict watch watchdog what_if worker
 }
 paths! { squall_explore::bound_chart => BoundChart Lane format_bound_chart }
 paths! { squall_explore::breakpoint => Breakpoint BreakpointError parse_event }
@@ -25,8 +25,9 @@ paths! { squall_explore::coverage => Coverage CoverageCount Missing MissingCover
 paths! { squall_explore::determinism => Difference Observation Observer }
 paths! {
     squall_explore::explain => EXPLANATION_VERSION EventLine Explanation FailureRateJump
-    FailureRateSample Ingredient IngredientKind Jump Line Moment Nearest NearestPassingRun Options
-    Progress RemovalResult Scope Without explain explain_with
+    FailureRateSample Ingredient IngredientKind Jump Line Moment Nearest NearestPassingRun
+    NeededDelays Options Progress RemovalResult Scope Without explain explain_with
+    find_needed_delays
 }
 paths! {
     squall_explore::files => BYTE_ORDER_MARK cannot_read cannot_write format_read_error
@@ -46,29 +47,32 @@ paths! {
 paths! { squall_explore::past => CausalHistoryReader Change PastReader Step StepKind ViewChange }
 paths! {
     squall_explore::repro => DigestRecorder DigestTrail Divergence Origin Parting REPRO_VERSION
-    Repro ReproError Trail TrailReader is_stale original_plan planner_from_origin regenerate_plan
+    Repro ReproError StoredRepro Trail TrailReader is_stale original_plan planner_from_origin
+    regenerate_plan
 }
-paths! { squall_explore::repro_test => ReproTest }
+paths! { squall_explore::repro_test => ReproReruns ReproTest }
 paths! { squall_explore::seeds => parse_range parse_seed range seed }
 paths! {
     squall_explore::shrink => Effort Ended Obstacle Progress Run RunMany SettingChange ShrinkError
-    ShrinkLimits ShrinkOutcome ShrinkResult Shrunk Size StopReason shrink shrink_with_obstacles
+    ShrinkLimits ShrinkOutcome ShrinkResult Shrunk Size StopReason diff_settings shrink
+    shrink_with_obstacles
 }
 paths! {
     squall_explore::story => Beginning FirstEvents Selection Story StoryBuilder Teller WIDTH
-    format_event_location place
+    describe_program_event format_event_location place
 }
 paths! {
     squall_explore::sweep => BOUND_MAX CrashPointResult CrashPoints Divided EARLIER EARLIER_SUFFIX
-    FailureGroup Finding Findings Folder FolderError Kept Kind Known KnownFailures KnownGroup Lane
-    LaneSummary Leftovers Lesson OutputDir OutputDirError Outside Point Progress RecoveredSweep
-    Remains RunFeedback RunSpace SUMMARY_VERSION Sample Shard ShrinkOptions ShrinkSummary Shrinker
-    Smaller Space SplitGroups State StoredSweep Strategy StrategyKind Summary Sweep SweepEnvironment
-    SweepError SweepParams SweepStatus Swept Task Variant VariantSummary divide
-    estimate_exhaustive_runs read_folder read_output_dir read_summary shrink_and_split
-    shrink_and_split_with_obstacles sweep sweep_exhaustively
+    ExhaustiveOptions FailureGroup Finding Findings Folder FolderError Kept Kind Known KnownFailures
+    KnownGroup Lane LaneSummary Leftovers Lesson MergedGroups OutputDir OutputDirError Outside Point
+    Progress RecoveredSweep Remains RunFeedback RunSpace SUMMARY_VERSION Sample Shard ShrinkOptions
+    ShrinkSummary Shrinker Smaller Space SplitGroups State StoredSweep Strategy StrategyKind Summary
+    Sweep SweepEnvironment SweepError SweepParams SweepStatus Swept Task Variant VariantSummary
+    divide estimate_exhaustive_runs estimate_search_runs read_folder read_output_dir read_summary
+    search_exhaustively shrink_and_merge shrink_and_split shrink_and_split_with_obstacles sweep
+    sweep_exhaustively
 }
-paths! { squall_explore::symptom => Symptom lasting strip_line_and_column }
+paths! { squall_explore::symptom => Symptom UNDECIDED_SIGNATURE lasting strip_line_and_column }
 paths! {
     squall_explore::text => cut one_line shell_quote shell_quote_path shortened to_single_line
     truncate_end truncate_middle wrap_list wrap_words wrapped wrapped_list
@@ -76,9 +80,15 @@ paths! {
 paths! { squall_explore::trace_file => TraceError TraceFile }
 paths! { squall_explore::vacuity => Gap IntentCoverage }
 paths! { squall_explore::verdict => Judgement RunVerdict ending_name ending_word }
-paths! { squall_explore::watch => DEFAULT_TIMEOUT HangReport PATIENCE Stuck Watchdog cleanup }
+paths! {
+    squall_explore::watch => DEFAULT_TIMEOUT HangReport PATIENCE Stuck Watchdog cleanup
+    print_before_exit
+}
 paths! { squall_explore::watch::cleanup => Guard defer run set_signals_handled signals_handled }
-paths! { squall_explore::watchdog => DEFAULT_TIMEOUT HangReport PATIENCE Stuck Watchdog cleanup }
+paths! {
+    squall_explore::watchdog => DEFAULT_TIMEOUT HangReport PATIENCE Stuck Watchdog cleanup
+    print_before_exit
+}
 paths! { squall_explore::watchdog::cleanup => Guard defer run set_signals_handled signals_handled }
 paths! {
     squall_explore::what_if => Changed ModifiedPlan anew crash crash_after_event
@@ -90,7 +100,7 @@ paths! {
 }
 fields! {
     squall_explore::BoundedCoverage => { bound, runs, failed, undecided, complete_below,
-    found_violation, operations_in_calm, excluded, .. }
+    found_violation, operations_in_calm, excluded, crashes, .. }
 }
 methods! { impl for squall_explore::BoundedCoverage => describe is_cut_short }
 fields! {
@@ -101,10 +111,19 @@ methods! {
     impl for squall_explore::Coverage => add add_run from_intent gaps merge never uncovered
     uncovered_required vacuous
 }
-methods! { impl for squall_explore::Executor<'_> => first_difference observe test_repro }
+fields! {
+    squall_explore::CrashCounts => { points, changes, syncs, sends, ends, sampled, kills,
+    power_losses, duplicates, in_calm, has_mapped_stores, .. }
+}
+fields! { squall_explore::CrashCoverage => { nodes, limit, skips_startup, first, recovery, .. } }
 methods! {
-    impl<'a> for squall_explore::Executor<'a> => break_in_next_run keep_next_run record_repro run
-    run_with_decisions run_without_history runner subject write_trace
+    impl for squall_explore::Executor<'_> => first_difference observe recheck_repro test_repro
+    test_stored_repro
+}
+methods! {
+    impl<'a> for squall_explore::Executor<'a> => break_in_next_run inspect keep_next_run
+    record_repro run run_with_decisions run_without_history runner save_next_run subject
+    take_core_notes write_trace
 }
 fields! { squall_explore::Failures => { runs, example, judgement, cause } }
 methods! { impl for squall_explore::Failures => signature }
@@ -113,7 +132,7 @@ methods! {
     impl for squall_explore::FinishedRun => aborted broken_off from_ending lost signature symptom
 }
 fields! { squall_explore::Gap => { is_vacuous, label, problem, fix, waiver, .. } }
-methods! { impl for squall_explore::Gap => message }
+methods! { impl for squall_explore::Gap => message severity }
 variants! {
     squall_explore::MissingCoverage => Point(_), Look(_), Sample(_), Strike(_, _), Fault(_, _),
     Chance(_), Taken(_), Trigger(_), Operation
@@ -132,8 +151,8 @@ fields! {
     operations, events, simulated_ns, wall_ns }
 }
 methods! {
-    impl for squall_explore::Tally => add bounded for_planner gaps is_cut_short is_vacuous
-    lacks_expected_violation merge not_come vacuous warnings
+    impl for squall_explore::Tally => add bounded client_errors crash_losses for_planner gaps
+    is_cut_short is_vacuous lacks_expected_violation merge not_come vacuous warnings
 }
 methods! { impl<'a> for squall_explore::WorkerPool<'a> => new run run_until }
 fields! { squall_explore::bound_chart::BoundChart<'a> => { series, lanes, .. } }
@@ -161,7 +180,7 @@ fields! {
 }
 methods! {
     impl for squall_explore::causal_history::Step => describe describe_for_program first_word
-    implies_crash sentence tells word
+    implies_crash sentence stack_trace tells word
 }
 variants! {
     squall_explore::causal_history::StepKind => Delivery, Loss, Timer, Call, Answer, Fault,
@@ -190,6 +209,7 @@ variants! { squall_explore::explain::IngredientKind => Fault, Operation, Deliver
 fields! {
     squall_explore::explain::NearestPassingRun => { change, parting, common, fails, passes, plan }
 }
+fields! { squall_explore::explain::NeededDelays => { injected, remaining, delays, is_minimal, .. } }
 fields! { squall_explore::explain::Options<'a> => { scope, stop, many, .. } }
 variants! {
     squall_explore::explain::RemovalResult => Same, SameAtOtherTimes, Other(_), Passes, Undecided,
@@ -219,6 +239,12 @@ methods! {
 }
 fields! { squall_explore::repro::ReproError => { place, message } }
 methods! { impl for squall_explore::repro::ReproError => at_key format_with_file in_file }
+fields! { squall_explore::repro::StoredRepro => { repro, shrunk, .. } }
+methods! { impl for squall_explore::repro::StoredRepro => is_shrunk new parse to_json }
+fields! {
+    squall_explore::repro_test::ReproReruns => { delayed_failure, original, unexercised, .. }
+}
+methods! { impl for squall_explore::repro_test::ReproReruns => deciding_run }
 fields! {
     squall_explore::repro_test::ReproTest => { run, delayed_failure, original, unexercised, .. }
 }
@@ -241,10 +267,15 @@ fields! {
     squall_explore::shrink::Size => { events, faults, operations, nodes, clients, messages,
     simulated_ns }
 }
-methods! { impl for squall_explore::shrink::Size => describe_reduction from_run is_smaller_than of }
+methods! {
+    impl for squall_explore::shrink::Size => all_faults describe_reduction from_run is_smaller_than
+    of
+}
 variants! { squall_explore::shrink::StopReason => Complete, Spent, Stopped }
 methods! { impl for squall_explore::story::FirstEvents => lines }
-fields! { squall_explore::story::Selection => { events, focus, aftermath, remarks, .. } }
+fields! {
+    squall_explore::story::Selection => { events, focus, aftermath, remarks, stack_traces, .. }
+}
 fields! { squall_explore::story::Story => { roles, same, .. } }
 methods! { impl for squall_explore::story::Story => focus shows_output }
 methods! { impl for squall_explore::story::StoryBuilder => build detailed new select story wants }
@@ -252,6 +283,11 @@ fields! {
     squall_explore::sweep::CrashPointResult => { node, step, at_ns, skipped, judgement, signature }
 }
 methods! { impl for squall_explore::sweep::CrashPoints => new points }
+fields! {
+    squall_explore::sweep::ExhaustiveOptions => { bound, crash_nodes, crash_states,
+    keeps_duplicates, .. }
+}
+methods! { impl for squall_explore::sweep::ExhaustiveOptions => new }
 fields! { squall_explore::sweep::FailureGroup => { finding, repro, smaller } }
 fields! {
     squall_explore::sweep::Finding => { scenario, signature, cause, judgement, known, runs, seed,
@@ -267,10 +303,11 @@ methods! {
 }
 methods! { impl for squall_explore::sweep::KnownFailures => add covers }
 fields! { squall_explore::sweep::KnownGroup => { scenario, signature, cause, fingerprint } }
+fields! { squall_explore::sweep::MergedGroups => { groups, unshrunk, obstacles, .. } }
 methods! {
-    impl for squall_explore::sweep::OutputDir => failure file_path first_write_error leftovers note
-    open place read_repro record_error recover remove_repro seed_file_path seed_place write
-    write_repro write_summary
+    impl for squall_explore::sweep::OutputDir => failure file_path first_write_error leftovers
+    mark_reported note open place read_repro record_error recover remove_repro seed_file_path
+    seed_place track_unreported write write_repro write_summary
 }
 fields! { squall_explore::sweep::Progress => { runs, tallies, findings } }
 methods! { impl for squall_explore::sweep::Progress => before initial }

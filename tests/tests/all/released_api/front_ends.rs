@@ -15,10 +15,11 @@ paths! {
 }
 paths! { squall::example => Copies Message Replica }
 paths! {
-    squall::guide => catalogue checks ci coming_from debugging determinism exhaustive exit_codes
-    failures faults first_protocol glossary histories hosting limits linux maelstrom programs
-    protocols replay running scenarios servers services shrinking strategies sweeping tasks
-    time_and_disk upgrading vacuity workloads
+    squall::guide => bugs_found catalogue checks ci code_coverage coming_from compose crash_states
+    debugging determinism exhaustive exit_codes faults first_protocol glossary histories hosting
+    images inspecting linux maelstrom network_faults program_faults programs protocols replay
+    running scenarios servers services shrinking speed stability strategies sweeping tasks threads
+    time_and_disk upgrading workloads
 }
 paths! { squall::logs => Level LogFilter LogFilterError LogRecord enabled init record set_logger }
 paths! {
@@ -61,7 +62,7 @@ paths! { squall_scenarios => catalogue with_programs }
 fields! { squall::ByDebug<T> => (_) }
 methods! {
     impl for squall::Check => allow case check_determinism_every exhaustive faults finds holds
-    isolate named outcomes overlook plans scenario seed set twice_every workloads
+    isolate named outcomes overlook plans scenario seed set strategy twice_every workloads
 }
 variants! { squall::Either<A, B> => Left(_), Right(_) }
 fields! { squall::Elapsed => {} }
@@ -70,7 +71,7 @@ methods! {
     impl<M> for squall::Handle<M> where [M: squall::Message] => broadcast id now peers random_span
     recv send send_when_writable session sleep sync
 }
-methods! { impl for squall::Programs => finds holds seeds }
+methods! { impl for squall::Programs => crash_states exhaustive finds holds seeds }
 fields! { squall::channel::Closed => {} }
 methods! { impl<T> for squall::channel::OneshotReceiver<T> => recv wait }
 methods! { impl<T> for squall::channel::OneshotSender<T> => keep send try_send }
@@ -176,7 +177,7 @@ fields! { squall_replay::SavedPlan => { path, command } }
 variants! { squall_replay::ScreenExport => Text, Svg, Mermaid }
 methods! {
     impl<'a> for squall_replay::Session<'a> => handle_key new perform perform_action press recording
-    select_pending_panel settle suggest_command view
+    render select_pending_panel settle suggest_command view
 }
 fields! { squall_replay::StoryStep => { event, sentence, need } }
 fields! { squall_replay::Theme => { depth, ascii } }

@@ -1,7 +1,11 @@
-//! Pins that are not generated: a module that has been hidden since its release, and the methods
+//! Pins that are not generated: items that have been hidden since their release, and the methods
 //! of version 0.1.0 that have been renamed.
 
+paths! { squall::guide => failures limits vacuity }
 paths! { squall_check::markup => escaped is_command }
+paths! { squall_engine::network => ALL_SIDES EVERYWHERE }
+paths! { squall_engine::scenario::fault => HANDLER_EVENTS assign_default_names }
+paths! { squall_engine::units => FACTOR_ONE scale_span }
 
 fn handle_ask<M: squall::Message, R: 'static>(
     this: &squall::Handle<M>,

@@ -102,7 +102,7 @@ paths! {
 }
 paths! {
     squall_shared => accounts balance_timeline caller deadlines lasting lease_monitor list_cursors
-    outcomes renewals requests unseen watches
+    outcomes renewals requests rpc unique_ids unseen watches
 }
 paths! {
     squall_shared::accounts => ACCOUNTS Accounts AuditId Audits Balances EACH INITIAL_BALANCE Ledger
@@ -117,6 +117,8 @@ paths! { squall_shared::list_cursors => ListCursors ListDiff RecoverableLists Un
 paths! { squall_shared::outcomes => Outcomes }
 paths! { squall_shared::renewals => Renewals }
 paths! { squall_shared::requests => Received RequestStatus Requests check_retry home home_node }
+paths! { squall_shared::rpc => choose_server format_forwarded format_reply format_request }
+paths! { squall_shared::unique_ids => UniqueIds }
 paths! { squall_shared::unseen => ListCursors ListDiff RecoverableLists Unseen }
 paths! { squall_shared::watches => Changes Revision Seen WatchEvent Watches }
 fields! { squall_protocols::alerting::Alert => { target, lasts } }
@@ -591,7 +593,7 @@ methods! {
 fields! { squall_protocols::raft::Round => (_) }
 methods! {
     impl<S> for squall_protocols::raft::Server<S> where [S: squall_protocols::raft::Service] =>
-    among take_waiting with_batched_compaction with_leadership_transfer with_members
+    among has_recovered take_waiting with_batched_compaction with_leadership_transfer with_members
     with_votes_after_own_timeout
 }
 impl<Inner> squall_protocols::raft::Service for Implementor<Inner>
@@ -818,6 +820,7 @@ variants! { squall_shared::requests::RequestStatus<A> => New, Known, Answered(_)
 methods! {
     impl<A> for squall_shared::requests::Requests<A> where [A: Clone] => cache_reply new remember
 }
+methods! { impl for squall_shared::unique_ids::UniqueIds => advance current new }
 methods! { impl<C> for squall_shared::watches::Changes<C> => add compact first since }
 fields! { squall_shared::watches::Revision => (_) }
 methods! { impl for squall_shared::watches::Revision => next }
