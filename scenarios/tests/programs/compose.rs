@@ -17,7 +17,7 @@ impl Project {
         project.with("compose.yaml", compose)
     }
 
-    fn with(self, name: &str, contents: impl AsRef<[u8]>) -> Project {
+    pub(crate) fn with(self, name: &str, contents: impl AsRef<[u8]>) -> Project {
         fs::write(self.0.join(name), contents).expect("cannot write the file");
         self
     }

@@ -9,6 +9,7 @@ mod keep;
 mod maelstrom;
 mod needs;
 mod scaffold;
+mod signals;
 mod test_templates;
 
 use libtest_mimic::{Arguments, Trial};
@@ -74,6 +75,7 @@ fn main() -> ExitCode {
         keep::only_requested_run_writes_to_keep_directory,
         keep::hung_run_keeps_files_and_prints_events,
         keep::interrupted_run_keeps_files,
+        signals::flood_of_sigalrm_leaves_the_digest_unchanged,
         maelstrom::maelstrom_test_writes_reproducible_scenario,
         needs::own_installation_is_used_and_repro_follows_it,
         needs::plain_doctor_lists_absent_servers_and_succeeds,

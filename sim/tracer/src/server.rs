@@ -27,7 +27,8 @@ struct Requests(File);
 
 impl Read for Requests {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if interrupts::is_terminated() { Ok(0) } else { self.0.read(buffer) }
+        let read = || if interrupts::is_terminated() { Ok(0) } else { self.0.read(buffer) };
+        interrupts::interruptible(read)
     }
 }
 

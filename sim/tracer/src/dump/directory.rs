@@ -61,7 +61,7 @@ impl Writer {
     }
 
     pub(super) fn reserve(&mut self, bytes: u64) -> io::Result<()> {
-        if interrupts::is_terminated() {
+        if interrupts::interruptible(interrupts::is_terminated) {
             return Err(io::Error::other("the tracer was terminated"));
         }
         let exceeded = || io::Error::new(ErrorKind::QuotaExceeded, "the size limit is reached");

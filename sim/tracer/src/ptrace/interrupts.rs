@@ -1,6 +1,9 @@
 //! The signals that the tracer itself handles. They interrupt the tracer's `waitpid` while a traced
 //! thread computes for a long time. Only a diagnosis stops that thread.
 //!
+//! The signals are blocked outside [`interruptible`], so that no other syscall of the tracer fails
+//! with `EINTR` or transfers fewer bytes. `SA_RESTART` would not cover all syscalls.
+//!
 //! | signal | meaning |
 //! |---|---|
 //! | SIGALRM | a periodic tick, at which memory use is checked |
@@ -15,6 +18,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64};
 
 const TICK_MICROSECONDS: i64 = 100_000;
+const SIGNALS: [i32; 3] = [libc::SIGALRM, libc::SIGUSR1, libc::SIGTERM];
+/// [`SIGNALS`] as a signal set of the kernel.
+const BLOCKED: u64 = 1 << (SIGNALS[0] - 1) | 1 << (SIGNALS[1] - 1) | 1 << (SIGNALS[2] - 1);
 
 static TICKED: AtomicBool = AtomicBool::new(false);
 static DIAGNOSE: AtomicBool = AtomicBool::new(false);
@@ -38,18 +44,32 @@ extern "C" fn record(signal: i32) {
 pub(crate) fn install() -> Result<(), Error> {
     let tick = libc::timeval { tv_sec: 0, tv_usec: TICK_MICROSECONDS };
     let timer = libc::itimerval { it_interval: tick, it_value: tick };
+    set_signal_mask(BLOCKED);
     unsafe {
         let mut action: libc::sigaction = std::mem::zeroed();
-        libc::sigprocmask(libc::SIG_SETMASK, &raw const action.sa_mask, std::ptr::null_mut());
         libc::signal(libc::SIGCHLD, libc::SIG_DFL);
         action.sa_sigaction = record as *const () as usize;
-        for signal in [libc::SIGALRM, libc::SIGUSR1, libc::SIGTERM] {
+        for signal in SIGNALS {
             libc::sigaction(signal, &raw const action, std::ptr::null_mut());
         }
         libc::syscall(libc::SYS_setitimer, libc::ITIMER_REAL, &raw const timer, 0_usize);
     }
     let signal = Some(rustix::process::Signal::TERM);
     rustix::process::set_parent_process_death_signal(signal).during("watch the parent")
+}
+
+#[expect(unsafe_code, reason = "the kernel reads the eight bytes of `mask`")]
+fn set_signal_mask(mask: u64) {
+    unsafe { libc::syscall(libc::SYS_rt_sigprocmask, libc::SIG_SETMASK, &mask, 0_u64, 8_u64) };
+}
+
+/// Delivers the pending signals, and lets new ones interrupt `wait`, whose caller handles `EINTR`.
+/// A signal that arrives before `wait` blocks is acted on at the next tick.
+pub(crate) fn interruptible<T>(wait: impl FnOnce() -> T) -> T {
+    set_signal_mask(0);
+    let result = wait();
+    set_signal_mask(BLOCKED);
+    result
 }
 
 pub(crate) fn set_memory_limit(bytes: u64) {
@@ -60,6 +80,7 @@ pub(crate) fn set_last_syscall(number: i64) {
     LAST_SYSCALL.store(number, Relaxed);
 }
 
+/// Returns true if [`interruptible`] has delivered a SIGTERM.
 pub(crate) fn is_terminated() -> bool {
     TERMINATED.load(Relaxed)
 }

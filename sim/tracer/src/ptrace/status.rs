@@ -54,7 +54,7 @@ impl Tracee {
     /// Waits for the running thread to stop. Returns [`Failure::Gone`] if the thread exits instead.
     pub(crate) fn wait(&self) -> Result<Stop, Failure> {
         loop {
-            match waitpid(Pid::from_raw(self.host_tid), ALL_THREADS) {
+            match interrupts::interruptible(|| waitpid(Pid::from_raw(self.host_tid), ALL_THREADS)) {
                 Ok(Some((_, status))) => {
                     return match Stop::decode(status.as_raw()) {
                         Stop::Exited(status) => Err(Failure::Gone(Some(status))),
