@@ -109,6 +109,8 @@ fn default_owner(address: Ipv4Addr, roster: &Roster) -> Option<NodeId> {
 
 /// Returns the id of a client's connection. `number` must be unique within the run.
 pub(crate) fn connection_id(client: NodeId, number: u64) -> ClientId {
+    debug_assert!(client.is_client(), "{client} is a node");
+    debug_assert!(number >> CONNECTION_BITS == 0, "connection {number} would change its owner");
     ClientId((client.index() as u64) << CONNECTION_BITS | number)
 }
 

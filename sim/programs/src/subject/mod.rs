@@ -291,6 +291,7 @@ fn start_run<P: ProgramProtocol>(
         cores.includes_failed_exits = purpose == Purpose::Dump;
         cores
     });
+    debug_assert!(purpose == Purpose::Verdict || cores.is_some(), "a dump needs a directory");
     let run = Rc::new(Run::start(&plan, &programs, tracing, cores, P::STDOUT)?);
     run.interleaving().script = delay_script;
     test_templates::validate(&test_commands, &run.roster).map_err(PlanError)?;
@@ -407,6 +408,7 @@ fn resolve_host_files<P: ProgramProtocol>(
         test_templates::protect_testers(scenario, &test_commands);
         base[TEST_COMMANDS_KEY] = serde_json::json!(test_commands);
     }
+    debug_assert!(base.get(CHECKSUMS_KEY).is_none(), "`[config]` has a key that plans reserve");
     base[CHECKSUMS_KEY] = Value::from_iter(checksums);
     if crate::validate::find_name_fault(scenario).is_some() {
         base[NAME_SERVER_KEY] = true.into();

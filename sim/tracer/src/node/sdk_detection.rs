@@ -5,7 +5,7 @@ use super::sdk::selected_path;
 use crate::ptrace::{Address, Tracee};
 use crate::sandbox::SDK_VARIABLES;
 use crate::sections::Sections;
-use crate::stack::ProcessCode;
+use crate::stack::{Mapping, ProcessCode, read_mappings};
 pub(crate) use memchr::memmem::find;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -16,32 +16,15 @@ const COVERAGE_PREFIX: &[u8] = b"__sanitizer_cov_";
 const CHUNK_SIZE: u64 = 1 << 20;
 const HEAP_SIZE_MAX: u64 = 1 << 24;
 
-/// A line of `/proc/PID/maps`.
-struct Mapping {
-    range: Range<u64>,
-    is_writable: bool,
-    path: String,
-}
-
 /// The memory of a stopped process.
 pub(crate) struct ProcessImage<'t> {
     tracee: &'t Tracee,
     mappings: Vec<Mapping>,
 }
 
-fn parse_mapping(line: &str) -> Option<Mapping> {
-    let fields: Vec<&str> = line.splitn(6, ' ').collect();
-    let [range, permissions, _, _, _, path] = fields[..] else { return None };
-    let (start, end) = range.split_once('-')?;
-    let range = u64::from_str_radix(start, 16).ok()?..u64::from_str_radix(end, 16).ok()?;
-    Some(Mapping { range, is_writable: permissions.contains('w'), path: path.trim().to_string() })
-}
-
 impl ProcessImage<'_> {
     pub(crate) fn new(tracee: &Tracee) -> ProcessImage<'_> {
-        let maps = std::fs::read(format!("/proc/{}/maps", tracee.host_tid)).unwrap_or_default();
-        let mappings = String::from_utf8_lossy(&maps).lines().filter_map(parse_mapping).collect();
-        ProcessImage { tracee, mappings }
+        ProcessImage { tracee, mappings: read_mappings(tracee.host_tid) }
     }
 
     /// Returns true if the executable or a library has the code of an SDK.

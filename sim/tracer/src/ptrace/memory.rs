@@ -103,8 +103,17 @@ impl Buffers {
 impl Tracee {
     /// Calls `process_vm_readv` or `process_vm_writev`, and returns the number of bytes
     /// transferred.
+    ///
+    /// # Safety
+    ///
+    /// `local` must be the address and length of a buffer, which `process_vm_readv` may overwrite.
     #[expect(unsafe_code, reason = "callers pass a local buffer that is valid for the direction")]
-    fn transfer(&self, call: i64, local: [u64; 2], remote: &[[u64; 2]]) -> Result<usize, Failure> {
+    unsafe fn transfer(
+        &self,
+        call: i64,
+        local: [u64; 2],
+        remote: &[[u64; 2]],
+    ) -> Result<usize, Failure> {
         if local[1] == 0 {
             return Ok(0);
         }
@@ -118,15 +127,17 @@ impl Tracee {
         }
     }
 
+    #[expect(unsafe_code, reason = "`local` describes `into`, which is writable")]
     pub(crate) fn read_into(&self, remote: &[[u64; 2]], into: &mut [u8]) -> Result<(), Failure> {
         let local = [into.as_mut_ptr() as u64, into.len() as u64];
-        let count = self.transfer(libc::SYS_process_vm_readv, local, remote)?;
+        let count = unsafe { self.transfer(libc::SYS_process_vm_readv, local, remote) }?;
         if count == into.len() { Ok(()) } else { Err(Errno::FAULT.into()) }
     }
 
+    #[expect(unsafe_code, reason = "`local` describes `bytes`, which is only read")]
     fn write_from(&self, remote: &[[u64; 2]], bytes: &[u8]) -> Result<(), Failure> {
         let local = [bytes.as_ptr() as u64, bytes.len() as u64];
-        let count = self.transfer(libc::SYS_process_vm_writev, local, remote)?;
+        let count = unsafe { self.transfer(libc::SYS_process_vm_writev, local, remote) }?;
         if count == bytes.len() { Ok(()) } else { Err(Errno::FAULT.into()) }
     }
 

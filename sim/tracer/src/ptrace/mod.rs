@@ -80,13 +80,21 @@ pub(crate) struct Tracee {
     position: Position,
 }
 
+const _: () = assert!(size_of::<Registers>() == size_of::<libc::user_regs_struct>());
+
 impl Tracee {
     pub(crate) fn new(host_tid: i32) -> Tracee {
         Tracee { host_tid, registers: Registers::default(), position: Position::Elsewhere }
     }
 
+    /// Makes a ptrace request.
+    ///
+    /// # Safety
+    ///
+    /// If `request` takes `address` or `data` as a pointer into the tracer, that pointer must be
+    /// valid for all that the request reads or writes.
     #[expect(unsafe_code, reason = "each caller passes what its request reads or writes")]
-    fn request(&self, request: u32, address: u64, data: u64) -> Result<i64, Failure> {
+    unsafe fn request(&self, request: u32, address: u64, data: u64) -> Result<i64, Failure> {
         let result =
             unsafe { libc::syscall(libc::SYS_ptrace, request, self.host_tid, address, data) };
         from_libc(result).map_err(|errno| match errno {
@@ -97,27 +105,36 @@ impl Tracee {
 
     /// Makes a ptrace request that stores one word through its `data` argument, and returns that
     /// word.
+    #[expect(unsafe_code, reason = "each of the asserted requests writes one word")]
     fn request_word(&self, request: u32, address: u64) -> Result<u64, Failure> {
+        use libc::{PTRACE_GETEVENTMSG, PTRACE_GETSIGMASK, PTRACE_PEEKTEXT, PTRACE_PEEKUSER};
+        assert!(matches!(
+            request,
+            PTRACE_GETEVENTMSG | PTRACE_GETSIGMASK | PTRACE_PEEKTEXT | PTRACE_PEEKUSER
+        ));
         let mut word = 0_u64;
-        self.request(request, address, (&raw mut word) as u64)?;
+        unsafe { self.request(request, address, (&raw mut word) as u64) }?;
         Ok(word)
     }
 
+    #[expect(unsafe_code, reason = "`Registers` has the size of `user_regs_struct`")]
     pub(crate) fn registers(&self) -> Result<Registers, Failure> {
         let mut registers = Registers::default();
-        self.request(libc::PTRACE_GETREGS, 0, registers.0.as_mut_ptr() as u64)?;
+        unsafe { self.request(libc::PTRACE_GETREGS, 0, registers.0.as_mut_ptr() as u64) }?;
         Ok(registers)
     }
 
     /// Returns the x87 and SSE registers, in the layout of `FXSAVE`.
+    #[expect(unsafe_code, reason = "`user_fpregs_struct` has 512 bytes")]
     pub(crate) fn floating_point_registers(&self) -> Result<[u8; 512], Failure> {
         let mut registers = [0; _];
-        self.request(libc::PTRACE_GETFPREGS, 0, registers.as_mut_ptr() as u64)?;
+        unsafe { self.request(libc::PTRACE_GETFPREGS, 0, registers.as_mut_ptr() as u64) }?;
         Ok(registers)
     }
 
+    #[expect(unsafe_code, reason = "`Registers` has the size of `user_regs_struct`")]
     pub(crate) fn set_registers(&self, registers: &Registers) -> Result<(), Failure> {
-        self.request(libc::PTRACE_SETREGS, 0, registers.0.as_ptr() as u64).map(drop)
+        unsafe { self.request(libc::PTRACE_SETREGS, 0, registers.0.as_ptr() as u64) }.map(drop)
     }
 
     pub(crate) fn event_message(&self) -> Result<u64, Failure> {
@@ -125,10 +142,11 @@ impl Tracee {
     }
 
     /// Resumes the thread and delivers `signal` to it, unless `signal` is 0.
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn resume(&mut self, signal: i32, stop_at_syscall: bool) -> Result<(), Failure> {
         self.position = Position::Elsewhere;
         let request = if stop_at_syscall { libc::PTRACE_SYSCALL } else { libc::PTRACE_CONT };
-        self.request(request, 0, signal as u64).map(drop)
+        unsafe { self.request(request, 0, signal as u64) }.map(drop)
     }
 
     /// Reads the syscall at which the thread has just stopped.
@@ -253,13 +271,14 @@ impl Tracee {
     }
 
     /// Overwrites the tracee's memory even if it is read-only, and returns the old contents.
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn write_code(&self, address: u64, code: &[u8]) -> Result<Vec<u8>, Failure> {
         let mut old = Vec::new();
         for (at, chunk) in (address..).step_by(8).zip(code.chunks(8)) {
             let mut word = self.request_word(libc::PTRACE_PEEKTEXT, at)?.to_le_bytes();
             old.extend_from_slice(&word[..chunk.len()]);
             word[..chunk.len()].copy_from_slice(chunk);
-            self.request(libc::PTRACE_POKETEXT, at, u64::from_le_bytes(word))?;
+            unsafe { self.request(libc::PTRACE_POKETEXT, at, u64::from_le_bytes(word)) }?;
         }
         Ok(old)
     }

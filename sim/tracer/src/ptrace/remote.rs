@@ -74,9 +74,10 @@ impl Remote {
     }
 
     /// Continues a syscall after [`Remote::begin`].
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn proceed(&self) -> Result<Stop, Failure> {
         loop {
-            self.tracee.request(libc::PTRACE_CONT, 0, 0)?;
+            unsafe { self.tracee.request(libc::PTRACE_CONT, 0, 0) }?;
             match self.tracee.wait()? {
                 Stop::Seccomp
                     if self.tracee.registers()?.call().number != libc::SYS_sched_yield => {}
@@ -91,12 +92,13 @@ impl Remote {
     }
 
     /// Gives this thread the registers, the signal mask and the stop of `original`.
+    #[expect(unsafe_code, reason = "`vector` is an `iovec` that describes `bytes`")]
     pub(crate) fn imitate(&self, original: &Borrowed) -> Result<Tracee, Failure> {
         let mut bytes = vec![0_u8; XSTATE_SIZE_MAX];
         let mut vector = [bytes.as_mut_ptr() as u64, bytes.len() as u64];
         let (vector, from) = (vector.as_mut_ptr() as u64, &original.remote.tracee);
-        from.request(libc::PTRACE_GETREGSET, NT_X86_XSTATE, vector)?;
-        self.tracee.request(libc::PTRACE_SETREGSET, NT_X86_XSTATE, vector)?;
+        unsafe { from.request(libc::PTRACE_GETREGSET, NT_X86_XSTATE, vector) }?;
+        unsafe { self.tracee.request(libc::PTRACE_SETREGSET, NT_X86_XSTATE, vector) }?;
         self.stop_like(original)
     }
 

@@ -59,34 +59,41 @@ impl SignalInfo {
     }
 }
 
+const _: () = assert!(size_of::<SignalInfo>() == size_of::<libc::siginfo_t>());
+
 impl Tracee {
     pub(crate) fn signal_mask(&self) -> Result<SignalSet, Failure> {
         self.request_word(libc::PTRACE_GETSIGMASK, 8).map(SignalSet)
     }
 
+    #[expect(unsafe_code, reason = "the kernel reads the eight bytes of `mask`")]
     pub(super) fn set_signal_mask(&self, mask: SignalSet) -> Result<(), Failure> {
-        self.request(libc::PTRACE_SETSIGMASK, 8, (&raw const mask.0) as u64).map(drop)
+        unsafe { self.request(libc::PTRACE_SETSIGMASK, 8, (&raw const mask.0) as u64) }.map(drop)
     }
 
     /// Returns the `siginfo_t` of the signal that is about to be delivered.
+    #[expect(unsafe_code, reason = "`SignalInfo` has the size of `siginfo_t`")]
     pub(crate) fn signal_info(&self) -> Result<SignalInfo, Failure> {
         let mut info = SignalInfo::zeroed();
-        self.request(libc::PTRACE_GETSIGINFO, 0, (&raw mut info) as u64)?;
+        unsafe { self.request(libc::PTRACE_GETSIGINFO, 0, (&raw mut info) as u64) }?;
         Ok(info)
     }
 
+    #[expect(unsafe_code, reason = "`SignalInfo` has the size of `siginfo_t`")]
     pub(crate) fn set_signal_info(&self, info: &SignalInfo) -> Result<(), Failure> {
-        self.request(libc::PTRACE_SETSIGINFO, 0, std::ptr::from_ref(info) as u64).map(drop)
+        unsafe { self.request(libc::PTRACE_SETSIGINFO, 0, std::ptr::from_ref(info) as u64) }
+            .map(drop)
     }
 
     /// Returns the queued process-directed signals if `shared` is set, or else the signals directed
     /// at this thread.
+    #[expect(unsafe_code, reason = "`query` asks for as many entries as `batch` has")]
     pub(crate) fn signal_queue(&self, shared: bool) -> Result<Vec<SignalInfo>, Failure> {
         let (mut queue, mut batch) = (Vec::new(), [SignalInfo::zeroed(); 8]);
         loop {
             let query = [queue.len() as u64, u64::from(shared) | (batch.len() as u64) << 32];
             let (query, into) = ((&raw const query) as u64, batch.as_mut_ptr() as u64);
-            let count = self.request(libc::PTRACE_PEEKSIGINFO, query, into)? as usize;
+            let count = unsafe { self.request(libc::PTRACE_PEEKSIGINFO, query, into) }? as usize;
             queue.extend_from_slice(&batch[..count]);
             if count < batch.len() {
                 return Ok(queue);

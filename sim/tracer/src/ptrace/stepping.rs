@@ -5,18 +5,20 @@ use crate::arch::BREAKPOINT;
 
 impl Tracee {
     /// Overwrites one byte of code, and returns the old one.
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn replace_code_byte(&self, address: u64, byte: u8) -> Result<u8, Failure> {
         // An aligned word never extends past the end of the mapping.
         let (start, index) = (address & !7, (address & 7) as usize);
         let mut word = self.request_word(libc::PTRACE_PEEKTEXT, start)?.to_le_bytes();
         let old = std::mem::replace(&mut word[index], byte);
-        self.request(libc::PTRACE_POKETEXT, start, u64::from_le_bytes(word))?;
+        unsafe { self.request(libc::PTRACE_POKETEXT, start, u64::from_le_bytes(word)) }?;
         Ok(old)
     }
 
     /// Makes the running thread stop, with [`Stop::Trap`] unless another stop comes first.
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(super) fn request_stop(&self) -> Result<(), Failure> {
-        self.request(libc::PTRACE_INTERRUPT, 0, 0).map(drop)
+        unsafe { self.request(libc::PTRACE_INTERRUPT, 0, 0) }.map(drop)
     }
 
     /// Runs the thread until it is about to execute the instruction at `address`. Returns the stop
@@ -36,9 +38,10 @@ impl Tracee {
 
     /// Executes one instruction. Returns the stop that the thread came to instead, if any, such as
     /// a trapped syscall or a fault.
+    #[expect(unsafe_code, reason = "the request takes no pointer into the tracer")]
     pub(crate) fn step(&mut self) -> Result<Option<Stop>, Failure> {
         self.position = Position::Elsewhere;
-        self.request(libc::PTRACE_SINGLESTEP, 0, 0)?;
+        unsafe { self.request(libc::PTRACE_SINGLESTEP, 0, 0) }?;
         let stop = self.wait()?;
         // The kernel reports a step over a `syscall` instruction as `TRAP_BRKPT`.
         let has_stepped = stop == Stop::Signal(libc::SIGTRAP)
