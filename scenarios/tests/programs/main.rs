@@ -6,6 +6,7 @@ mod diagnostics;
 mod health;
 mod images;
 mod keep;
+mod limits;
 mod maelstrom;
 mod needs;
 mod scaffold;
@@ -42,6 +43,8 @@ fn main() -> ExitCode {
         compose::local_scenario_keeps_the_meaning_of_health_checks_and_paths,
         compose::differences_from_compose_are_warnings,
         compose::errors_in_scenario_keys_point_to_the_compose_file,
+        limits::oversized_compose_project_is_one_error_with_its_line,
+        limits::large_environments_are_merged,
         needs::another_version_in_the_cache_is_not_used,
         needs::missing_software_is_exit_2_with_the_command_that_doctor_prints,
         needs::patterns_skip_missing_software_and_all_skips_slow_scenarios,
@@ -75,6 +78,7 @@ fn main() -> ExitCode {
         keep::only_requested_run_writes_to_keep_directory,
         keep::hung_run_keeps_files_and_prints_events,
         keep::interrupted_run_keeps_files,
+        limits::endless_short_lines_violate_runs,
         signals::flood_of_sigalrm_leaves_the_digest_unchanged,
         maelstrom::maelstrom_test_writes_reproducible_scenario,
         needs::own_installation_is_used_and_repro_follows_it,

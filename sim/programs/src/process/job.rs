@@ -4,7 +4,9 @@ use squall_tracer::ipc::{ExitStatus, JobId, Output, Response, Stream};
 use std::borrow::Cow;
 
 /// How much a command may print, in bytes.
-pub(super) const MAX_OUTPUT: usize = 64 << 20;
+const MAX_OUTPUT: usize = 64 << 20;
+/// How many lines a command may print. A line takes about 64 bytes of memory, however short it is.
+const MAX_LINES: usize = 4_000_000;
 /// How many trailing bytes of output are kept once a command exceeds [`MAX_OUTPUT`].
 const OVERFLOW_TAIL_BYTES: usize = 4096;
 
@@ -31,32 +33,40 @@ pub(super) struct Job {
     partial: [(Stream, Vec<u8>); 2],
     /// The number of bytes that count towards [`MAX_OUTPUT`].
     output_size: usize,
+    /// The number of lines that count towards [`MAX_LINES`].
+    line_count: usize,
 }
 
 impl Job {
     pub(super) fn new(id: JobId) -> Job {
         let partial = [(Stream::Stdout, Vec::new()), (Stream::Stderr, Vec::new())];
-        Job { id, partial, output_size: 0 }
+        Job { id, partial, output_size: 0, line_count: 0 }
     }
 
     pub(super) fn exceeds_output_limit(&self) -> bool {
-        self.output_size > MAX_OUTPUT
+        self.output_size > MAX_OUTPUT || self.line_count > MAX_LINES
     }
 
     pub(super) fn exit_status<'r>(&self, response: &'r Response) -> Option<&'r ExitStatus> {
         response.exits.iter().find(|(job, _)| *job == self.id).map(|(_, status)| status)
     }
 
-    /// Resets the byte count for the output limit, keeping only the bytes of unterminated lines.
+    /// Resets the counts for the output limit, keeping only the bytes of unterminated lines.
     pub(super) fn reset_output_size(&mut self) {
         self.output_size = self.partial.iter().map(|(_, bytes)| bytes.len()).sum();
+        self.line_count = 0;
     }
 
     /// Appends this job's chunks of `output`, and returns the lines that are now complete.
     pub(super) fn assemble_lines(&mut self, output: &[Output]) -> Vec<OutputLine> {
         let id = self.id;
         let mut own = output.iter().filter(|chunk| chunk.job == id);
-        self.output_size += own.clone().map(|chunk| chunk.bytes.len()).sum::<usize>();
+        for Output { bytes, .. } in own.clone() {
+            self.output_size += bytes.len();
+            if !self.exceeds_output_limit() {
+                self.line_count += bytes.iter().filter(|byte| **byte == b'\n').count();
+            }
+        }
         let mut lines = Vec::new();
         if !self.exceeds_output_limit() {
             own.for_each(|chunk| self.push(chunk.stream, &chunk.bytes, &mut lines));
@@ -102,6 +112,11 @@ impl Job {
         }
         lines
     }
+}
+
+/// Describes a command that exceeds the output limit, as a verb phrase.
+pub(super) fn describe_overflow() -> String {
+    format!("prints more than {} MiB or {} million lines", MAX_OUTPUT >> 20, MAX_LINES / 1_000_000)
 }
 
 /// Describes an exit status as a verb phrase, such as `ended with status 1`.

@@ -8,7 +8,7 @@
 use super::crash_loop::CrashLoop;
 use super::deadline::Now;
 use super::final_health::FinalHealth;
-use super::job::{Job, MAX_OUTPUT, OutputLine};
+use super::job::{Job, OutputLine, describe_overflow};
 use super::launch;
 use super::portless::{Evidence, Identity};
 use super::readiness::Readiness;
@@ -217,7 +217,7 @@ impl Supervisor {
             self.observe_processes(run, now, seen);
         }
         if self.is_running() && self.job.exceeds_output_limit() {
-            self.fail(run, "ended", format!("prints more than {} MiB", MAX_OUTPUT >> 20));
+            self.fail(run, "ended", describe_overflow());
         } else if let Some(status) = self.job.exit_status(seen).filter(|_| self.is_running()) {
             let exit = self.server.explain_job_exit(status, now);
             self.on_exit(run, now, exit);

@@ -1,7 +1,7 @@
 //! A running command that must exit with status 0 before its deadline.
 
 use super::deadline::{Deadline, Now};
-use super::job::{Job, MAX_OUTPUT, describe_exit};
+use super::job::{Job, describe_exit, describe_overflow};
 use super::log::Log;
 use crate::preview;
 use squall::prelude::Span;
@@ -52,9 +52,7 @@ impl Task {
         }
         self.log.begin_event();
         let (reason, problem) = match status {
-            _ if self.job.exceeds_output_limit() => {
-                ("failed", format!("prints more than {} MiB", MAX_OUTPUT >> 20))
-            }
+            _ if self.job.exceeds_output_limit() => ("failed", describe_overflow()),
             Some(ExitStatus::Code(0)) => return Some(Ok(())),
             Some(status) => ("failed", describe_exit(status)),
             None if is_late => ("timeout", format!("did not end within {}", self.deadline.timeout)),

@@ -117,7 +117,8 @@ fn program_failures_are_reported_in_one_line() {
     assert_eq!(late, expected);
     let nodes = "[cluster]\nnodes = 1";
     let flood = sentence("flood", "'flood'", nodes);
-    assert!(flood.starts_with("trial on n1 prints more than 64 MiB; its last lines: "), "{flood}");
+    let expected = "trial on n1 prints more than 64 MiB or 4 million lines; its last lines: ";
+    assert!(flood.starts_with(expected), "{flood}");
     let missing = scenario("'x'", "[cluster]\nnodes = 1").replace("TRIAL", "no-such-server");
     let output = printed("missing", 1, &missing);
     let dirs = "/usr/local/sbin, /usr/local/bin, /usr/sbin, /usr/bin, /sbin, /bin";

@@ -2,7 +2,7 @@
 //! name in `include` and `extends`.
 
 use super::merge::{PathBase, apply_resets, clean, expand_text, merge, normalize_service};
-use super::source::{Location, Remarks, read_text};
+use super::source::{Expansion, Location, Remarks, read_text};
 use super::variables::Variables;
 use super::yaml::{self, Node, Value};
 use crate::host::exit::CliError;
@@ -47,6 +47,7 @@ pub(super) fn load<'a>(
         remarks: Remarks::default(),
         chain: Vec::new(),
         file_count: 0,
+        expansion: Expansion::default(),
     };
     let mut variables = Variables::new(shell);
     if dir.join(".env").is_file() {
@@ -70,6 +71,7 @@ struct Loader<'a> {
     /// The files and services that are being included or extended.
     chain: Vec<String>,
     file_count: usize,
+    expansion: Expansion,
 }
 
 /// A YAML document whose services may still extend others.
@@ -105,7 +107,7 @@ impl<'a> Loader<'a> {
                 }
             }
         }
-        let chosen = variables.get(PROJECT_NAME, start, &mut self.remarks);
+        let chosen = variables.get(PROJECT_NAME, start, &mut self.remarks)?;
         let mut name = chosen.filter(|it| !it.is_empty()).unwrap_or(name).to_ascii_lowercase();
         name.retain(|c| c.is_ascii_alphanumeric() || "-_".contains(c));
         Ok(name.trim_start_matches(['-', '_']).to_string())
@@ -253,6 +255,7 @@ impl<'a> Loader<'a> {
         };
         fields.finish(&mut self.remarks);
         self.chain.pop();
+        self.expansion.add(base.size(), "the uses of `extends`", &at)?;
         apply_resets(&mut base);
         (base.at, base.replaces) = (service.at.clone(), std::mem::take(&mut service.replaces));
         merge(&mut base, service, "");

@@ -6,6 +6,7 @@
 use super::volumes;
 use super::yaml::{Node, Value};
 use crate::host::exit::CliError;
+use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
 /// Converts the paths of one file into paths that are relative to the project directory.
@@ -96,13 +97,19 @@ fn items_of(node: &mut Node) -> Result<&mut [Node], CliError> {
     Ok(if let Value::List(items) = &mut node.value { items } else { &mut [] })
 }
 
+/// Of several entries with the same key, the mapping gets the last value.
+fn replace_by_map(node: &mut Node, entries: Vec<(String, Node)>) {
+    node.value = Value::Map(Vec::new());
+    node.extend(entries, &|_, old, new| *old = new);
+}
+
 fn names_to_map(node: &mut Node, options: fn(&Node) -> Node) -> Result<(), CliError> {
     if !matches!(node.value, Value::Map(_)) {
-        let mut map = node.with(Value::Map(Vec::new()));
+        let mut entries = Vec::new();
         for item in items_of(node)? {
-            map.set(item.text()?, options(item));
+            entries.push((item.text()?.to_string(), options(item)));
         }
-        node.value = map.value;
+        replace_by_map(node, entries);
     }
     Ok(())
 }
@@ -113,15 +120,15 @@ fn normalize_environment(node: &mut Node) -> Result<(), CliError> {
         Value::List(items) => items,
         _ => return Err(node.expected("a mapping or a list of `NAME=value`")),
     };
-    let mut map = node.with(Value::Map(Vec::new()));
+    let mut entries = Vec::new();
     for item in items {
         match item.text().map(|text| (text, text.split_once('='))) {
             Ok(("", _) | (_, Some(("", _)))) | Err(_) => return Err(item.expected("`NAME=value`")),
-            Ok((_, Some((name, value)))) => map.set(name, item.with_text(value)),
-            Ok((name, None)) => map.set(name, item.with(Value::Null)),
+            Ok((_, Some((name, value)))) => entries.push((name.to_string(), item.with_text(value))),
+            Ok((name, None)) => entries.push((name.to_string(), item.with(Value::Null))),
         }
     }
-    node.value = map.value;
+    replace_by_map(node, entries);
     Ok(())
 }
 
@@ -134,23 +141,29 @@ pub(super) fn merge(base: &mut Node, other: Node, key: &str) {
     match (&mut base.value, other.value) {
         (_, Value::Null) => {}
         (Value::Map(_), Value::Map(entries)) => {
-            for (name, node) in entries {
-                match base.get_mut(&name) {
-                    Some(old) if key != "environment" => merge(old, node, &name),
-                    _ => base.set(&name, node),
+            base.extend(entries, &|name, old, new| {
+                if key == "environment" {
+                    *old = new;
+                } else {
+                    merge(old, new, name);
                 }
-            }
+            });
         }
         (Value::List(items), Value::List(others))
             if !["command", "entrypoint", "test"].contains(&key) =>
         {
+            let mut indices = BTreeMap::new();
+            let mut first_index = |item: &Node, index: usize| {
+                identify(item, key)
+                    .map_or(index, |it| *indices.entry(it.to_string()).or_insert(index))
+            };
+            for (index, item) in items.iter().enumerate() {
+                first_index(item, index);
+            }
             for item in others {
-                let identity = identify(&item, key);
-                match items
-                    .iter()
-                    .position(|it| identity.is_some() && identify(it, key) == identity)
-                {
-                    Some(index) => items[index] = item,
+                let index = first_index(&item, items.len());
+                match items.get_mut(index) {
+                    Some(old) => *old = item,
                     None => items.push(item),
                 }
             }

@@ -160,14 +160,10 @@ fn apply_overrides(base: &mut Node, section: Node) -> Result<(), CliError> {
 /// conditions exclude each other.
 fn overlay(base: &mut Node, other: Node) {
     let Value::Map(entries) = other.value else { return };
-    for (key, node) in entries {
-        match (base.get_mut(&key), &node.value) {
-            (Some(old @ Node { value: Value::Map(_), .. }), Value::Map(_)) if key != "ready" => {
-                overlay(old, node);
-            }
-            _ => base.set(&key, node),
-        }
-    }
+    base.extend(entries, &|key, old, new| match (&old.value, &new.value) {
+        (Value::Map(_), Value::Map(_)) if key != "ready" => overlay(old, new),
+        _ => *old = new,
+    });
 }
 
 /// Returns the services that Compose would start, of which there is at least one.

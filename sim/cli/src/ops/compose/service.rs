@@ -158,7 +158,7 @@ fn is_in_active_profile(
     let profiles = fields.take_list("profiles")?;
     for profile in &profiles {
         let profile = profile.text()?;
-        let active = project.variables.get("COMPOSE_PROFILES", at, &mut project.remarks);
+        let active = project.variables.get("COMPOSE_PROFILES", at, &mut project.remarks)?;
         if active.unwrap_or_default().split(',').any(|name| [profile, "*"].contains(&name.trim())) {
             return Ok(true);
         }
@@ -203,7 +203,7 @@ fn read_environment(
     }
     for (name, node) in fields.take_fields("environment")?.entries {
         let value = match node.value {
-            Value::Null => project.variables.get(&name, &node.at, &mut project.remarks),
+            Value::Null => project.variables.get(&name, &node.at, &mut project.remarks)?,
             _ => Some(node.text()?.to_string()),
         };
         match value {

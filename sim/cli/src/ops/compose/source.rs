@@ -1,10 +1,13 @@
 //! Reads input files, and describes positions and problems in them.
 
 use crate::host::exit::CliError;
+use std::cell::Cell;
 use std::fmt;
 use std::fs;
 use std::path::Path;
 use std::rc::Rc;
+
+const MAX_EXPANSION_BYTES: usize = 32 << 20;
 
 /// A line of an input file.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -31,6 +34,27 @@ impl Location {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.file, self.line)
+    }
+}
+
+/// Counts the bytes that references copy, which can grow exponentially with the size of a file.
+#[derive(Default)]
+pub(super) struct Expansion(Cell<usize>);
+
+impl Expansion {
+    /// Counts a copy that is made at `at`. `references` names its cause, in the plural.
+    pub(super) fn add(
+        &self,
+        bytes: usize,
+        references: &str,
+        at: &Location,
+    ) -> Result<(), CliError> {
+        self.0.set(self.0.get() + bytes);
+        if self.0.get() > MAX_EXPANSION_BYTES {
+            let limit = MAX_EXPANSION_BYTES >> 20;
+            return Err(at.error(format!("{references} expand to more than {limit} MiB")));
+        }
+        Ok(())
     }
 }
 

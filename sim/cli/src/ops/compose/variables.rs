@@ -1,10 +1,11 @@
 //! Interpolates `${VARIABLE}` as Compose does, and reads `.env` files.
 
-use super::source::{Location, Remarks, read_text};
+use super::source::{Expansion, Location, Remarks, read_text};
 use super::yaml::{Node, Value};
 use crate::host::exit::CliError;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 /// The limit on defaults within defaults.
 const MAX_NESTING: usize = 32;
@@ -14,11 +15,13 @@ const MAX_NESTING: usize = 32;
 pub(super) struct Variables<'a> {
     shell: &'a dyn Fn(&str) -> Option<String>,
     from_files: BTreeMap<String, String>,
+    /// The count for the whole project, which clones share.
+    expansion: Rc<Expansion>,
 }
 
 impl<'a> Variables<'a> {
     pub(super) fn new(shell: &'a dyn Fn(&str) -> Option<String>) -> Variables<'a> {
-        Variables { shell, from_files: BTreeMap::new() }
+        Variables { shell, from_files: BTreeMap::new(), expansion: Rc::default() }
     }
 
     /// Adds the variables of `.env` files, except those that are already set.
@@ -39,10 +42,19 @@ impl<'a> Variables<'a> {
         self.from_files.insert(name.to_string(), value.to_string());
     }
 
-    pub(super) fn get(&self, name: &str, at: &Location, remarks: &mut Remarks) -> Option<String> {
-        let Some(value) = (self.shell)(name) else { return self.from_files.get(name).cloned() };
-        remarks.shell_variables.push((at.clone(), name.to_string()));
-        Some(value)
+    pub(super) fn get(
+        &self,
+        name: &str,
+        at: &Location,
+        remarks: &mut Remarks,
+    ) -> Result<Option<String>, CliError> {
+        let from_shell = (self.shell)(name);
+        if from_shell.is_some() {
+            remarks.shell_variables.push((at.clone(), name.to_string()));
+        }
+        let value = from_shell.or_else(|| self.from_files.get(name).cloned());
+        self.expansion.add(value.as_ref().map_or(0, String::len), "variables", at)?;
+        Ok(value)
     }
 
     /// Interpolates every value in the tree. Keys are left alone.
@@ -101,7 +113,7 @@ impl<'a> Variables<'a> {
         if name.is_empty() || modifier == ":" {
             return Err(invalid());
         }
-        let mut value = self.get(name, at, remarks);
+        let mut value = self.get(name, at, remarks)?;
         if modifier.starts_with(':') && value.as_deref() == Some("") {
             value = None;
         }
@@ -145,7 +157,7 @@ impl<'a> Variables<'a> {
                 return Err(at.error("expected `NAME=value`"));
             }
             let value = match assignment {
-                None => scope.get(name, &at, remarks),
+                None => scope.get(name, &at, remarks)?,
                 Some((_, value)) => {
                     let template = unquote(value, &mut lines.by_ref().map(|(line, _)| line))
                         .ok_or_else(|| at.error(format!("`{name}` has no closing quote")))?;

@@ -205,7 +205,7 @@ fn read_config(
         Source::Text(content.text()?.to_string())
     } else if let Some(node) = definition.get("environment") {
         let variable = node.text()?;
-        let value = project.variables.get(variable, &node.at, &mut project.remarks);
+        let value = project.variables.get(variable, &node.at, &mut project.remarks)?;
         Source::Text(value.ok_or_else(|| node.at.error(format!("`{variable}` is not set")))?)
     } else {
         return Err(definition

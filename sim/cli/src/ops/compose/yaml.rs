@@ -1,14 +1,14 @@
 //! Parses YAML into a tree with line numbers, resolving aliases and merge keys.
 
 use super::scalars;
-use super::source::{Location, Remarks};
+use super::source::{Expansion, Location, Remarks};
 use crate::host::exit::CliError;
 use saphyr_parser::{Event, Parser, ScalarStyle, StrInput};
 use std::collections::BTreeMap;
 
-/// Limits on nesting and on the values that aliases expand to.
 const MAX_DEPTH: usize = 64;
-const MAX_VALUES: usize = 200_000;
+/// The approximate memory of a value, without its text.
+const NODE_BYTES: usize = 64;
 
 /// A value. In a mapping, its location is that of its key.
 #[derive(Clone, Debug)]
@@ -71,6 +71,25 @@ impl Node {
             *old = node;
         } else if let Value::Map(entries) = &mut self.value {
             entries.push((key.to_string(), node));
+        }
+    }
+
+    /// Appends entries to a mapping, without a linear search for each. For a key that is already
+    /// there, calls `combine` with the key, the old value and the new one.
+    pub(super) fn extend(
+        &mut self,
+        others: Vec<(String, Node)>,
+        combine: &dyn Fn(&str, &mut Node, Node),
+    ) {
+        let Value::Map(entries) = &mut self.value else { return };
+        let mut indices = BTreeMap::new();
+        indices.extend(entries.iter().map(|(key, _)| key.clone()).zip(0_usize..));
+        for (key, node) in others {
+            let index = *indices.entry(key.clone()).or_insert(entries.len());
+            match entries.get_mut(index) {
+                Some((_, old)) => combine(&key, old, node),
+                None => entries.push((key, node)),
+            }
         }
     }
 
@@ -137,12 +156,24 @@ impl Node {
         self.entries_mut().iter_mut().for_each(|(_, node)| node.relocate(at));
     }
 
-    fn size(&self) -> usize {
-        1 + match &self.value {
-            Value::Null | Value::Text(_) | Value::Literal(_) => 0,
+    /// Returns the approximate memory of a copy, in bytes.
+    pub(super) fn size(&self) -> usize {
+        let contents = match &self.value {
+            Value::Null => 0,
+            Value::Text(text) | Value::Literal(text) => text.len(),
             Value::List(items) => items.iter().map(Node::size).sum(),
-            Value::Map(entries) => entries.iter().map(|(_, node)| node.size()).sum(),
-        }
+            Value::Map(entries) => entries.iter().map(|(key, node)| key.len() + node.size()).sum(),
+        };
+        NODE_BYTES + contents
+    }
+
+    /// Returns the number of levels of values inside this one.
+    fn height(&self) -> usize {
+        let highest = match &self.value {
+            Value::List(items) => items.iter().map(Node::height).max(),
+            _ => self.entries().iter().map(|(_, node)| node.height()).max(),
+        };
+        highest.map_or(0, |height| height + 1)
     }
 }
 
@@ -213,7 +244,8 @@ pub(super) fn parse(text: &str, start: &Location) -> Result<Vec<Node>, CliError>
         return Err(start.with_line(index + 1).error("replace the no-break space with a space"));
     }
     let parser = Parser::new_from_str(text);
-    let mut builder = Builder { parser, start, anchors: BTreeMap::new(), values: 0 };
+    let mut builder =
+        Builder { parser, start, anchors: BTreeMap::new(), expansion: Expansion::default() };
     let mut documents = Vec::new();
     loop {
         match builder.next_event()? {
@@ -231,7 +263,7 @@ struct Builder<'a> {
     parser: Parser<'a, StrInput<'a>>,
     start: &'a Location,
     anchors: BTreeMap<usize, Node>,
-    values: usize,
+    expansion: Expansion,
 }
 
 impl<'a> Builder<'a> {
@@ -248,7 +280,9 @@ impl<'a> Builder<'a> {
 
     /// Builds the value that begins with `event`.
     fn build(&mut self, event: Event<'a>, at: Location, depth: usize) -> Result<Node, CliError> {
-        if depth > MAX_DEPTH {
+        let aliased =
+            if let Event::Alias(anchor) = &event { self.anchors.get(anchor) } else { None };
+        if depth + aliased.map_or(0, Node::height) > MAX_DEPTH {
             return Err(at.error(format!("values are nested more than {MAX_DEPTH} deep")));
         }
         let (value, anchor, tag) = match event {
@@ -274,6 +308,7 @@ impl<'a> Builder<'a> {
         };
         // The parser numbers anchors from 1.
         if anchor > 0 {
+            self.expansion.add(node.size(), "aliases", &node.at)?;
             self.anchors.insert(anchor, node.clone());
         }
         Ok(node)
@@ -281,10 +316,7 @@ impl<'a> Builder<'a> {
 
     fn expand_alias(&mut self, anchor: usize, at: Location) -> Result<Node, CliError> {
         let node = self.anchors.get(&anchor).ok_or_else(|| at.error("an alias contains itself"))?;
-        self.values += node.size();
-        if self.values > MAX_VALUES {
-            return Err(at.error(format!("aliases expand to more than {MAX_VALUES} values")));
-        }
+        self.expansion.add(node.size(), "aliases", &at)?;
         Ok(Node { at, ..node.clone() })
     }
 
@@ -300,6 +332,7 @@ impl<'a> Builder<'a> {
 
     fn build_map(&mut self, depth: usize) -> Result<Value, CliError> {
         let (mut entries, mut merged) = (Vec::<(String, Node)>::new(), Vec::new());
+        let mut lines = BTreeMap::new();
         loop {
             let key = match self.next_event()? {
                 (Event::MappingEnd, _) => break,
@@ -313,8 +346,7 @@ impl<'a> Builder<'a> {
                     Value::List(maps) => merged.extend(maps),
                     _ => merged.push(node),
                 }
-            } else if let Some((_, first)) = entries.iter().find(|(other, _)| *other == name) {
-                let line = first.at.line;
+            } else if let Some(line) = lines.insert(name.clone(), node.at.line) {
                 return Err(node.at.error(format!("`{name}` is already defined on line {line}")));
             } else {
                 entries.push((name, node));
@@ -323,7 +355,7 @@ impl<'a> Builder<'a> {
         // The mapping's own keys take precedence, then those of earlier merged mappings.
         for map in merged {
             for (name, node) in map.into_fields("<<")?.entries {
-                if entries.iter().all(|(other, _)| *other != name) {
+                if lines.insert(name.clone(), node.at.line).is_none() {
                     entries.push((name, node));
                 }
             }
