@@ -94,8 +94,7 @@ fn check_no_message_lost(
     timeline: &Timeline,
 ) -> Verdict {
     let mut accounted_for: BTreeSet<u64> = processed_messages(world).collect();
-    accounted_for
-        .extend(consumers_at_rest(world).flat_map(|(_, consumer)| consumer.unprocessed_messages()));
+    accounted_for.extend(timeline.unprocessed_messages());
     for broker in brokers_at_rest(world) {
         let queue = broker.queue();
         accounted_for.extend(

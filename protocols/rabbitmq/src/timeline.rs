@@ -30,6 +30,7 @@ struct ObservedConsumer {
     delivery: Option<Delivery>,
     response: Option<(Operation, u64)>,
     message: Option<u64>,
+    unprocessed: Vec<u64>,
 }
 
 struct Step {
@@ -110,6 +111,7 @@ impl Timeline {
             delivery: consumer.last_delivery,
             response: consumer.last_response.clone(),
             message: consumer.current_message(),
+            unprocessed: consumer.unprocessed_messages().collect(),
         };
         let before = self.consumers.entry(node).or_default();
         if before.channel.is_some() && before.channel != now.channel {
@@ -131,6 +133,12 @@ impl Timeline {
             record(Action::Responded(operation, message));
         }
         *before = now;
+    }
+
+    /// Returns the messages that each running consumer held when it was last at rest. The world
+    /// does not show the memory of a consumer that is waiting for its disk.
+    pub(super) fn unprocessed_messages(&self) -> impl Iterator<Item = u64> {
+        self.consumers.values().flat_map(|consumer| &consumer.unprocessed).copied()
     }
 
     fn find(&self, action: &Action) -> Option<&Step> {

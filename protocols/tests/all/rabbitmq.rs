@@ -40,6 +40,11 @@ fn automatic_acks_lose_unprocessed_messages() {
 }
 
 #[test]
+fn message_of_consumer_that_syncs_when_the_run_ends_is_not_lost() {
+    scenario::<Rabbitmq>("automatic-acks").set("faults=[]").seed(1).holds();
+}
+
+#[test]
 fn poison_message_loops_forever_without_delivery_limit() {
     let scenario = scenario::<Rabbitmq>("poison-message");
     scenario.clone().seeds(0..3).finds("queue-drains");
