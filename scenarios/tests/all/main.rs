@@ -8,3 +8,4 @@ mod killed_sweep;
 mod process;
 mod requirements;
 mod terminal;
+mod without_faults;
