@@ -26,8 +26,8 @@ pub(crate) fn command(words: &[String], program: &Program, node: NodeId, run: &R
         command.words.push(if is_literal(word) { word.clone() } else { expand(word) });
     }
     command.environment = image.map(|image| image.config.environment.clone()).unwrap_or_default();
+    command.environment.retain(|(name, _)| !program.environment.contains_key(name));
     for (name, value) in &program.environment {
-        command.environment.retain(|(other, _)| other != name);
         command.environment.push((name.clone(), expand(value)));
     }
     command
