@@ -2,7 +2,7 @@
 
 use crate::config::{Client, Config, Limits, Program, parse_signal};
 use crate::{client, placeholders, validate_commands};
-use squall::engine::scenario::fault::{Disk, Fault};
+use squall::engine::scenario::fault::{Disk, KindSpec};
 use squall::engine::scenario::{Roster, Scenario};
 use squall::prelude::Ratio;
 
@@ -51,7 +51,7 @@ fn validate_site_faults(scenario: &Scenario, config: &Config) -> Result<(), Inva
         let kind = node.map_or(selector, |node| crate::config::kind_of(node, &roster));
         config.programs.get(kind).is_some_and(|program| !has_sites(program))
     };
-    for fault in scenario.faults.iter().filter(|fault| fault.added_keys().at_site.is_some()) {
+    for fault in scenario.faults.iter().filter(|fault| fault.spec().at_site.is_some()) {
         if !config.programs.values().any(has_sites)
             || fault.nodes.is_some() && fault.selectors().all(lacks_sites)
         {
@@ -255,11 +255,11 @@ pub(crate) fn reject_name_faults(scenario: &Scenario) -> Result<(), InvalidSetti
 
 /// Returns the path of a table with a fault of addresses or names.
 pub(crate) fn find_name_fault(scenario: &Scenario) -> Option<&'static [&'static str]> {
-    let mut keys = scenario.faults.iter().map(Fault::added_keys);
-    if keys.any(|keys| keys.address.is_some() || keys.dns.is_some()) {
+    let mut kinds = scenario.faults.iter().map(|fault| fault.spec().kind);
+    if kinds.any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_))) {
         return Some(&["faults"]);
     }
-    let chaos = scenario.chaos.added_keys();
+    let chaos = scenario.chaos.spec();
     match (chaos.address, chaos.dns) {
         (None, None) => None,
         (Some(_), _) => Some(&["chaos", "address"]),

@@ -3,7 +3,7 @@
 
 use crate::base::ids::{LocalTime, NodeId, WallTime};
 use crate::base::units::Span;
-use crate::config::scenario::fault::{Fault, Unsynced};
+use crate::config::scenario::fault::{Fault, KindSpec, Unsynced};
 
 /// The clocks of a machine.
 #[derive(Clone, Copy, Debug)]
@@ -38,6 +38,9 @@ pub struct FaultNotice {
     pub phase: FaultPhase,
     /// The fault as it is in the plan.
     pub fault: Fault,
+    /// The decoded kind of `fault`.
+    #[doc(hidden)]
+    pub kind: KindSpec,
     /// All nodes that get this notice.
     pub targets: Vec<NodeId>,
     /// The time until the fault ends at the latest, or `None` if it may never end.

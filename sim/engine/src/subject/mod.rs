@@ -4,6 +4,7 @@
 mod adapter;
 mod capabilities;
 mod options;
+mod search;
 mod thread_delays;
 mod validate;
 
@@ -11,6 +12,7 @@ pub use crate::planner::Planner;
 pub use adapter::ProtocolSubject;
 pub use capabilities::Capabilities;
 pub use options::{Decisions, OutputPaths, Report, RunOptions, RunOutput};
+pub use search::Stalls;
 pub use thread_delays::{DelayScript, ThreadDelay};
 
 #[doc(hidden)]
@@ -194,6 +196,21 @@ pub trait Subject: Send + Sync {
     ) -> Result<Inspection, PlanError> {
         let _ = (request, tracker);
         Err(no_programs_error(plan))
+    }
+
+    /// Makes every change to a file a step of `plan`'s nodes, as it always is for Rust nodes.
+    #[doc(hidden)]
+    fn enable_change_steps(&self, plan: &mut Plan) {
+        if self.capabilities().external_processes {
+            search::enable_change_steps(plan);
+        }
+    }
+
+    /// Makes the threads of the nodes of `kind` stall, and lists that in `plan.varied`. A value
+    /// that the scenario sets is kept. Returns false if the nodes cannot or must not stall.
+    #[doc(hidden)]
+    fn enable_stalls(&self, plan: &mut Plan, kind: &str, stalls: Stalls) -> bool {
+        self.capabilities().external_processes && search::enable_stalls(plan, kind, stalls)
     }
 
     /// Returns the commands that a run of `plan` starts. Most protocols start none.

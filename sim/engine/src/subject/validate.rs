@@ -4,6 +4,7 @@
 use super::PlanError;
 use crate::api::protocol::{ConfigError, Protocol};
 use crate::config::plan::{Override, Plan};
+use crate::config::scenario::fault::KindSpec;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::schema::TableDoc;
 use crate::config::scenario::tables::Scenario;
@@ -42,10 +43,11 @@ pub(super) fn check_connectionless(
     document: &Document,
     scenario: &Scenario,
 ) -> Result<(), ScenarioError> {
-    let fault = scenario.faults.iter().position(|it| it.added_keys().connection.is_some());
+    let fault =
+        scenario.faults.iter().position(|it| matches!(it.kind().spec(), KindSpec::Connection(_)));
     let (path, key) = if let Some(index) = fault {
         (steps!["faults", index, "connection"].to_vec(), "connection")
-    } else if scenario.chaos.added_keys().connection.is_some() {
+    } else if scenario.chaos.spec().connection.is_some() {
         (steps!["chaos", "connection"].to_vec(), "connection")
     } else if scenario.network.idle_timeout().is_some() {
         (steps!["network", "idle_timeout"].to_vec(), "idle_timeout")

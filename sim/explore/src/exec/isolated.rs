@@ -21,7 +21,7 @@ use squall_engine::run::Ending;
 use squall_engine::scenario::schema::TableDoc;
 use squall_engine::scenario::{Document, ProtocolInfo, Roster, Scenario, ScenarioError};
 use squall_engine::subject::{
-    Capabilities, Finding, OutputPaths, PlanError, RunOptions, RunOutput, Subject,
+    Capabilities, Finding, OutputPaths, PlanError, RunOptions, RunOutput, Stalls, Subject,
 };
 use squall_engine::trace::Reader;
 use std::process::Command;
@@ -253,6 +253,14 @@ impl Subject for Isolated {
 
     fn capabilities(&self) -> Capabilities {
         self.subject.capabilities()
+    }
+
+    fn enable_change_steps(&self, plan: &mut Plan) {
+        self.subject.enable_change_steps(plan);
+    }
+
+    fn enable_stalls(&self, plan: &mut Plan, kind: &str, stalls: Stalls) -> bool {
+        self.subject.enable_stalls(plan, kind, stalls)
     }
 
     fn starts_programs(&self) -> bool {

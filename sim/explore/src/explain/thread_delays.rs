@@ -11,6 +11,7 @@ use crate::shrink::Run;
 use serde::Serialize;
 use serde_json::Value;
 use squall_engine::plan::Plan;
+use squall_engine::scenario::fault::KindSpec;
 use squall_engine::subject::{DelayScript, RunOptions, RunOutput, Subject, ThreadDelay};
 
 /// Maximum number of runs in a search.
@@ -103,7 +104,7 @@ fn can_delay_threads(plan: &Plan) -> bool {
     let restarts = plan.faults.iter().filter_map(|fault| fault.restart.as_ref());
     enables_delays("config", &plan.config)
         || restarts.flat_map(|it| &it.config).any(|(key, value)| enables_delays(key, value))
-        || plan.faults.iter().any(|fault| fault.added_keys().stall.is_some())
+        || plan.faults.iter().any(|fault| matches!(fault.spec().kind, KindSpec::ThreadStall(_)))
 }
 
 fn with_script(plan: &Plan, script: &DelayScript) -> Plan {

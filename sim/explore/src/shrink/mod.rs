@@ -514,9 +514,9 @@ impl<'a, 'b> Shrinker<'a, 'b> {
                 fault.set_length(Some(length));
             }
             // A fault that waits would begin its wait again at the later time.
-            let keys = fault.added_keys();
-            let skips_syncs = keys.before_sync.is_some_and(|wait| wait.nth > Some(1));
-            if fault.within.is_none() && keys.at_site.is_none() && !skips_syncs {
+            let spec = fault.spec();
+            let skips_syncs = spec.before_sync.is_some_and(|wait| wait.nth > Some(1));
+            if fault.within.is_none() && spec.at_site.is_none() && !skips_syncs {
                 fault.at = at.or(fault.at);
             }
         }

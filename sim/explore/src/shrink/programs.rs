@@ -240,7 +240,7 @@ impl Shrinker<'_, '_> {
 /// Returns true if the fault's start depends on how many events or steps precede it.
 fn counts_events(fault: &Fault) -> bool {
     fault.when.is_some()
-        || fault.added_keys().at_site.is_some()
+        || fault.spec().at_site.is_some()
         || [fault.handler, fault.past, fault.step, fault.after_step].iter().any(Option::is_some)
 }
 

@@ -4,7 +4,7 @@
 use super::machine::KernelActivity;
 use super::{Machine, Run};
 use squall::engine::machine::{FaultNotice, FaultPhase};
-use squall::engine::scenario::fault::{AddedKeys, Damage, DamageAction, SyscallClass};
+use squall::engine::scenario::fault::{Damage, DamageAction, KindSpec, SyscallClass};
 use squall_tracer::ipc::{self, Input, SyscallFault};
 use std::num::NonZeroU32;
 
@@ -13,10 +13,9 @@ pub(super) fn apply(
     machine: &mut Machine,
     run: &Run,
     notice: &FaultNotice,
-    keys: &AddedKeys,
 ) -> Option<KernelActivity> {
     const NOT_RUNNING: &str = "its program is not running";
-    if let Some(damage) = &keys.damage {
+    if let KindSpec::Damage(damage) = &notice.kind {
         let place = damage.offset.map(|offset| format!(" at offset {offset}")).unwrap_or_default();
         let (files, is_delete) = (&damage.files, damage.action == DamageAction::Delete);
         let reason = if is_delete {
@@ -27,14 +26,14 @@ pub(super) fn apply(
         return Some(machine.inject(run, damage_input(damage, notice.seed), Some(reason)));
     }
     let job = machine.program_job;
-    let (fault, reason) = if keys.exhaust.is_some() {
+    let (fault, reason) = if matches!(notice.kind, KindSpec::Exhaust(_)) {
         (job.map(SyscallFault::Exhaust), "its program needed no new descriptor")
-    } else if let Some(stall) = &keys.stall {
+    } else if let KindSpec::ThreadStall(stall) = &notice.kind {
         let (class, skip) = (convert_class(stall.syscall), stall.skip);
         let fault = job.map(|job| SyscallFault::Stall { job, class, skip });
         (fault, "no thread of its program reached such a syscall")
     } else {
-        let disk = notice.fault.disk.as_ref()?;
+        let KindSpec::Disk(disk) = &notice.kind else { return None };
         let (read_ppm, write_ppm) = (disk.read_error.as_ppm(), disk.write_error.as_ppm());
         let fault = SyscallFault::IoErrors { read_ppm, write_ppm, seed: notice.seed };
         (Some(fault), "no read or write failed")

@@ -5,7 +5,7 @@ use crate::config::{Config, Filesystem, Program, Threads};
 use squall::code_coverage::Collector;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
-use squall::engine::scenario::fault::{Crash, Fault};
+use squall::engine::scenario::fault::{Crash, Fault, KindSpec};
 use squall::prelude::*;
 use squall_tracer::ipc::{DiskSettings, FilesystemModel, Settings};
 use std::path::PathBuf;
@@ -25,12 +25,13 @@ pub(super) fn tracer_settings(plan: &Plan, config: &Config, roster: &Roster) -> 
     let stream = &plan.network.stream;
     let mut settings = Settings::default();
     settings.hosts = hosts_file(roster, &Addresses::new(config, roster));
-    let mut added_keys = plan.faults.iter().map(Fault::added_keys);
-    settings.has_name_faults = added_keys.any(|keys| keys.address.is_some() || keys.dns.is_some());
+    let kinds: Vec<KindSpec> = plan.faults.iter().map(|fault| fault.spec().kind).collect();
+    settings.has_name_faults =
+        kinds.iter().any(|kind| matches!(kind, KindSpec::Address(_) | KindSpec::Dns(_)));
     settings.tcp.idle_timeout = plan.network.idle_timeout().map(Span::as_nanos);
     settings.keep = config.keep.as_ref().map(PathBuf::from);
     settings.shuffle_threads = config.threads == Threads::Shuffled;
-    settings.can_exhaust = plan.faults.iter().any(|fault| fault.added_keys().exhaust.is_some());
+    settings.can_exhaust = kinds.iter().any(|kind| matches!(kind, KindSpec::Exhaust(_)));
     settings.has_images = config.programs.values().any(Program::has_image);
     settings.measures_coverage = Collector::current().is_some();
     settings.disk = disk_settings(&plan.faults, config);

@@ -172,7 +172,7 @@ impl ProgramProtocol for Maelstrom {
             return invalid(&["cluster", "nodes"], message);
         }
         reject_name_faults(scenario)?;
-        if scenario.faults.iter().any(|fault| fault.added_keys().at_site.is_some()) {
+        if scenario.faults.iter().any(|fault| fault.spec().at_site.is_some()) {
             return invalid(&["faults"], "`at_site` needs the protocol `programs`");
         }
         validate_faults(scenario)

@@ -69,7 +69,7 @@ impl BudgetCategory {
 #[must_use]
 #[doc(hidden)]
 pub fn budget_categories(kind: FaultKind<'_>) -> &'static [BudgetCategory] {
-    kind.behaviour().budget_claims()
+    kind.spec().behaviour().budget_claims()
 }
 
 /// A budget violation: the number of affected nodes and the limit that it exceeds.

@@ -38,9 +38,9 @@ pub mod fault {
     #[doc(hidden)]
     pub use crate::compat::scenario_fault::*;
     pub use crate::faults::kinds::{
-        AddedKeys, Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection,
-        ConnectionAction, Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust,
-        Fault, FaultKind, Hold, Join, Lag, LinkEndpoints, Membership, Partition, Pause, Restart,
+        Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection, ConnectionAction,
+        Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust, Fault, FaultKind,
+        FaultSpec, Hold, Join, KindSpec, Lag, LinkEndpoints, Membership, Partition, Pause, Restart,
         Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall, Unsynced, Wipe,
         assign_default_names,
     };

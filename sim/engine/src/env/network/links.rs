@@ -119,7 +119,7 @@ impl ProfileTable {
         base: &LinkProfile,
     ) -> Option<ProfileTable> {
         let mut entries = zones::latency_overrides(table, roster);
-        entries.extend(table.link_overrides().iter().map(|link| {
+        entries.extend(table.real_links().map(|link| {
             let (first, second, bidirectional) = link_endpoints(link);
             let set = LinkSet::new(
                 roster.participants().count(),

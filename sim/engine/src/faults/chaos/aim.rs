@@ -32,7 +32,7 @@ pub(crate) fn aim_crashes_at_syncs(faults: &mut [Fault], storm_end: Span, seed: 
         if is_aimed && within > Span::ZERO && fault.revision() > 0 {
             let (nth, within) = (Some(skipped + 1), within.min(WAIT_MAX));
             let wait = BeforeSync { nth, within, across_blocks };
-            fault.edit_added_keys(&mut |keys| keys.before_sync = Some(wait));
+            fault.edit(&mut |spec| spec.before_sync = Some(wait));
         }
     }
 }

@@ -42,9 +42,9 @@ pub fn generate_faults(scenario: &Scenario, roster: &Roster, seed: u64) -> Vec<F
     let chaos = &scenario.chaos;
     let mut faults =
         if chaos.swarm { chaos.swarm(seed).draw(&context) } else { chaos.draw(&context) };
-    if chaos.added_keys().revision == Some(0) {
+    if chaos.spec().revision == Some(0) {
         for fault in faults.iter_mut().filter(|fault| fault.has_revisions()) {
-            fault.edit_added_keys(&mut |keys| keys.revision = Some(0));
+            fault.edit(&mut |spec| spec.revision = Some(0));
         }
     }
     faults
@@ -102,7 +102,7 @@ impl ChaosContext<'_> {
     pub(crate) fn limit_to_wipe_budget(&self, kind: &str, mut faults: Vec<Fault>) -> Vec<Fault> {
         let mut lost: Vec<NodeId> = Vec::new();
         faults.retain(|fault| {
-            if !fault.behaviour().budget_claims().contains(&BudgetCategory::Wiped) {
+            if !fault.kind().spec().behaviour().budget_claims().contains(&BudgetCategory::Wiped) {
                 return true;
             }
             let node = fault.selectors().find_map(|name| self.roster.find(name));

@@ -2,7 +2,7 @@
 //! follow after a delay.
 
 use super::crash::select_group;
-use super::{ActiveFault, AddedKeys, Extent, FaultBehaviour, FaultContext, FaultGenerator};
+use super::{ActiveFault, Extent, FaultBehaviour, FaultContext, FaultGenerator, KindSpec};
 use crate::api::machine::FaultPhase;
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
@@ -177,12 +177,12 @@ impl FaultGenerator for ChaosAddress {
                 node.map(|node| Target::One(context.roster.name(node)))
             };
             let Some(target) = target else { continue };
-            let address = Some(Address { down: SpanRange::exactly(down), dns_delay });
+            let address = Address { down: SpanRange::exactly(down), dns_delay };
             faults.push(Fault {
                 name: named_fault("address", faults.len()).name,
                 at: Some(SpanRange::exactly(at)),
                 nodes: Some(target),
-                ..Fault::from_added_keys(&AddedKeys { address, ..AddedKeys::default() })
+                ..KindSpec::Address(address).into_fault()
             });
         }
         faults

@@ -61,16 +61,13 @@ fn check_points(table: &TableValidator<'_>, points: &[String]) -> Result<(), Sce
 /// The nodes on which the fault has enabled fault points.
 struct ActiveChance(Vec<NodeId>);
 
-/// A real `chance` fault, as opposed to a table that carries an added kind.
-pub(super) struct EnablePoints(pub(super) Chance);
-
-impl FaultBehaviour for EnablePoints {
+impl FaultBehaviour for Chance {
     fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
-        check_points(table, &self.0.points)
+        check_points(table, &self.points)
     }
 
     fn magnitude(&self) -> Option<String> {
-        super::magnitude::describe_table(serde_json::to_value(&self.0))
+        super::magnitude::describe_table(serde_json::to_value(self))
     }
 
     fn inject(
@@ -78,7 +75,7 @@ impl FaultBehaviour for EnablePoints {
         targets: ResolvedTargets,
         state: &mut FaultContext<'_>,
     ) -> Option<Box<dyn ActiveFault>> {
-        let Chance { points: selection, enabled, taken } = &self.0;
+        let Chance { points: selection, enabled, taken } = self;
         let points = state.system.points().to_vec();
         for (point, name) in points.iter().enumerate() {
             let selected = selection.is_empty() || selection.iter().any(|other| other == name);

@@ -1,7 +1,7 @@
 //! The `connection` fault: resets, drops or cuts single connections while new ones work, as a NAT
 //! or a load balancer does. Machines apply it to real programs, and `sim/sessions` to Rust nodes.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::api::machine::FaultPhase;
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
@@ -212,19 +212,19 @@ impl FaultGenerator for ChaosConnection {
             let action = actions[arrivals.stream.below(actions.len() as u64) as usize];
             let direction = DIRECTIONS[arrivals.stream.below(DIRECTIONS.len() as u64) as usize];
             let node = context.roster.random_server(&mut arrivals.stream);
-            let connection = Some(Connection {
+            let connection = Connection {
                 action,
                 peers: None,
                 port: self.port,
                 direction: if action == Drop { direction } else { None },
                 count: Some(NonZeroU32::MIN),
-            });
+            };
             faults.push(Fault {
                 name: named_fault("connection", faults.len()).name,
                 at: Some(SpanRange::exactly(at)),
                 lasts: (action == CutResponse).then_some(SpanRange::exactly(RESPONSE_WAIT)),
                 nodes: Some(Target::One(context.roster.name(node))),
-                ..Fault::from_added_keys(&AddedKeys { connection, ..AddedKeys::default() })
+                ..KindSpec::Connection(connection).into_fault()
             });
         }
         faults

@@ -111,7 +111,7 @@ impl FaultBehaviour for Crash {
             if state.fault.revision() == 0 {
                 state.system.crash_revision_0(*node, self.unsynced, stream, cause);
             } else if self.unsynced == Unsynced::Random {
-                state.system.crash_randomly(*node, state.fault.added_keys().outcome, stream, cause);
+                state.system.crash_randomly(*node, state.fault.outcome.clone(), stream, cause);
             } else {
                 state.system.crash(*node, self.unsynced, stream, cause);
             }

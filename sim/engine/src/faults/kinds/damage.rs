@@ -1,7 +1,7 @@
 //! The `damage` fault: kills real programs, and damages one of their files while they are down.
 
 use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, HeldNodes};
-use super::{AddedKeys, Unsynced};
+use super::{KindSpec, Unsynced};
 use crate::api::machine::FaultPhase;
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
@@ -172,7 +172,7 @@ impl FaultGenerator for ChaosDamage {
             let index = choices.borrow_mut().below(self.actions.len() as u64) as usize;
             let (files, action) = (self.files.clone(), self.actions[index]);
             let damage = Damage { files, action, bits: None, offset: None, down: Some(down) };
-            Fault::from_added_keys(&AddedKeys { damage: Some(damage), ..AddedKeys::default() })
+            KindSpec::Damage(damage).into_fault()
         });
         context.limit_to_wipe_budget("damage", faults)
     }

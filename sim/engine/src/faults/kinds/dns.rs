@@ -1,6 +1,6 @@
 //! The `dns` fault: the name lookups of real programs fail, are slow or return old addresses.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
@@ -92,7 +92,6 @@ impl FaultGenerator for ChaosDns {
     fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
         let roster = context.roster;
         let nodes: Vec<NodeId> = roster.nodes().filter(|node| !roster.is_spare(*node)).collect();
-        let keys = AddedKeys { dns: Some(self.table()), ..AddedKeys::default() };
         let mut arrivals = context.arrivals("dns", self.every);
         let mut faults = Vec::new();
         while let Some(at) = arrivals.next() {
@@ -103,7 +102,7 @@ impl FaultGenerator for ChaosDns {
                 at: Some(SpanRange::exactly(at)),
                 lasts: Some(SpanRange::exactly(lasts)),
                 nodes: Some(Target::One(roster.name(node))),
-                ..Fault::from_added_keys(&keys)
+                ..KindSpec::Dns(self.table()).into_fault()
             });
         }
         faults

@@ -1,6 +1,6 @@
 //! The `exhaust` fault, during which real programs have no free file descriptor.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::fault::Fault;
@@ -54,8 +54,7 @@ impl FaultGenerator for ChaosExhaust {
     }
 
     fn generate(&self, context: &ChaosContext<'_>) -> Vec<Fault> {
-        let keys = AddedKeys { exhaust: Some(Exhaust::default()), ..AddedKeys::default() };
-        let fault = Fault::from_added_keys(&keys);
+        let fault = KindSpec::Exhaust(Exhaust::default()).into_fault();
         context.generate_node_faults("exhaust", self.every, self.lasts, |_| fault.clone())
     }
 

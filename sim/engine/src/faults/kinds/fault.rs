@@ -1,6 +1,6 @@
 //! The methods that faults of all kinds share.
 
-use super::{Fault, FaultBehaviour, FaultKind, LinkEndpoints, TargetSpec};
+use super::{Fault, FaultBehaviour, FaultKind, FaultSpec, LinkEndpoints, TargetSpec};
 use crate::base::units::SpanRange;
 use crate::config::scenario::fault::Target;
 use crate::config::scenario::tables::Scenario;
@@ -10,7 +10,7 @@ impl FaultKind<'_> {
     /// `nodes`.
     #[must_use]
     pub fn targets_links(&self) -> bool {
-        matches!(self.behaviour().target_spec(), TargetSpec::Links(_))
+        matches!(self.target_table().target_spec(), TargetSpec::Links(_))
     }
 }
 
@@ -23,9 +23,8 @@ impl Fault {
 
     /// Returns all target selectors of the fault, from `nodes` and from its kind-specific table.
     pub fn selectors(&self) -> impl Iterator<Item = &str> {
-        let kind_selectors = self.kinds().into_iter().flat_map(|kind| kind.behaviour().selectors());
-        let selectors = self.nodes.iter().flat_map(Target::selectors).chain(kind_selectors);
-        selectors.chain(self.link_ends().selectors()).map(String::as_str)
+        let own = self.kinds().into_iter().flat_map(|kind| own_selectors(kind.target_table()));
+        self.nodes.iter().flat_map(Target::selectors).chain(own).map(String::as_str)
     }
 
     /// Returns the kind of the fault.
@@ -37,17 +36,12 @@ impl Fault {
         self.kinds().into_iter().next().expect("a valid fault has exactly one kind")
     }
 
-    /// Returns the implementation of the fault's kind.
-    pub(crate) fn behaviour(&self) -> &dyn FaultBehaviour {
-        self.kind().behaviour()
-    }
-
     /// Returns the link endpoints in the kind-specific table. They are empty unless the fault
     /// targets links.
     #[must_use]
     pub fn link_ends(&self) -> LinkEndpoints<'_> {
         let kind = self.kinds().into_iter().next();
-        match kind.map(|kind| kind.behaviour().target_spec()) {
+        match kind.map(|kind| kind.target_table().target_spec()) {
             Some(TargetSpec::Links(ends)) => ends,
             Some(TargetSpec::Nodes | TargetSpec::OwnKeys(_)) | None => LinkEndpoints::default(),
         }
@@ -56,18 +50,14 @@ impl Fault {
     /// Returns the duration of the fault, or `None` if it lasts until the fault phase ends.
     #[must_use]
     pub fn length(&self) -> Option<SpanRange> {
-        self.behaviour().duration(self.lasts)
+        self.kind().spec().behaviour().duration(self.lasts)
     }
 
     /// Sets the duration of the fault, in `for` or in the key that its kind uses instead.
     pub fn set_length(&mut self, length: Option<SpanRange>) {
-        let mut handled = self.behaviour_mut().is_some_and(|kind| kind.set_duration(length));
-        if !handled && self.chance.is_some() {
-            self.edit_added_keys(&mut |keys| {
-                handled = keys.kind_mut().is_some_and(|kind| kind.set_duration(length));
-            });
-        }
-        if !handled {
+        if self.kind_names().len() == 1 {
+            self.edit(&mut |spec| spec.set_length(length));
+        } else {
             self.lasts = length;
         }
     }
@@ -75,16 +65,61 @@ impl Fault {
     /// Returns the node whose steps are counted if the fault is triggered by a step.
     #[must_use]
     pub fn step_node(&self) -> Option<&str> {
-        let first_target = self.nodes.as_ref().and_then(|target| target.selectors().first());
-        self.of.as_ref().or(first_target).map(String::as_str)
+        step_node(self.of.as_ref(), self.nodes.as_ref())
     }
 
     /// Returns true if the fault has a duration or ends on its own. Other faults last until the
     /// fault phase ends.
     #[must_use]
     pub fn has_end(&self) -> bool {
+        self.spec().has_end()
+    }
+}
+
+impl FaultSpec {
+    pub(crate) fn behaviour(&self) -> &dyn FaultBehaviour {
+        self.kind.behaviour()
+    }
+
+    pub(crate) fn selectors(&self) -> impl Iterator<Item = &str> {
+        let nodes = self.nodes.iter().flat_map(Target::selectors);
+        nodes.chain(own_selectors(self.behaviour())).map(String::as_str)
+    }
+
+    pub(crate) fn targets_links(&self) -> bool {
+        matches!(self.behaviour().target_spec(), TargetSpec::Links(_))
+    }
+
+    pub(crate) fn length(&self) -> Option<SpanRange> {
+        self.behaviour().duration(self.lasts)
+    }
+
+    pub(crate) fn set_length(&mut self, length: Option<SpanRange>) {
+        if !self.kind.behaviour_mut().set_duration(length) {
+            self.lasts = length;
+        }
+    }
+
+    pub(crate) fn step_node(&self) -> Option<&str> {
+        step_node(self.of.as_ref(), self.nodes.as_ref())
+    }
+
+    pub(crate) fn has_end(&self) -> bool {
         self.behaviour().ends_on_completion() || self.length().is_some()
     }
+}
+
+/// Returns the selectors in a kind's own keys, including link endpoints.
+fn own_selectors(kind: &dyn FaultBehaviour) -> Vec<&String> {
+    let mut selectors = kind.selectors();
+    if let TargetSpec::Links(ends) = kind.target_spec() {
+        selectors.extend(ends.selectors());
+    }
+    selectors
+}
+
+fn step_node<'a>(of: Option<&'a String>, nodes: Option<&'a Target>) -> Option<&'a str> {
+    of.or_else(|| nodes?.selectors().first()).map(String::as_str)
 }
 
 /// Names each unnamed fault after its kind and position (`crash-1`). A fault without a kind gets a

@@ -2,7 +2,7 @@
 
 use super::{ActiveFault, FaultContext};
 use crate::base::ids::NodeId;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{FaultSpec, Target};
 use crate::env::network::{Degradation, LinkSet};
 use crate::faults::storm::{ResolvedTargets, TargetResolver};
 
@@ -66,7 +66,7 @@ impl<'a> LinkEndpoints<'a> {
     /// fault's `nodes`. Returns `None` if a selector currently matches no participant.
     pub(super) fn resolve_links(
         self,
-        fault: &Fault,
+        fault: &FaultSpec,
         search: &mut TargetResolver<'_>,
     ) -> Option<ResolvedTargets> {
         let system = search.system;

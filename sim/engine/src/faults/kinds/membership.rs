@@ -7,7 +7,7 @@ use crate::api::protocol::Change;
 use crate::base::ids::NodeId;
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{Fault, FaultSpec, Target};
 use crate::config::scenario::tree::steps;
 use crate::config::scenario::validate::TableValidator;
 use crate::faults::chaos::{ChaosContext, Intensity, named_fault};
@@ -136,7 +136,7 @@ impl FaultBehaviour for Membership {
     /// cluster.
     fn resolve_targets(
         &self,
-        _: &Fault,
+        _: &FaultSpec,
         search: &mut TargetResolver<'_>,
     ) -> Option<ResolvedTargets> {
         let (system, operator) = (search.system, search.operator);
@@ -156,7 +156,12 @@ impl FaultBehaviour for Membership {
         Some(ResolvedTargets::Nodes(chosen))
     }
 
-    fn skip_reason(&self, fault: &Fault, system: &dyn System, operator: &Operator) -> &'static str {
+    fn skip_reason(
+        &self,
+        fault: &FaultSpec,
+        system: &dyn System,
+        operator: &Operator,
+    ) -> &'static str {
         let at_limit = if self.remove.is_some() {
             self.is_at_min_size(system, operator)
         } else {

@@ -5,11 +5,11 @@
 //! To add a kind, create a file here and add a line to both lists of `added kinds`. ARCHITECTURE.md
 //! has the full recipe.
 
-mod added;
 mod address;
+mod buffering;
 mod chance;
 mod clock;
-mod clog;
+mod codec;
 mod connection;
 mod crash;
 mod damage;
@@ -18,7 +18,6 @@ mod disk;
 mod dns;
 mod exhaust;
 mod fault;
-mod hold;
 mod join;
 mod lag;
 mod links;
@@ -34,9 +33,9 @@ mod tables;
 mod wipe;
 
 pub use address::{Address, ChaosAddress};
+pub use buffering::{ChaosClog, ChaosHold, Clog, Hold};
 pub use chance::{Chance, ChaosChance};
 pub use clock::{ChaosClock, Clock, Strobe};
-pub use clog::{ChaosClog, Clog};
 pub use connection::{ChaosConnection, Connection, ConnectionAction, Direction};
 pub use crash::{BeforeSync, ChaosCrash, Crash, Extent, Unsynced};
 pub use damage::{ChaosDamage, Damage, DamageAction};
@@ -45,7 +44,6 @@ pub use disk::{ChaosDisk, Disk, Stall};
 pub use dns::{ChaosDns, Dns};
 pub use exhaust::{ChaosExhaust, Exhaust};
 pub use fault::assign_default_names;
-pub use hold::{ChaosHold, Hold};
 pub use join::Join;
 pub use lag::{ChaosLag, Lag};
 pub use links::LinkEndpoints;
@@ -305,7 +303,7 @@ pub(crate) trait FaultBehaviour {
     /// Resolves the fault's targets. Returns `None` if a selector currently matches no participant.
     fn resolve_targets(
         &self,
-        fault: &Fault,
+        fault: &FaultSpec,
         search: &mut TargetResolver<'_>,
     ) -> Option<ResolvedTargets> {
         match self.target_spec() {
@@ -320,7 +318,7 @@ pub(crate) trait FaultBehaviour {
     }
 
     /// Returns the reason to report when the fault is skipped because it has no target.
-    fn skip_reason(&self, fault: &Fault, _: &dyn System, _: &Operator) -> &'static str {
+    fn skip_reason(&self, fault: &FaultSpec, _: &dyn System, _: &Operator) -> &'static str {
         no_target_reason(fault)
     }
 
@@ -362,7 +360,7 @@ pub(crate) trait FaultGenerator: Clone {
 }
 
 /// Returns the default skip reason for a fault whose selectors match no node.
-fn no_target_reason(fault: &Fault) -> &'static str {
+fn no_target_reason(fault: &FaultSpec) -> &'static str {
     let spare = fault.selectors().any(|selector| selector == "spare");
     if spare { "no spare is left" } else { "no node is in that role" }
 }
@@ -388,7 +386,7 @@ pub(crate) struct FaultContext<'a> {
     pub(crate) slowdowns: &'a mut ActiveSlowdowns,
     /// The fault's index in the plan, which identifies its effects in the system.
     pub(crate) fault_index: u32,
-    pub(crate) fault: &'a Fault,
+    pub(crate) fault: &'a FaultSpec,
     /// Why the fault has had no effect, or `None` if it has had one.
     pub(crate) no_effect: &'a mut Option<String>,
     pub(crate) kind: &'static str,
@@ -419,7 +417,8 @@ impl FaultContext<'_> {
             let notice = FaultNotice {
                 index: self.fault_index,
                 phase,
-                fault: self.fault.clone(),
+                fault: self.fault.clone().into(),
+                kind: self.fault.kind.clone(),
                 targets: nodes.to_vec(),
                 remaining: (self.until != Time::MAX).then(|| self.until.since(self.system.now())),
                 seed: self.effect_stream.next_u64(),

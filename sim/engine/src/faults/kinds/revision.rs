@@ -3,18 +3,25 @@
 //! In a scenario and in memory, a fault without the key has the current revision. In the file of a
 //! plan it has revision 0, because the first releases wrote no such key.
 
-use super::Fault;
+use super::{Fault, FaultSpec};
 use serde::{Deserialize, Deserializer, Serializer};
 
 /// The revision of new faults.
 pub(crate) const CURRENT: u32 = 1;
+
+impl FaultSpec {
+    /// Returns 0 if the fault behaves as it did in the first releases.
+    pub(crate) fn revision(&self) -> u32 {
+        self.revision.unwrap_or(CURRENT)
+    }
+}
 
 impl Fault {
     /// Returns 0 if the fault behaves as it did in the first releases.
     #[must_use]
     #[doc(hidden)]
     pub fn revision(&self) -> u32 {
-        self.added_keys().revision.unwrap_or(CURRENT)
+        self.revision_key().unwrap_or(CURRENT)
     }
 
     /// Returns true if the fault's kind behaves differently in some revision.
@@ -28,10 +35,8 @@ impl Fault {
     /// Changes the revision that a missing key stands for, and keeps the revision of the fault.
     fn change_default_revision(mut self, old: u32, new: u32) -> Fault {
         if self.has_revisions() {
-            self.edit_added_keys(&mut |keys| {
-                let revision = keys.revision.unwrap_or(old);
-                keys.revision = (revision != new).then_some(revision);
-            });
+            let revision = self.revision_key().unwrap_or(old);
+            self.set_revision_key((revision != new).then_some(revision));
         }
         self
     }

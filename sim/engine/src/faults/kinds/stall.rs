@@ -1,6 +1,6 @@
 //! The `stall` fault, which stops one thread of a real program at a syscall while the others run.
 
-use super::{ActiveFault, AddedKeys, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines};
+use super::{ActiveFault, FaultBehaviour, FaultContext, FaultGenerator, FaultyMachines, KindSpec};
 use crate::base::units::{NonZeroSpan, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::fault::Fault;
@@ -124,7 +124,7 @@ impl FaultGenerator for ChaosStall {
             // Without `skip`, a thread would always stall at the first syscall after a wake-up.
             let magnitude = stream.below(5);
             let stall = ThreadStall { syscall, skip: stream.below(1 << magnitude) as u32 };
-            Fault::from_added_keys(&AddedKeys { stall: Some(stall), ..AddedKeys::default() })
+            KindSpec::ThreadStall(stall).into_fault()
         })
     }
 

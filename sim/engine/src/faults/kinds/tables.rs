@@ -1,7 +1,7 @@
 //! The macros that generate the types of `[[faults]]` and `[chaos]` from the lists of keys.
 //!
-//! Each table has a released public type, a private file type with all keys, and a type for the
-//! keys that were added later. `added.rs` stores those in the released type.
+//! Each table has a released public type, and decoded types with all keys, which serde and the
+//! engine use. `codec.rs` stores the keys that were added later in the released type.
 
 /// Implements the serde and schemars traits of a released type through its file type.
 macro_rules! through_file_type {
@@ -15,7 +15,7 @@ macro_rules! through_file_type {
         impl<'de> Deserialize<'de> for $Released {
             fn deserialize<D: serde::Deserializer<'de>>(reader: D) -> Result<Self, D::Error> {
                 let file = $File::deserialize(reader)?;
-                added::reject_reserved_entry(file.chance.as_ref())
+                codec::reject_reserved_entry(file.chance.as_ref())
                     .map_err(serde::de::Error::custom)?;
                 Ok(file.into_released())
             }
@@ -39,7 +39,7 @@ macro_rules! through_file_type {
 pub(super) use through_file_type;
 
 /// Generates [`Fault`](super::Fault), [`FaultKind`](super::FaultKind) and
-/// [`AddedKeys`](super::AddedKeys). Doc comments are also the text of `squall describe`.
+/// [`FaultSpec`](super::FaultSpec). Doc comments are also the text of `squall describe`.
 macro_rules! fault_kinds {
     (
         common {$(
@@ -86,24 +86,22 @@ macro_rules! fault_kinds {
 
         /// The keys of a fault that have no field in [`Fault`].
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[non_exhaustive]
-        #[doc(hidden)]
-        pub struct AddedKeys {
+        struct AddedKeys {
             $(
                 $(#[$new_doc])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                pub $new_field: Option<$NewField>,
+                $new_field: Option<$NewField>,
             )*
             $(
                 $(#[$new_about])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                pub $new_key: Option<$NewKind>,
+                $new_key: Option<$NewKind>,
             )*
         }
 
         impl From<Fault> for FaultFile {
             fn from(mut fault: Fault) -> FaultFile {
-                let (chance, keys): (_, AddedKeys) = added::raise(fault.chance.take());
+                let (chance, keys): (_, AddedKeys) = codec::raise(fault.chance.take());
                 fault.chance = chance;
                 FaultFile {
                     $($field: fault.$field,)+
@@ -133,22 +131,93 @@ macro_rules! fault_kinds {
                 names.into_iter().flatten().collect()
             }
 
-            fn into_kind(self) -> Option<Box<dyn FaultBehaviour>> {
+            fn into_kind(self) -> Option<KindSpec> {
                 $(
                     if let Some(kind) = self.$new_key {
-                        return Some(Box::new(kind));
+                        return Some(KindSpec::$NewKind(kind));
                     }
                 )*
                 None
             }
+        }
 
-            fn kind_mut(&mut self) -> Option<&mut dyn FaultBehaviour> {
-                $(
-                    if let Some(kind) = &mut self.$new_key {
-                        return Some(kind);
-                    }
-                )*
-                None
+        /// A decoded [`Fault`], in which every key has a field.
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        #[doc(hidden)]
+        pub struct FaultSpec {
+            $($(#[doc = $doc])* pub $field: $Field,)+
+            $($(#[$new_doc])* pub $new_field: Option<$NewField>,)*
+            /// The kind, with its own keys.
+            pub kind: KindSpec,
+        }
+
+        /// The kind of a [`FaultSpec`].
+        #[derive(Clone, Debug, PartialEq, Eq)]
+        #[non_exhaustive]
+        #[doc(hidden)]
+        pub enum KindSpec {
+            $($(#[$about])* $Kind($Kind),)+
+            $($(#[$new_about])* $NewKind($NewKind),)*
+        }
+
+        impl FaultSpec {
+            fn from_parts(fault: &Fault, keys: AddedKeys) -> FaultSpec {
+                FaultSpec {
+                    $($field: Clone::clone(&fault.$field),)+
+                    $($new_field: keys.$new_field,)*
+                    kind: fault.kind().spec(),
+                }
+            }
+        }
+
+        #[doc(hidden)]
+        impl From<FaultSpec> for Fault {
+            fn from(spec: FaultSpec) -> Fault {
+                let file = FaultFile {
+                    $($field: spec.$field,)+
+                    $($new_field: spec.$new_field,)*
+                    ..spec.kind.into_file()
+                };
+                file.into_released()
+            }
+        }
+
+        impl KindSpec {
+            fn into_file(self) -> FaultFile {
+                let mut file = FaultFile::default();
+                match self {
+                    $(KindSpec::$Kind(kind) => file.$key = Some(kind),)+
+                    $(KindSpec::$NewKind(kind) => file.$new_key = Some(kind),)*
+                }
+                file
+            }
+
+            /// Returns a fault of this kind that has no other key.
+            fn into_fault(self) -> Fault {
+                self.into_file().into_released()
+            }
+
+            /// Returns the scenario key of the kind.
+            pub(crate) fn name(&self) -> &'static str {
+                match self {
+                    $(KindSpec::$Kind(_) => stringify!($key),)+
+                    $(KindSpec::$NewKind(_) => stringify!($new_key),)*
+                }
+            }
+
+            pub(crate) fn behaviour(&self) -> &dyn FaultBehaviour {
+                match self {
+                    $(KindSpec::$Kind(kind) => kind,)+
+                    $(KindSpec::$NewKind(kind) => kind,)*
+                }
+            }
+
+            fn behaviour_mut(&mut self) -> &mut dyn FaultBehaviour {
+                match self {
+                    $(KindSpec::$Kind(kind) => kind,)+
+                    $(KindSpec::$NewKind(kind) => kind,)*
+                }
             }
         }
 
@@ -171,7 +240,19 @@ macro_rules! fault_kinds {
                 }
             }
 
-            pub(crate) fn behaviour(self) -> &'a dyn FaultBehaviour {
+            /// Decodes the kind.
+            pub(crate) fn spec(self) -> KindSpec {
+                if let FaultKind::Chance(chance) = self {
+                    return chance.decode_kind();
+                }
+                match self {
+                    $(FaultKind::$Kind(kind) => KindSpec::$Kind(Clone::clone(kind)),)+
+                }
+            }
+
+            /// Returns the undecoded table, from which only the targets may be read. Like `chance`,
+            /// every added kind selects its targets with `nodes`.
+            fn target_table(self) -> &'a dyn FaultBehaviour {
                 match self {
                     $(FaultKind::$Kind(kind) => kind,)+
                 }
@@ -193,21 +274,12 @@ macro_rules! fault_kinds {
                 kinds.filter(|it| !matches!(it, FaultKind::Chance(it) if it.has_no_kind()))
                     .collect()
             }
-
-            fn behaviour_mut(&mut self) -> Option<&mut dyn FaultBehaviour> {
-                $(
-                    if let Some(kind) = &mut self.$key {
-                        return Some(kind);
-                    }
-                )+
-                None
-            }
         }
     };
 }
 pub(super) use fault_kinds;
 
-/// Generates [`Chaos`](super::Chaos) and [`AddedChaosKeys`](super::AddedChaosKeys). Doc comments
+/// Generates [`Chaos`](super::Chaos) and [`ChaosSpec`](super::ChaosSpec). Doc comments
 /// are also the text of `squall describe`.
 macro_rules! chaos_kinds {
     (
@@ -227,36 +299,34 @@ macro_rules! chaos_kinds {
 
         /// The keys of `[chaos]` that have no field in [`Chaos`].
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        #[non_exhaustive]
-        #[doc(hidden)]
-        pub struct AddedChaosKeys {
-            $($(#[$new_doc])* pub $new_field: Option<$NewField>,)*
-            $($(#[$new_about])* pub $new_key: Option<$NewTable>,)*
+        struct AddedChaosKeys {
+            $($(#[$new_doc])* $new_field: Option<$NewField>,)*
+            $($(#[$new_about])* $new_key: Option<$NewTable>,)*
         }
 
-        impl From<Chaos> for ChaosFile {
-            fn from(mut chaos: Chaos) -> ChaosFile {
-                let (chance, keys) = added::raise(chaos.chance.take());
+        impl From<Chaos> for ChaosSpec {
+            fn from(mut chaos: Chaos) -> ChaosSpec {
+                let (chance, keys) = codec::raise(chaos.chance.take());
                 let AddedChaosKeys { $($new_field,)* $($new_key,)* } = keys;
                 chaos.chance = chance;
                 let swarm = chaos.swarm;
-                ChaosFile { swarm, $($key: chaos.$key,)+ $($new_field,)* $($new_key,)* }
+                ChaosSpec { swarm, $($key: chaos.$key,)+ $($new_field,)* $($new_key,)* }
             }
         }
 
-        impl ChaosFile {
+        impl ChaosSpec {
             fn into_released(self) -> Chaos {
                 let keys = AddedChaosKeys {
                     $($new_field: self.$new_field,)*
                     $($new_key: self.$new_key,)*
                 };
                 let mut chaos = Chaos { swarm: self.swarm, $($key: self.$key,)+ };
-                chaos.chance = added::lower(chaos.chance.take(), "", &keys);
+                chaos.chance = codec::lower(chaos.chance.take(), "", &keys);
                 chaos
             }
         }
 
-        through_file_type!(Chaos, ChaosFile);
+        through_file_type!(Chaos, ChaosSpec);
 
         chaos_kinds! {
             file { $($(#[$new_doc])* $new_field: $NewField,)* }
@@ -269,21 +339,23 @@ macro_rules! chaos_kinds {
         $($(#[$about:meta])* $key:ident: $Table:ident,)+
     ) => {
         /// `[chaos]`: random faults, which are generated from the seed before the run.
-        #[derive(Default, Serialize, Deserialize, JsonSchema)]
+        #[derive(Debug, Default, Serialize, Deserialize, JsonSchema)]
         #[serde(rename = "Chaos", expecting = "struct Chaos", deny_unknown_fields, default)]
-        struct ChaosFile {
+        #[non_exhaustive]
+        #[doc(hidden)]
+        pub struct ChaosSpec {
             /// Whether each seed enables a random subset of the fault kinds, each at 1/4 to 4 times
             /// its rate and with 10% to 100% of its duration and severity.
             swarm: bool,
             $(
                 $(#[$doc])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                $field: Option<$Field>,
+                pub $field: Option<$Field>,
             )*
             $(
                 $(#[$about])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                $key: Option<$Table>,
+                pub $key: Option<$Table>,
             )+
         }
 
@@ -291,7 +363,7 @@ macro_rules! chaos_kinds {
             /// Returns the key of each enabled fault kind, with the mean time between its faults.
             #[must_use]
             pub fn rates(&self) -> Vec<(&'static str, Span)> {
-                let file = ChaosFile::from(self.clone());
+                let file = self.spec();
                 let rates = [$(file.$key.map(|table| (stringify!($key), table.mean_interval()))),+];
                 rates.into_iter().flatten().collect()
             }
@@ -302,7 +374,7 @@ macro_rules! chaos_kinds {
                 &self,
                 table: impl Fn(&'static str) -> TableValidator<'t>,
             ) -> Result<(), ScenarioError> {
-                let file = ChaosFile::from(self.clone());
+                let file = self.spec();
                 $(
                     if let Some(kind) = &file.$key {
                         FaultGenerator::validate(kind, &table(stringify!($key)))?;
@@ -314,7 +386,7 @@ macro_rules! chaos_kinds {
             /// Returns the fault kinds that swarm testing enables for `seed`, each scaled to a
             /// random intensity.
             pub(crate) fn swarm(&self, seed: u64) -> Chaos {
-                let mut file = ChaosFile::from(self.clone());
+                let mut file = self.spec();
                 file.swarm = false;
                 $(file.$key = sample_swarm_table(&file.$key, stringify!($key), seed);)+
                 file.into_released()
@@ -324,7 +396,7 @@ macro_rules! chaos_kinds {
             /// disables the kind. A duration of `u32::MAX` selects the top quarter of its range.
             #[doc(hidden)]
             pub fn scale(&mut self, key: &str, rate_percent: u64, duration_percent: u32) {
-                let mut file = ChaosFile::from(std::mem::take(self));
+                let mut file = ChaosSpec::from(std::mem::take(self));
                 $(
                     if key == stringify!($key) {
                         let intensity = Intensity::new(rate_percent, duration_percent);
@@ -338,7 +410,7 @@ macro_rules! chaos_kinds {
 
             /// Generates the faults of all enabled kinds for one run.
             pub(crate) fn draw(&self, stage: &ChaosContext<'_>) -> Vec<Fault> {
-                let file = ChaosFile::from(self.clone());
+                let file = self.spec();
                 let mut faults = Vec::new();
                 $(
                     if let Some(kind) = &file.$key {

@@ -5,14 +5,14 @@
 use super::{ResolvedTargets, System};
 use crate::base::ids::NodeId;
 use crate::config::scenario::budget::{Budget, BudgetCategory, CHAOS_PREFIX};
-use crate::config::scenario::fault::Fault;
+use crate::config::scenario::fault::FaultSpec;
 use crate::env::network::{Cut, Transit};
 
 /// Returns the reason for skipping a fault if injecting it would exceed the budget.
 pub(super) fn check_budget(
     budget: &Budget,
     system: &dyn System,
-    fault: &Fault,
+    fault: &FaultSpec,
     targets: &ResolvedTargets,
 ) -> Option<String> {
     let is_generated = fault.name.starts_with(CHAOS_PREFIX);

@@ -2,7 +2,7 @@
 
 use super::Injection;
 use crate::config::scenario::budget::CHAOS_PREFIX;
-use crate::config::scenario::fault::Fault;
+use crate::config::scenario::fault::{Fault, FaultSpec};
 use std::fmt;
 
 /// Formats a fault's name as a suffix, such as ` ("dies")`. A generated name is left out, because
@@ -26,7 +26,7 @@ impl fmt::Display for NameSuffix<'_> {
 
 /// Formats a fault's parameters as a suffix, such as `: loss 30%`. The work is deferred to
 /// `Display`, so that runs without a trace skip it.
-pub(crate) struct MagnitudeSuffix<'a>(pub(crate) &'a Fault);
+pub(crate) struct MagnitudeSuffix<'a>(pub(crate) &'a FaultSpec);
 
 impl fmt::Display for MagnitudeSuffix<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -39,6 +39,12 @@ impl Fault {
     /// and a duration.
     #[must_use]
     pub fn magnitude(&self) -> Option<String> {
+        self.spec().magnitude()
+    }
+}
+
+impl FaultSpec {
+    fn magnitude(&self) -> Option<String> {
         self.behaviour().magnitude()
     }
 }

@@ -36,7 +36,7 @@ use crate::base::stream::{Stream, StreamKind, name_id};
 use crate::base::units::{Span, SpanRange};
 use crate::config::plan::Plan;
 use crate::config::scenario::budget::Budget;
-use crate::config::scenario::fault::Fault;
+use crate::config::scenario::fault::{Fault, FaultSpec};
 use crate::config::scenario::roster::Roster;
 use crate::faults::kinds::{ActiveFault, ActiveSlowdowns, FaultContext};
 use pin::StartPoint;
@@ -82,7 +82,7 @@ type Position = (u64, u64);
 
 /// The runtime state of one fault.
 struct FaultState {
-    fault: Rc<Fault>,
+    fault: Rc<FaultSpec>,
     /// Hash of the fault's name, which identifies the fault in the digest.
     id: u64,
     /// Random stream for the fault's start time and duration.
@@ -151,7 +151,7 @@ impl FaultState {
             timing: stream(&fault.name),
             target_rng: stream(&format!("{} whom", fault.name)),
             effect_rng: stream(&format!("{} what", fault.name)),
-            fault: Rc::new(fault.clone()),
+            fault: Rc::new(fault.spec()),
             trigger_node: None,
             start_point: StartPoint::Between,
             entry: 0,
@@ -314,7 +314,7 @@ impl Storm {
     /// Starts a fault. If the fault must follow an event with the same timestamp, and that event
     /// has not happened yet, defers the fault instead.
     fn begin_or_defer(&mut self, system: &mut dyn System, fault: u32) {
-        let Fault { past, after_step, .. } = *self.faults[fault as usize].fault;
+        let FaultSpec { past, after_step, .. } = *self.faults[fault as usize].fault;
         let past = past.map_or((0, 0), |event| (event, after_step.unwrap_or(0)));
         if self.position(system) >= past {
             return self.begin_fault(system, fault);
@@ -441,7 +441,7 @@ impl Storm {
         self.injections[state.injection_index].no_effect =
             no_effect::no_effect_reason(&fault, &targets, duration, system).map(String::from);
         pinned.set_length(duration.map(SpanRange::exactly));
-        self.pinned.push(pinned);
+        self.pinned.push(pinned.into());
         let end = duration.map(|duration| system.now() + duration);
         let calm = self.calm_start.filter(|_| !fault.through_calm);
         state.until = end.unwrap_or(Time::MAX).min(calm.or(self.last_end).unwrap_or(Time::MAX));
@@ -473,7 +473,7 @@ impl Storm {
             fault_index: index,
             fault: &state.fault,
             no_effect: &mut self.injections[state.injection_index].no_effect,
-            kind: state.fault.kind().name(),
+            kind: state.fault.kind.name(),
             id: state.id,
             cause,
             until: state.until,
@@ -495,7 +495,7 @@ impl Storm {
             }
             StartPoint::Between => EventId::BEGINNING,
         };
-        let kind = fault.kind().name();
+        let kind = fault.kind.name();
         let name = NameSuffix { name: &fault.name, kind };
         let magnitude = label::MagnitudeSuffix(fault);
         let text = format_args!("{kind} {target_text}{magnitude}{name}");
@@ -507,7 +507,7 @@ impl Storm {
     fn skip_fault(&mut self, system: &mut dyn System, index: u32, reason: &str) {
         let state = &mut self.faults[index as usize];
         state.phase = FaultPhase::Settled;
-        let kind = state.fault.kind().name();
+        let kind = state.fault.kind.name();
         let name = NameSuffix { name: &state.fault.name, kind };
         let text = format_args!("{kind} skipped: {reason}{name}");
         let event = system.remark(EventKind::Skip { fault: index }, text);
@@ -529,7 +529,7 @@ impl Storm {
         self.injections.push(Injection {
             fault: state.fault.name.clone(),
             number: index,
-            kind: state.fault.kind().name().to_string(),
+            kind: state.fault.kind.name().to_string(),
             event,
             at: system.now(),
             until: None,

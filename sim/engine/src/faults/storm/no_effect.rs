@@ -4,14 +4,14 @@
 use super::{Injection, ResolvedTargets, Storm, System};
 use crate::base::ids::NodeId;
 use crate::base::units::{FACTOR_ONE, Ratio, Span};
-use crate::config::scenario::fault::{Fault, FaultKind, Shape};
+use crate::config::scenario::fault::{FaultSpec, KindSpec, Shape};
 use crate::env::network::Cut;
 use crate::run::Outcome;
 
 /// Returns the reason why a fault that is about to start will have no effect, or `None` if it may
 /// have one.
 pub(super) fn no_effect_reason(
-    fault: &Fault,
+    fault: &FaultSpec,
     targets: &ResolvedTargets,
     duration: Option<Span>,
     system: &dyn System,
@@ -20,24 +20,23 @@ pub(super) fn no_effect_reason(
         |test: &dyn Fn(NodeId) -> bool| !targets.selected_nodes().iter().any(|node| test(*node));
     let is_member = |node: NodeId| node.is_client() || system.is_member(node);
     let is_up = |node: NodeId| node.is_client() || system.is_up(node);
-    match (fault.kind(), targets) {
+    match (&fault.kind, targets) {
         (kind, _) if has_neutral_parameters(kind) => Some("its magnitude is zero"),
-        (FaultKind::Join(_) | FaultKind::Membership(_), _) => None,
+        (KindSpec::Join(_) | KindSpec::Membership(_), _) => None,
         (_, ResolvedTargets::Nodes(_)) if no_target(&is_member) => {
             Some("its nodes are not in the cluster")
         }
-        (FaultKind::Crash(crash), _) => {
+        (KindSpec::Crash(crash), _) => {
             (!crash.for_good && no_target(&is_up)).then_some("its nodes are already down")
         }
-        (FaultKind::Pause(_), _) if no_target(&is_up) => Some("its nodes are already down"),
+        (KindSpec::Pause(_), _) if no_target(&is_up) => Some("its nodes are already down"),
         // These faults take effect immediately, however short their duration.
-        (
-            FaultKind::Wipe(_) | FaultKind::Restart(_) | FaultKind::Clock(_) | FaultKind::Disk(_),
-            _,
-        ) => None,
+        (KindSpec::Wipe(_) | KindSpec::Restart(_) | KindSpec::Clock(_) | KindSpec::Disk(_), _) => {
+            None
+        }
         _ if fault.behaviour().is_instantaneous() => None,
         _ if duration == Some(Span::ZERO) => Some("its duration is zero"),
-        (FaultKind::Partition(partition), ResolvedTargets::Cut { cut, pool, .. }) => {
+        (KindSpec::Partition(partition), ResolvedTargets::Cut { cut, pool, .. }) => {
             let moves = matches!(partition.shape, Some(Shape::Rolling | Shape::Swizzle));
             let cuts_later = moves && pool.len() > 1;
             (!cuts_later && !blocks_any_link(cut, system)).then_some("it cuts no link")
@@ -48,19 +47,19 @@ pub(super) fn no_effect_reason(
 
 /// Returns true if all of the fault's parameters have values that change nothing, such as
 /// `loss = "0%"` or `cpu = "1x"`.
-fn has_neutral_parameters(kind: FaultKind<'_>) -> bool {
+fn has_neutral_parameters(kind: &KindSpec) -> bool {
     match kind {
-        FaultKind::Lag(lag) => lag.by.high == Span::ZERO,
-        FaultKind::Slow(slow) => {
+        KindSpec::Lag(lag) => lag.by.high == Span::ZERO,
+        KindSpec::Slow(slow) => {
             slow.cpu.iter().chain(&slow.disk).all(|range| range.high <= FACTOR_ONE)
         }
-        FaultKind::Clock(clock) => {
+        KindSpec::Clock(clock) => {
             let strobe = clock.strobe.map(|strobe| strobe.by);
             let mut offsets = [clock.offset, clock.jump, strobe].into_iter().flatten();
             offsets.all(|range| range.low == 0 && range.high == 0)
                 && clock.drift.is_none_or(|range| range.low == 0 && range.high == 0)
         }
-        FaultKind::Degrade(links) => {
+        KindSpec::Degrade(links) => {
             let reordering = links.reordering.as_ref().map(|reordering| reordering.share);
             let shares = [links.loss, links.duplication, links.corruption, reordering];
             shares.into_iter().flatten().all(|share| share == Ratio::ZERO)

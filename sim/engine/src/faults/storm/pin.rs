@@ -7,7 +7,9 @@
 use super::{ResolvedTargets, Storm, System};
 use crate::base::ids::{EventId, NodeId, Time};
 use crate::base::units::SpanRange;
-use crate::config::scenario::fault::{ClientSide, Fault, Partition, Target};
+use crate::config::scenario::fault::{
+    ClientSide, Clog, Degrade, FaultSpec, Hold, KindSpec, Lag, Partition, Target,
+};
 use crate::config::scenario::target::Selector;
 use crate::env::network::{ALL_SIDES, Cut};
 
@@ -33,10 +35,10 @@ impl Storm {
         system: &dyn System,
         index: u32,
         resolved: &ResolvedTargets,
-    ) -> Fault {
+    ) -> FaultSpec {
         let state = &self.faults[index as usize];
         let fault = &*state.fault;
-        let mut pinned = Fault {
+        let mut pinned = FaultSpec {
             at: None,
             past: None,
             step: None,
@@ -48,9 +50,10 @@ impl Storm {
             delay: None,
             within: None,
             bind: None,
+            before_sync: None,
+            at_site: None,
             ..fault.clone()
         };
-        pinned.edit_added_keys(&mut |keys| (keys.before_sync, keys.at_site) = (None, None));
         // A pinned plan omits skipped faults, so their events must not be counted.
         let without_skips =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
@@ -78,12 +81,15 @@ impl Storm {
             // A partition that changes over time or blocks individual links is not pinned: the
             // replay regenerates it from the same random stream.
             ResolvedTargets::Cut { cut, .. } if cut.has_sides() => {
-                let partition =
-                    fault.partition.as_ref().expect("only partition faults resolve to a cut");
+                let KindSpec::Partition(partition) = &fault.kind else {
+                    unreachable!("only partition faults resolve to a cut")
+                };
                 if partition.shape.is_none() || partition.phase_duration().is_none() {
                     let period = partition.period;
-                    pinned.partition =
-                        Some(Partition { period, ..partition_from_cut(system, cut) });
+                    pinned.kind = KindSpec::Partition(Partition {
+                        period,
+                        ..partition_from_cut(system, cut)
+                    });
                 }
             }
             ResolvedTargets::Nodes(_)
@@ -126,20 +132,20 @@ impl Storm {
 }
 
 /// Returns the target specs that are resolved when the fault starts.
-fn target_specs_mut(fault: &mut Fault) -> Vec<&mut Target> {
+fn target_specs_mut(fault: &mut FaultSpec) -> Vec<&mut Target> {
     let mut targets: Vec<&mut Target> = fault.nodes.iter_mut().collect();
-    targets.extend(fault.partition.as_mut().and_then(|spec| spec.among.as_mut()));
-    if let Some(membership) = &mut fault.membership {
-        targets.extend(membership.add.iter_mut().chain(&mut membership.remove));
-    }
-    let ends = [
-        fault.degrade.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
-        fault.lag.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
-        fault.clog.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
-        fault.hold.as_mut().map(|spec| (&mut spec.between, &mut spec.from, &mut spec.to)),
-    ];
-    for (between, from, to) in ends.into_iter().flatten() {
-        targets.extend(between.iter_mut().flatten().chain(from).chain(to));
+    match &mut fault.kind {
+        KindSpec::Partition(partition) => targets.extend(&mut partition.among),
+        KindSpec::Membership(change) => {
+            targets.extend(change.add.iter_mut().chain(&mut change.remove))
+        }
+        KindSpec::Degrade(Degrade { between, from, to, .. })
+        | KindSpec::Lag(Lag { between, from, to, .. })
+        | KindSpec::Clog(Clog { between, from, to })
+        | KindSpec::Hold(Hold { between, from, to }) => {
+            targets.extend(between.iter_mut().flatten().chain(from).chain(to));
+        }
+        _ => {}
     }
     targets
 }

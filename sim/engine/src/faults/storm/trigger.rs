@@ -353,7 +353,7 @@ impl Storm {
             if let Some(delay) = state.fault.delay.filter(|_| !state.has_waited) {
                 let at = system.now() + state.timing.span(delay);
                 self.schedule_fault(system, index, at);
-            } else if state.has_waited && state.fault.added_keys().at_site.is_some() {
+            } else if state.has_waited && state.fault.at_site.is_some() {
                 // What the program has sent before the site must leave first.
                 let now = system.now();
                 self.schedule_fault(system, index, now);

@@ -21,11 +21,10 @@ impl Storm {
         if has_waited {
             self.armed.retain(|armed| armed.fault != index);
         }
-        let keys = state.fault.added_keys();
-        if let Some(wait) = keys.at_site {
+        if let Some(wait) = state.fault.at_site {
             return !has_waited && self.wait_for_site(system, index, wait);
         }
-        let Some(wait) = keys.before_sync.filter(|_| !has_waited || falls_back) else {
+        let Some(wait) = state.fault.before_sync.filter(|_| !has_waited || falls_back) else {
             return false;
         };
         let (within, nth, field) = if falls_back {

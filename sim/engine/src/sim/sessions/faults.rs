@@ -8,7 +8,7 @@ use crate::api::host::Host;
 use crate::api::machine::{FaultNotice, FaultPhase};
 use crate::api::protocol::Protocol;
 use crate::base::ids::{EventId, NodeId};
-use crate::faults::kinds::ConnectionAction;
+use crate::faults::kinds::{ConnectionAction, KindSpec};
 use crate::sim::Sim;
 
 /// A `cut-response` fault that is active on one node.
@@ -62,8 +62,9 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         notice: &FaultNotice,
         cause: EventId,
     ) -> Option<String> {
-        let table = notice.fault.added_keys().connection;
-        let table = table.expect("validation allows Rust nodes no other fault of a machine");
+        let KindSpec::Connection(table) = &notice.kind else {
+            unreachable!("validation allows Rust nodes no other fault of a machine")
+        };
         if notice.phase != FaultPhase::Begin {
             let is_own = |cut: &ResponseCut| (cut.fault, cut.node) == (notice.index, node);
             let index = self.sessions.cuts.iter().position(is_own)?;

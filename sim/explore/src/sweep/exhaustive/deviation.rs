@@ -65,7 +65,7 @@ impl Deviation {
                 if let Some(at) = at {
                     (fault.step, fault.at) = (None, Some(SpanRange::exactly(at.since(Time::ZERO))));
                 }
-                fault.edit_added_keys(&mut |keys| keys.outcome = outcome.take());
+                fault.edit(&mut |spec| spec.outcome = outcome.take());
                 plan.faults.push(fault);
             }
         }

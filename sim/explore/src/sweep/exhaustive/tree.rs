@@ -54,10 +54,7 @@ impl Tree {
             (subject.capabilities().external_processes, subject.facts().kinds);
         let mut plan = variant.planner.plan(seed).map_err(SweepError::Scenario)?;
         plan.varied.splice(0..0, variant.cell.iter().cloned());
-        if has_programs {
-            // Otherwise only the syncs and sends of a program are steps.
-            plan.config["change_steps"] = true.into();
-        }
+        subject.enable_change_steps(&mut plan);
         let rules = if has_programs || options.crash_nodes.is_some() {
             Rules::Crashes(CrashChoices::new(&plan, &kinds, options, has_programs).map_err(refuse)?)
         } else {

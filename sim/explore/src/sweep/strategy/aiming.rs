@@ -8,7 +8,7 @@ use super::moments::Moment;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::Roster;
 use squall_engine::scenario::budget::CHAOS_PREFIX;
-use squall_engine::scenario::fault::{Fault, Point, Target, Trigger};
+use squall_engine::scenario::fault::{Fault, KindSpec, Point, Target, Trigger};
 use squall_engine::stream::Stream;
 use squall_engine::units::{Span, SpanRange};
 
@@ -112,12 +112,11 @@ pub(super) fn choose_templates<'a>(
 }
 
 fn has_budget(fault: &Fault) -> bool {
-    fault.crash.is_some()
-        || fault.restart.is_some()
-        || fault.wipe.is_some()
-        || fault.added_keys().damage.is_some()
-        || fault.partition.is_some()
-        || fault.added_keys().address.is_some()
+    use KindSpec::{Address, Crash, Damage, Partition, Restart, Wipe};
+    matches!(
+        fault.spec().kind,
+        Crash(_) | Restart(_) | Wipe(_) | Damage(_) | Partition(_) | Address(_)
+    )
 }
 
 fn template<'a>(fault: &'a Fault, roster: &Roster) -> Option<Template<'a>> {

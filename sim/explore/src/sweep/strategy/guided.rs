@@ -149,9 +149,10 @@ impl Knowledge {
         let density = if self.keeps_fault_rate { Density::Unchanged } else { density };
         let (mut plan, spare) = plan_with_density(&variant.planner, seed, density, stream)?;
         let roster = Roster::new(&plan.cluster, &self.facts.kinds);
+        let subject = variant.planner.subject();
         if self.has_programs
             && !self.keeps_fault_rate
-            && replace_by_even_stalls(&mut plan, &spare, &roster, stream)
+            && replace_by_even_stalls(subject, &mut plan, &spare, &roster, stream)
         {
             return Ok(plan);
         }
@@ -162,8 +163,8 @@ impl Knowledge {
                     aim(&mut plan, &spare, &moment, &roster, stream);
                 }
             }
-            Aiming::Sites => aim_at_sites(&mut plan, &roster, stream),
-            Aiming::Series => replace_by_series(&mut plan, &spare, &roster, stream),
+            Aiming::Sites => aim_at_sites(subject, &mut plan, &roster, stream),
+            Aiming::Series => replace_by_series(subject, &mut plan, &spare, &roster, stream),
         }
         if !self.keeps_fault_rate {
             vary_open_settings(&mut plan, &variant.planner, &self.facts, stream);

@@ -8,16 +8,18 @@ use super::intensity::{choose, is_chaos, storm_length};
 use super::moments::Moment;
 use super::sites::aim_at_sites;
 use squall_engine::plan::Plan;
-use squall_engine::scenario::fault::{Fault, SyscallClass};
+use squall_engine::scenario::fault::{Fault, KindSpec, SyscallClass};
 use squall_engine::scenario::protocol_info::LEADER_ROLES;
 use squall_engine::scenario::{Roster, Waiver};
 use squall_engine::stream::Stream;
+use squall_engine::subject::Subject;
 use squall_engine::units::{Span, SpanRange};
 
 const SERIES_MAX: usize = 16;
 
 /// Does nothing if no chaos fault in `plan` or `spare` has a single target.
 pub(super) fn replace_by_series(
+    subject: &dyn Subject,
     plan: &mut Plan,
     spare: &[Fault],
     roster: &Roster,
@@ -43,10 +45,10 @@ pub(super) fn replace_by_series(
             break;
         }
         let mut fault = Fault { at: Some(SpanRange::exactly(at)), step: None, ..fault.clone() };
-        fault.edit_added_keys(&mut |keys| {
-            keys.before_sync = None;
+        fault.edit(&mut |spec| {
+            spec.before_sync = None;
             // A thread that hangs in a sync stops a node's commits, but not its timers.
-            if let Some(stall) = &mut keys.stall
+            if let KindSpec::ThreadStall(stall) = &mut spec.kind
                 && stall.syscall != SyscallClass::Network
                 && stream.below(4) != 0
             {
@@ -65,7 +67,7 @@ pub(super) fn replace_by_series(
         plan.faults.push(Fault { name: unused_name(plan, fault.kind().name()), ..fault });
     }
     if has_crashes && stream.below(4) != 0 {
-        aim_at_sites(plan, roster, stream);
+        aim_at_sites(subject, plan, roster, stream);
     }
     // A deposed leader is as good a target as the new one.
     if !plan.checks.allow.contains(&Waiver::AmbiguousRole) {

@@ -8,10 +8,10 @@ mod network;
 mod time_limit;
 
 pub use crate::faults::kinds::{
-    AddedChaosKeys, Chaos, ChaosAddress, ChaosChance, ChaosClock, ChaosClog, ChaosConnection,
-    ChaosCrash, ChaosDamage, ChaosDegrade, ChaosDisk, ChaosDns, ChaosExhaust, ChaosHold, ChaosLag,
-    ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosStall, ChaosWipe,
-    Extent,
+    Chaos, ChaosAddress, ChaosChance, ChaosClock, ChaosClog, ChaosConnection, ChaosCrash,
+    ChaosDamage, ChaosDegrade, ChaosDisk, ChaosDns, ChaosExhaust, ChaosHold, ChaosLag,
+    ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosSpec, ChaosStall,
+    ChaosWipe, Extent,
 };
 pub use checks::{Checks, Denial};
 pub use network::{

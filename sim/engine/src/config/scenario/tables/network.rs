@@ -12,7 +12,7 @@ macro_rules! network_tables {
     ($($(#[doc = $doc:literal])* $(#[serde $serde:tt])? pub $field:ident: $Field:ty,)+) => {
         /// `[network]`: the behaviour of the links between nodes and clients.
         ///
-        /// The key `idle_timeout` has no field, and is stored as a reserved last entry of `links`.
+        /// The key `idle_timeout` has no field, and is stored as a reserved entry of `links`.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(try_from = "NetworkFile", into = "NetworkFile")]
         pub struct Network {
@@ -93,23 +93,31 @@ impl Network {
     /// Returns after how long without a packet a connection is dropped.
     #[must_use]
     pub fn idle_timeout(&self) -> Option<Span> {
-        let Target::One(entry) = self.links.last()?.from.as_ref()? else { return None };
-        entry.strip_prefix(IDLE_TIMEOUT_PREFIX)?.parse().ok().map(Span::nanos)
+        self.links.iter().rev().find_map(Link::idle_timeout)
     }
 
-    /// Sets or removes the key `idle_timeout`. Call this after any change to `links`.
+    /// Sets or removes the key `idle_timeout`. Its reserved entry becomes the last of `links`.
     pub fn set_idle_timeout(&mut self, timeout: Option<Span>) {
-        self.links.truncate(self.link_overrides().len());
+        self.links.retain(|link| link.idle_timeout().is_none());
         self.links.extend(timeout.map(|timeout| {
             let entry = format!("{IDLE_TIMEOUT_PREFIX}{}", timeout.as_nanos());
             Link { from: Some(Target::One(entry)), ..Link::default() }
         }));
     }
 
-    /// Returns `links` without the reserved entry.
+    /// Returns `links` without the reserved entry. A slice cannot omit an entry between two links,
+    /// so after adding a link, first move that entry with [`Network::set_idle_timeout`].
     #[must_use]
     pub fn link_overrides(&self) -> &[Link] {
-        &self.links[..self.links.len() - usize::from(self.idle_timeout().is_some())]
+        match self.links.as_slice() {
+            [links @ .., entry] | [entry, links @ ..] if entry.idle_timeout().is_some() => links,
+            links => links,
+        }
+    }
+
+    /// Returns `links` without the reserved entry, wherever that is.
+    pub(crate) fn real_links(&self) -> impl Iterator<Item = &Link> {
+        self.links.iter().filter(|link| link.idle_timeout().is_none())
     }
 }
 
@@ -236,6 +244,12 @@ pub struct Link {
 }
 
 impl Link {
+    /// Returns the value of `idle_timeout` if this link is its reserved entry.
+    fn idle_timeout(&self) -> Option<Span> {
+        let Target::One(entry) = self.from.as_ref()? else { return None };
+        entry.strip_prefix(IDLE_TIMEOUT_PREFIX)?.parse().ok().map(Span::nanos)
+    }
+
     /// Returns the endpoints of the link.
     #[must_use]
     pub fn ends(&self) -> LinkEndpoints<'_> {

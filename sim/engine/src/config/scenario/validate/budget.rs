@@ -7,7 +7,7 @@ use crate::base::ids::NodeId;
 use crate::base::units::Span;
 use crate::config::scenario::budget::BudgetCategory;
 use crate::config::scenario::error::ScenarioError;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{FaultSpec, KindSpec, Target};
 use crate::config::scenario::tables::Nodes;
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::steps;
@@ -30,13 +30,13 @@ impl Validator<'_> {
         if self.is_plan {
             return Ok(());
         }
-        (0..self.scenario.faults.len()).try_for_each(|index| self.check_fault_within_budget(index))
+        (0..self.faults.len()).try_for_each(|index| self.check_fault_within_budget(index))
     }
 
     /// Checks that a fault with a fixed start time stays within the budget, counting earlier faults
     /// that are still active at that time.
     fn check_fault_within_budget(&self, index: usize) -> Result<(), ScenarioError> {
-        let faults = &self.scenario.faults;
+        let faults = &self.faults;
         let fault = &faults[index];
         let Some(at) = fixed_start_time(fault) else { return Ok(()) };
         for claim in fault.behaviour().budget_claims() {
@@ -66,8 +66,11 @@ impl Validator<'_> {
 
     /// Returns the nodes that a fault targets in every run. For a partition, these are the isolated
     /// nodes.
-    fn guaranteed_targets(&self, fault: &Fault) -> Vec<NodeId> {
-        let isolated = fault.partition.as_ref().and_then(|partition| partition.isolate.as_ref());
+    fn guaranteed_targets(&self, fault: &FaultSpec) -> Vec<NodeId> {
+        let isolated = match &fault.kind {
+            KindSpec::Partition(partition) => partition.isolate.as_ref(),
+            _ => None,
+        };
         let target = isolated.or(fault.nodes.as_ref());
         let mut nodes = Vec::new();
         for selector in target.map_or(&[][..], Target::selectors) {
@@ -86,15 +89,17 @@ impl Validator<'_> {
 }
 
 /// Returns the start time of a fault, or `None` if the time is not fixed.
-fn fixed_start_time(fault: &Fault) -> Option<Span> {
+fn fixed_start_time(fault: &FaultSpec) -> Option<Span> {
     fault.at.filter(|at| at.low == at.high).map(|at| at.low)
 }
 
 /// Returns true if a fault is still active at time `at` in every run. The fault must have a fixed
 /// start time that is no later than `at`.
-fn is_still_active(fault: &Fault, at: Span) -> bool {
+fn is_still_active(fault: &FaultSpec, at: Span) -> bool {
     let start = fixed_start_time(fault).unwrap_or_default();
-    let is_permanent = fault.crash.as_ref().is_some_and(|crash| crash.for_good);
-    let length = fault.restart.as_ref().map(|restart| restart.down).or(fault.length());
-    is_permanent || length.is_none_or(|length| start + length.low > at)
+    let length = match &fault.kind {
+        KindSpec::Restart(restart) => Some(restart.down),
+        _ => fault.length(),
+    };
+    length.is_none_or(|length| start + length.low > at)
 }

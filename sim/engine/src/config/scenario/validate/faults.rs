@@ -4,7 +4,7 @@
 use super::{TableValidator, Validator};
 use crate::config::scenario::budget::CHAOS_PREFIX;
 use crate::config::scenario::error::{ScenarioError, format_alternatives};
-use crate::config::scenario::fault::{Fault, Unsynced};
+use crate::config::scenario::fault::{Fault, FaultSpec, KindSpec, Unsynced};
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::steps;
 use crate::faults::kinds::{TargetSpec, revision};
@@ -14,33 +14,33 @@ use crate::faults::kinds::{TargetSpec, revision};
 const STEP_MAX: u64 = i64::MAX as u64;
 
 /// Returns `after_step` if it counts the steps of a node. Beside `past`, it only refines that key.
-fn node_after_step(fault: &Fault) -> Option<u64> {
+fn node_after_step(fault: &FaultSpec) -> Option<u64> {
     if fault.past.is_some() && fault.at.is_some() { None } else { fault.after_step }
 }
 
 impl Validator<'_> {
     pub(super) fn validate_faults(&self) -> Result<(), ScenarioError> {
-        if self.scenario.chaos.added_keys().revision > Some(revision::CURRENT) {
+        if self.scenario.chaos.spec().revision > Some(revision::CURRENT) {
             let message = format!("`revision` must be at most {}", revision::CURRENT);
             return self.value_error(&steps!["chaos", "revision"], message);
         }
-        for (index, fault) in self.scenario.faults.iter().enumerate() {
-            self.validate_fault_kind(index, fault)?;
+        for (index, fault) in self.faults.iter().enumerate() {
+            self.validate_target_keys(index, fault)?;
             self.validate_fault_name(index, fault)?;
             self.validate_fault_start(index, fault)?;
             self.validate_fault_revision(index, fault)?;
-            self.validate_added_keys(index, fault)?;
+            self.validate_crash_and_wait_keys(index, fault)?;
             if let Some(target) = &fault.nodes {
                 // A fault with `bind` must not target clients. A later fault may refer to its
                 // targets by that name, and may accept only nodes.
                 let takes_clients = fault.behaviour().accepts_clients() && fault.bind.is_none();
                 // In a pinned plan, `$name` is replaced with the participants that it resolved to.
                 // A link fault may therefore list clients.
-                let takes_clients = takes_clients || (self.is_plan && fault.kind().targets_links());
+                let takes_clients = takes_clients || (self.is_plan && fault.targets_links());
                 let at = steps!["faults", index, "nodes"];
                 self.validate_target(&at, target, index, takes_clients)?;
             }
-            let kind = fault.kind();
+            let kind = &fault.kind;
             kind.behaviour().validate(&TableValidator::for_fault(self, index, kind.name()))?;
             self.validate_fault_step(index, fault)?;
             if let Some(when) = &fault.when {
@@ -49,25 +49,33 @@ impl Validator<'_> {
             self.validate_it_selector(index, fault)?;
             self.validate_within_and_bind(index, fault)?;
         }
-        (0..self.scenario.faults.len()).try_for_each(|index| self.validate_after_chain(index))
+        (0..self.faults.len()).try_for_each(|index| self.validate_after_chain(index))
     }
 
-    /// Checks that the fault has exactly one kind and specifies its targets as that kind requires.
-    fn validate_fault_kind(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
-        let at = steps!["faults", index];
-        let kinds = fault.kind_names();
-        match kinds.as_slice() {
-            [_] => {}
-            [] => {
-                let known = format_alternatives(Fault::ALL_KINDS);
-                return self.value_error(&at, format!("this fault has no kind; expected {known}"));
-            }
-            [first, second, ..] => {
-                let message =
-                    format!("a fault must have exactly one kind, found `{first}` and `{second}`");
-                return self.key_error(&steps!["faults", index, *second], message);
+    pub(super) fn decode_faults(&self) -> Result<Vec<FaultSpec>, ScenarioError> {
+        let mut faults = Vec::with_capacity(self.scenario.faults.len());
+        for (index, fault) in self.scenario.faults.iter().enumerate() {
+            match fault.kind_names().as_slice() {
+                [_] => faults.push(fault.spec()),
+                [] => {
+                    let known = format_alternatives(Fault::ALL_KINDS);
+                    let message = format!("this fault has no kind; expected {known}");
+                    self.value_error(&steps!["faults", index], message)?;
+                }
+                [first, second, ..] => {
+                    let message = format!(
+                        "a fault must have exactly one kind, found `{first}` and `{second}`"
+                    );
+                    self.key_error(&steps!["faults", index, *second], message)?;
+                }
             }
         }
+        Ok(faults)
+    }
+
+    /// Checks that the fault specifies its targets as its kind requires.
+    fn validate_target_keys(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
+        let at = steps!["faults", index];
         match fault.behaviour().target_spec() {
             TargetSpec::Nodes if fault.nodes.is_none() => {
                 Err(self.document.missing_key_error(&at, "nodes"))
@@ -76,19 +84,23 @@ impl Validator<'_> {
             TargetSpec::OwnKeys(keys) if fault.nodes.is_some() => {
                 let message = format!(
                     "`{}` does not accept `nodes`; specify its targets in {keys}",
-                    kinds[0]
+                    fault.kind.name()
                 );
                 self.key_error(&steps!["faults", index, "nodes"], message)
             }
             TargetSpec::OwnKeys(_) => Ok(()),
-            TargetSpec::Links(ends) => self.validate_fault_links(index, kinds[0], ends),
+            TargetSpec::Links(ends) => self.validate_fault_links(index, fault.kind.name(), ends),
         }
     }
 
-    fn validate_fault_revision(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_fault_revision(
+        &self,
+        index: usize,
+        fault: &FaultSpec,
+    ) -> Result<(), ScenarioError> {
         let at = steps!["faults", index, "revision"];
-        match fault.added_keys().revision {
-            Some(_) if !fault.has_revisions() => {
+        match fault.revision {
+            Some(_) if !self.scenario.faults[index].has_revisions() => {
                 self.key_error(&at, "`revision` needs `crash`, `restart`, `wipe` or `membership`")
             }
             Some(number) if number > revision::CURRENT => {
@@ -98,23 +110,27 @@ impl Validator<'_> {
         }
     }
 
-    fn validate_added_keys(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
-        let keys = fault.added_keys();
-        if keys.before_sync.is_some() && fault.crash.is_none() {
+    fn validate_crash_and_wait_keys(
+        &self,
+        index: usize,
+        fault: &FaultSpec,
+    ) -> Result<(), ScenarioError> {
+        if fault.before_sync.is_some() && !matches!(fault.kind, KindSpec::Crash(_)) {
             let at = steps!["faults", index, "before_sync"];
             return self.key_error(&at, "`before_sync` needs `crash`");
         }
-        if keys.at_site.is_some() {
-            if keys.before_sync.is_some() {
+        if fault.at_site.is_some() {
+            if fault.before_sync.is_some() {
                 let at = steps!["faults", index, "at_site"];
                 return self.key_error(&at, "`at_site` cannot be combined with `before_sync`");
             }
             TableValidator::for_fault(self, index, "at_site").require_programs("at_site")?;
         }
-        if keys.outcome.is_none() {
+        if fault.outcome.is_none() {
             return Ok(());
         }
-        let is_random = fault.crash.as_ref().is_some_and(|it| it.unsynced == Unsynced::Random);
+        let is_random =
+            matches!(&fault.kind, KindSpec::Crash(it) if it.unsynced == Unsynced::Random);
         if !is_random || fault.revision() == 0 {
             let message = "`outcome` needs a `crash` without `unsynced` and `revision`";
             return self.key_error(&steps!["faults", index, "outcome"], message);
@@ -122,12 +138,12 @@ impl Validator<'_> {
         TableValidator::for_fault(self, index, "outcome").require_programs("outcome")
     }
 
-    fn validate_fault_name(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_fault_name(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
         let name_path = steps!["faults", index, "name"];
         if self.document.string_at(&name_path) == Some("") {
             return self.value_error(&name_path, "`name` must not be empty; omit it instead");
         }
-        let earlier = &self.scenario.faults[..index];
+        let earlier = &self.faults[..index];
         if earlier.iter().any(|other| other.name == fault.name) {
             let message = format!("two faults are called `{}`", fault.name);
             return self.value_error(&steps!["faults", index, "name"], message);
@@ -142,7 +158,7 @@ impl Validator<'_> {
 
     /// Checks that the fault has exactly one start condition and starts before the fault-free final
     /// phase.
-    fn validate_fault_start(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_fault_start(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
         let at = fault.at.map(|_| "at");
         let step = fault.step.map(|_| "step");
         let after_step = node_after_step(fault).map(|_| "after_step");
@@ -194,7 +210,7 @@ impl Validator<'_> {
         Ok(())
     }
 
-    fn validate_fault_step(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_fault_step(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
         let (key, step) = match (fault.step, node_after_step(fault)) {
             (Some(step), _) => ("step", step),
             (None, Some(step)) => ("after_step", step),
@@ -229,7 +245,7 @@ impl Validator<'_> {
     }
 
     /// Checks that the `it` selector is used only in a fault that has a trigger.
-    fn validate_it_selector(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_it_selector(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
         if fault.when.is_none() && self.fault_selectors(fault).contains(&Selector::It) {
             let message = "`it` is the node that fired the trigger, but this fault has no `when`";
             return self.key_error(&steps!["faults", index], message);
@@ -237,7 +253,11 @@ impl Validator<'_> {
         Ok(())
     }
 
-    fn validate_within_and_bind(&self, index: usize, fault: &Fault) -> Result<(), ScenarioError> {
+    fn validate_within_and_bind(
+        &self,
+        index: usize,
+        fault: &FaultSpec,
+    ) -> Result<(), ScenarioError> {
         let is_role = |selector: &Selector<'_>| matches!(selector, Selector::Role(_));
         if fault.within.is_some() && !self.fault_selectors(fault).iter().any(is_role) {
             let message = "`within` waits for a node in a role; this fault names no role";
@@ -248,7 +268,7 @@ impl Validator<'_> {
         if name.is_empty() || name.starts_with('$') {
             return self.value_error(&at, "expected a name without `$`, such as \"old\"");
         }
-        let earlier = &self.scenario.faults[..index];
+        let earlier = &self.faults[..index];
         if earlier.iter().any(|other| other.bind.as_ref() == Some(name)) {
             return self.value_error(&at, format!("`{name}` is bound twice"));
         }
@@ -257,7 +277,7 @@ impl Validator<'_> {
 
     /// Checks that `after` names a fault that ends, and that the `after` chain has no cycle.
     fn validate_after_chain(&self, index: usize) -> Result<(), ScenarioError> {
-        let faults = &self.scenario.faults;
+        let faults = &self.faults;
         let at = steps!["faults", index, "after"];
         let Some(after) = &faults[index].after else { return Ok(()) };
         let find = |name: &str| faults.iter().find(|fault| fault.name == name);

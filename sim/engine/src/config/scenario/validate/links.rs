@@ -81,7 +81,7 @@ impl Validator<'_> {
             return self.value_error(&steps!["network", "zones"], message);
         }
         self.validate_stream_settings()?;
-        let links = network.link_overrides().iter().enumerate();
+        let links = network.real_links().enumerate();
         links.into_iter().try_for_each(|(index, link)| self.validate_link(index, link))
     }
 

@@ -17,6 +17,7 @@ pub(crate) use table::TableValidator;
 
 use super::document::Document;
 use super::error::{ScenarioError, suggest_fix};
+use super::fault::FaultSpec;
 use super::protocol_info::ProtocolInfo;
 use super::roster::Roster;
 use super::tables::{Nodes, Scenario};
@@ -40,7 +41,8 @@ pub fn validate(
     info: &ProtocolInfo,
 ) -> Result<(), ScenarioError> {
     let roster = Roster::new(&scenario.cluster, &info.kinds);
-    let validator = Validator { document, scenario, info, roster, is_plan: false };
+    let validator =
+        Validator { document, scenario, info, roster, faults: Vec::new(), is_plan: false };
     validator.validate_all()
 }
 
@@ -55,14 +57,15 @@ pub(crate) fn validate_plan(
 ) -> Result<(), ScenarioError> {
     let (document, scenario) = (&Document::without_text(name), &plan.as_scenario());
     let roster = Roster::new(&scenario.cluster, &info.kinds);
-    Validator { document, scenario, info, roster, is_plan: true }.validate_all()
+    Validator { document, scenario, info, roster, faults: Vec::new(), is_plan: true }.validate_all()
 }
 
 impl Validator<'_> {
-    fn validate_all(&self) -> Result<(), ScenarioError> {
+    fn validate_all(mut self) -> Result<(), ScenarioError> {
         self.validate_heading()?;
         self.validate_cluster()?;
         self.validate_network()?;
+        self.faults = self.decode_faults()?;
         self.validate_faults()?;
         self.validate_chaos()?;
         self.validate_workload()?;
@@ -78,6 +81,8 @@ struct Validator<'a> {
     scenario: &'a Scenario,
     info: &'a ProtocolInfo,
     roster: Roster,
+    /// The decoded faults. Empty until each is known to have exactly one kind.
+    faults: Vec<FaultSpec>,
     /// Whether the input is a plan, which may contain generated faults.
     is_plan: bool,
 }

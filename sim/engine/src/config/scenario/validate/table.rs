@@ -2,7 +2,7 @@
 
 use super::Validator;
 use crate::config::scenario::error::ScenarioError;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{FaultSpec, Target};
 use crate::config::scenario::protocol_info::ProtocolInfo;
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::target::Selector;
@@ -56,8 +56,8 @@ impl<'a> TableValidator<'a> {
     }
 
     /// Returns the fault that contains this table.
-    pub(crate) fn fault(&self) -> &'a Fault {
-        &self.validator.scenario.faults[self.fault_index()]
+    pub(crate) fn fault(&self) -> &'a FaultSpec {
+        &self.validator.faults[self.fault_index()]
     }
 
     fn absolute_path(&self, path: &[PathSegment]) -> Vec<PathSegment> {
@@ -119,7 +119,7 @@ impl<'a> TableValidator<'a> {
     /// Rejects the `for` key on a fault whose kind uses `down` instead.
     pub(crate) fn reject_for_key(&self) -> Result<(), ScenarioError> {
         let Some(range) = self.fault().lasts else { return Ok(()) };
-        let kind = self.fault().kind().name();
+        let kind = self.fault().kind.name();
         let message = format!("`{kind}` has no `for`; write `{kind} = {{ down = \"{range}\" }}`");
         self.fault_key_error("for", message)
     }

@@ -2,7 +2,7 @@
 
 use super::Validator;
 use crate::config::scenario::error::{ScenarioError, closest_match};
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{FaultSpec, Target};
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::{PathSegment, steps};
 
@@ -43,7 +43,7 @@ impl Validator<'_> {
                 Selector::Others => {
                     self.value_error(&at, "`others` is only valid in a partition group")?
                 }
-                Selector::Spare if !self.scenario.faults[index].behaviour().accepts_spares() => {
+                Selector::Spare if !self.faults[index].behaviour().accepts_spares() => {
                     self.value_error(
                         &at,
                         "`spare` is only valid in a fault that joins or adds a node",
@@ -77,7 +77,7 @@ impl Validator<'_> {
                 )?;
             }
             Selector::Bound(name) => {
-                let faults = &self.scenario.faults[..index];
+                let faults = &self.faults[..index];
                 let bound: Vec<&str> = faults.iter().filter_map(|f| f.bind.as_deref()).collect();
                 if !bound.contains(&name) {
                     let message = format!("no fault before this one has `bind = \"{name}\"`");
@@ -123,7 +123,7 @@ impl Validator<'_> {
     }
 
     /// Returns every valid selector that appears anywhere in the fault.
-    pub(super) fn fault_selectors<'f>(&self, fault: &'f Fault) -> Vec<Selector<'f>> {
+    pub(super) fn fault_selectors<'f>(&self, fault: &'f FaultSpec) -> Vec<Selector<'f>> {
         let parse = |text: &'f str| Selector::parse(text, &self.roster, &self.info.roles);
         fault.selectors().filter_map(parse).collect()
     }

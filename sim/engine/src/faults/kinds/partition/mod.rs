@@ -12,7 +12,7 @@ use crate::base::ids::NodeId;
 use crate::base::units::{Ratio, Span, SpanRange, not_zero};
 use crate::config::scenario::ScenarioError;
 use crate::config::scenario::budget::BudgetCategory;
-use crate::config::scenario::fault::{Fault, Target};
+use crate::config::scenario::fault::{FaultSpec, Target};
 use crate::config::scenario::forms::{exactly_one, require_one_of_keys};
 use crate::config::scenario::target::Selector;
 use crate::config::scenario::tree::{PathSegment, steps};
@@ -306,7 +306,7 @@ impl FaultBehaviour for Partition {
 
     fn resolve_targets(
         &self,
-        _: &Fault,
+        _: &FaultSpec,
         search: &mut TargetResolver<'_>,
     ) -> Option<ResolvedTargets> {
         if let Some(target) = &self.isolate {

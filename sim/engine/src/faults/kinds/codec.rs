@@ -1,19 +1,12 @@
-//! Stores the keys that were added to `[[faults]]` and `[chaos]` after their Rust types were
-//! released.
+//! Converts between the released types of `[[faults]]` and `[chaos]` and their decoded forms,
+//! [`FaultSpec`] and [`ChaosSpec`].
 //!
-//! Those types cannot gain fields, so the added keys are lowered into a reserved last entry of
-//! `chance.points`, as `\0KIND\0JSON`. A value without added keys has no such entry.
+//! The released types cannot gain fields, so the keys that were added later are lowered into a
+//! reserved entry of `chance.points`, as `\0KIND\0JSON`. A value without added keys has no such
+//! entry. Users can edit the list, so the entry may be at any position.
 
-use super::chance::EnablePoints;
-use super::{
-    ActiveFault, AddedChaosKeys, AddedKeys, Chance, Chaos, ChaosChance, Fault, FaultBehaviour,
-    FaultContext, TargetSpec,
-};
+use super::{AddedKeys, Chance, Chaos, ChaosChance, ChaosSpec, Fault, FaultSpec, KindSpec};
 use crate::base::units::{Ratio, Span, SpanRange};
-use crate::config::scenario::ScenarioError;
-use crate::config::scenario::budget::BudgetCategory;
-use crate::config::scenario::validate::TableValidator;
-use crate::faults::storm::{Operator, ResolvedTargets, System, TargetResolver};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -30,7 +23,7 @@ pub(super) trait Carrier: Sized {
 
     /// Returns the kind and the JSON of the reserved entry.
     fn reserved_entry(&self) -> Option<(&str, &str)> {
-        self.points().last()?.strip_prefix(SEPARATOR)?.split_once(SEPARATOR)
+        self.points().iter().find_map(|name| name.strip_prefix(SEPARATOR)?.split_once(SEPARATOR))
     }
 
     fn added_keys<K: Default + DeserializeOwned>(&self) -> K {
@@ -82,6 +75,7 @@ pub(super) fn lower<C: Carrier, K: Default + PartialEq + Serialize>(
     let kind = if chance.is_some() { CHANCE } else { kind };
     let json = serde_json::to_string(keys).expect("the keys of a table are serializable");
     let mut carrier = chance.unwrap_or_else(C::disabled);
+    debug_assert!(carrier.reserved_entry().is_none(), "a decoded table has no reserved entry");
     carrier.points_mut().push(format!("{SEPARATOR}{kind}{SEPARATOR}{json}"));
     Some(carrier)
 }
@@ -94,7 +88,7 @@ pub(super) fn raise<C: Carrier, K: Default + DeserializeOwned>(
     let keys = carrier.added_keys();
     let Some((kind, _)) = carrier.reserved_entry() else { return (Some(carrier), keys) };
     let is_real = kind == CHANCE;
-    carrier.points_mut().pop();
+    carrier.points_mut().retain(|name| !name.starts_with(SEPARATOR));
     (is_real.then_some(carrier), keys)
 }
 
@@ -118,71 +112,12 @@ impl Chance {
         Fault::ALL_KINDS.iter().find(|name| **name == kind).unwrap_or(&CHANCE)
     }
 
-    fn carried_kind(&self) -> Box<dyn FaultBehaviour> {
+    /// Returns the kind that the table stands for.
+    pub(super) fn decode_kind(&self) -> KindSpec {
         match raise::<Chance, AddedKeys>(Some(self.clone())) {
-            (Some(real), _) => Box::new(EnablePoints(real)),
+            (Some(real), _) => KindSpec::Chance(real),
             (None, keys) => keys.into_kind().expect("`Fault::kinds` omits a table without a kind"),
         }
-    }
-}
-
-/// Delegates to the kind that the table stands for. The result of a method cannot borrow from that
-/// kind, which is why an added kind selects its targets only with `nodes`.
-impl FaultBehaviour for Chance {
-    fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
-        self.carried_kind().validate(table)
-    }
-
-    fn budget_claims(&self) -> &'static [BudgetCategory] {
-        self.carried_kind().budget_claims()
-    }
-
-    fn target_spec(&self) -> TargetSpec<'_> {
-        TargetSpec::Nodes
-    }
-
-    fn accepts_clients(&self) -> bool {
-        self.carried_kind().accepts_clients()
-    }
-
-    fn accepts_spares(&self) -> bool {
-        self.carried_kind().accepts_spares()
-    }
-
-    fn duration(&self, lasts: Option<SpanRange>) -> Option<SpanRange> {
-        self.carried_kind().duration(lasts)
-    }
-
-    fn ends_on_completion(&self) -> bool {
-        self.carried_kind().ends_on_completion()
-    }
-
-    fn is_instantaneous(&self) -> bool {
-        self.carried_kind().is_instantaneous()
-    }
-
-    fn magnitude(&self) -> Option<String> {
-        self.carried_kind().magnitude()
-    }
-
-    fn resolve_targets(
-        &self,
-        fault: &Fault,
-        search: &mut TargetResolver<'_>,
-    ) -> Option<ResolvedTargets> {
-        self.carried_kind().resolve_targets(fault, search)
-    }
-
-    fn skip_reason(&self, fault: &Fault, system: &dyn System, operator: &Operator) -> &'static str {
-        self.carried_kind().skip_reason(fault, system, operator)
-    }
-
-    fn inject(
-        &self,
-        targets: ResolvedTargets,
-        cx: &mut FaultContext<'_>,
-    ) -> Option<Box<dyn ActiveFault>> {
-        self.carried_kind().inject(targets, cx)
     }
 }
 
@@ -194,35 +129,47 @@ impl AddedKeys {
 }
 
 impl Chaos {
-    /// Returns the keys that have no field in this type.
+    /// Decodes the table.
     #[must_use]
     #[doc(hidden)]
-    pub fn added_keys(&self) -> AddedChaosKeys {
-        self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
+    pub fn spec(&self) -> ChaosSpec {
+        ChaosSpec::from(self.clone())
     }
 }
 
 impl Fault {
-    /// Returns the keys that have no field in this type.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn added_keys(&self) -> AddedKeys {
+    fn added_keys(&self) -> AddedKeys {
         self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
     }
 
-    /// Changes the keys that have no field in this type.
-    #[doc(hidden)]
-    pub fn edit_added_keys(&mut self, edit: &mut dyn FnMut(&mut AddedKeys)) {
-        let (chance, mut keys) = raise(self.chance.take());
-        edit(&mut keys);
-        self.chance = keys.lower(chance);
-    }
-
-    /// Returns a fault that has only `keys`.
+    /// Decodes the fault.
+    ///
+    /// # Panics
+    /// Panics if the fault has no kind. Validation rejects such faults.
     #[must_use]
     #[doc(hidden)]
-    pub fn from_added_keys(keys: &AddedKeys) -> Fault {
-        Fault { chance: keys.lower(None), ..Fault::default() }
+    pub fn spec(&self) -> FaultSpec {
+        FaultSpec::from_parts(self, self.added_keys())
+    }
+
+    /// Decodes a valid fault, applies `edit`, and encodes the result.
+    #[doc(hidden)]
+    pub fn edit(&mut self, edit: &mut dyn FnMut(&mut FaultSpec)) {
+        debug_assert_eq!(self.kind_names().len(), 1, "decoding keeps only one kind");
+        let mut spec = self.spec();
+        edit(&mut spec);
+        *self = spec.into();
+    }
+
+    /// Returns the key `revision`, also of a fault that is not valid.
+    pub(super) fn revision_key(&self) -> Option<u32> {
+        self.added_keys().revision
+    }
+
+    /// Sets the key `revision`, also of a fault that is not valid.
+    pub(super) fn set_revision_key(&mut self, revision: Option<u32>) {
+        let (chance, keys) = raise(self.chance.take());
+        self.chance = AddedKeys { revision, ..keys }.lower(chance);
     }
 
     /// Returns the scenario key of every kind that is set. A valid fault has exactly one.
