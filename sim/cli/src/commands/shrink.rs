@@ -151,6 +151,7 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
         lines.push(format!("  no smaller run was found: {}", format_size(shrunk)));
     }
     lines.push(String::new());
+    lines.extend(format_delays(shrunk));
     lines.extend(format_obstacles(&outcome.obstacles, 2, paint));
     lines.extend(format_changed_settings(&shrunk.changed, outcome.is_smaller(), 2, paint));
     lines.push(match wall_ns {
@@ -160,6 +161,28 @@ fn format_result(outcome: &ShrinkOutcome, wall_ns: u64, paint: OutputStyle) -> V
     let (first, last) = shrunk.fingerprints;
     let changed = if first == last { String::new() } else { format!(", was {first}") };
     lines.push(format!("  fingerprint {last}{changed}"));
+    lines
+}
+
+/// Lists what makes messages of the shrunk run slower than its `network.latency`.
+fn format_delays(ShrinkResult { plan, .. }: &ShrinkResult) -> Vec<String> {
+    const SHOWN_MAX: usize = 8;
+    let mut lines = Vec::new();
+    for entry in &plan.overrides {
+        if let Some(delay) = entry.delay(plan) {
+            let delay = format_duration(delay.as_nanos());
+            lines.push(format!("    {} takes {delay}", entry.describe()));
+        }
+    }
+    if !lines.is_empty() {
+        let count = format_count(lines.len() as u64, "delayed message");
+        let suffix = if lines.len() > SHOWN_MAX { ", including" } else { "" };
+        lines.truncate(SHOWN_MAX);
+        lines.insert(0, format!("  {count}{suffix}:"));
+    }
+    if let Some(priorities) = &plan.network.priorities {
+        lines.push(format!("  link priorities delay messages (hold {})", priorities.hold));
+    }
     lines
 }
 

@@ -400,6 +400,9 @@ fn fault_items(run: &FinishedRun) -> Vec<String> {
     if !run.plan.faults.is_empty() {
         items = describe_injections(&run.plan, &run.report.outcome);
     }
+    if let Some(priorities) = &run.plan.network.priorities {
+        items.push(format!("link priorities (hold {})", priorities.hold));
+    }
     let overrides = &run.plan.overrides;
     let dropped = overrides.iter().filter(|it| it.fate == NamedDelivery::Drop).count();
     let duplicated =

@@ -110,7 +110,19 @@ pub enum EventKind {
     Operate,
 }
 
+/// Begins the note on an event that sends a message which the plan delays. [`Event`] cannot gain a
+/// field, so this note is also how a trace stores that fact.
+pub(crate) const DELAY_NOTE: &str = "network delays ";
+
 impl Event {
+    /// Returns true if the event sends a message which the plan delays. Needs event text.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn sends_delayed_message(&self) -> bool {
+        let mut parts = self.text.as_deref().unwrap_or_default().split(" · ");
+        parts.any(|part| part.starts_with(DELAY_NOTE))
+    }
+
     /// Returns a one-line description of the event.
     #[must_use]
     pub fn describe(&self) -> String {

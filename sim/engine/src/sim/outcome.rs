@@ -31,7 +31,9 @@ pub(crate) struct FinalChecks {
 impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     /// Runs the end-of-run checks. `finished` is true if the run reached its planned end.
     pub(crate) fn run_final_checks(&mut self, finished: bool) -> FinalChecks {
-        if finished && (Self::HAS_MACHINES || Self::HAS_SESSIONS) {
+        if finished
+            && (Self::HAS_MACHINES || Self::HAS_SESSIONS || self.core.network.selects_kinds())
+        {
             self.with_storm(|storm, sim| storm.check_active_faults(sim));
         }
         self.core.restore_statistics();
@@ -190,7 +192,7 @@ impl Core {
             standings: self.property_statuses(),
             chances: self.points.stats(),
             strikes: storm.injections().to_vec(),
-            unfired: storm.untriggered_faults(),
+            unfired: [storm.untriggered_faults(), storm.unfired_end_triggers()].concat(),
             unsampled,
             bound_series,
             oversights: self.collect_warnings(),

@@ -4,7 +4,10 @@
 //! Invariant: sending has no overhead if the plan has no overrides and recording is disabled.
 
 use super::core::Core;
+use crate::api::event::DELAY_NOTE;
 use crate::base::ids::{EventId, NodeId, Time};
+use crate::base::readable;
+use crate::base::units::Span;
 use crate::config::plan::{NamedDelivery, Override, Plan};
 use crate::config::scenario::roster::Roster;
 use crate::env::network::{LinkOutcome, Loss, Transit};
@@ -120,6 +123,14 @@ impl Override {
         LinkOutcome { arrival, copy: self.copy.map(|span| span.as_nanos()), corrupted: false }
     }
 
+    /// Returns the message's latency if that exceeds what `plan`'s `network.latency` allows.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn delay(&self, plan: &Plan) -> Option<Span> {
+        let NamedDelivery::After(latency) = self.fate else { return None };
+        (latency > plan.network.latency.upper_bound()).then_some(latency)
+    }
+
     /// Describes the overridden message, for example `the 3rd Append from n1 to n2`.
     #[must_use]
     pub fn describe(&self) -> String {
@@ -157,7 +168,21 @@ impl Core {
             let (at, kind) = (self.now, kind.to_string());
             recorded.push(SentMessage { event, at, from, to, kind, nth, arrival, copy });
         }
+        if self.text_enabled
+            && let Some(delay) = index.and_then(|it| self.plan.overrides[it].delay(&self.plan))
+        {
+            let note = || format!("{DELAY_NOTE}{kind} to {to} for {delay}");
+            self.annotate(event, &readable::with_names(self.names(), note));
+        }
         overridden
+    }
+
+    /// Notes on a delivery how long it took, if links have priorities and it exceeds the latency.
+    pub(super) fn annotate_slow_delivery(&mut self, event: EventId, sent_at: Time) {
+        let (network, took) = (&self.plan.network, self.now.since(sent_at));
+        if network.priorities.is_some() && took > network.latency.upper_bound() {
+            self.annotate(event, &readable::with_names(self.names(), || format!("took {took}")));
+        }
     }
 
     /// Returns a description of each override whose message was never sent.

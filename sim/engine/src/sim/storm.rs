@@ -56,6 +56,11 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
         self.storm.pinned_faults()
     }
 
+    /// Describes a trigger's comparison that no view of the run could be tested with.
+    pub(crate) fn comparison_error(&self) -> Option<String> {
+        self.storm.comparison_error(&self.core.plan.name)
+    }
+
     /// Returns the names of the faults whose trigger has not fired.
     #[must_use]
     pub fn untriggered_faults(&self) -> Vec<String> {

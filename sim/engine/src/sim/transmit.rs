@@ -113,7 +113,10 @@ impl<P: Protocol, D: Decider, H: Host<P>> Sim<P, D, H> {
     ) -> DeliveryDecision<MessageOf<P>> {
         let Envelope { from, to, at, message } = envelope;
         let size = || <P::Node as Node>::size(message);
-        let outcome = self.core.network.transmit(Transit { from, to }, at, random, size);
+        let network = &mut self.core.network;
+        let kind = network.selects_kinds().then(|| P::Node::kind(message));
+        let outcome =
+            network.transmit_kind(Transit { from, to }, kind.as_deref(), at, random, size);
         let mut decision =
             DeliveryDecision { arrival: outcome.arrival, copy: outcome.copy, replace: None };
         if outcome.corrupted && decision.arrival.is_ok() {

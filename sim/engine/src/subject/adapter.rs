@@ -2,7 +2,8 @@
 
 use super::validate::{
     check_connectionless, check_names, check_operations, check_ranges, check_shrinkable,
-    enforced_schema, locate_config_error, parse_config, restart_config_paths, validate_operation,
+    enforced_schema, locate_config_error, parse_config, reject_message_kinds, restart_config_paths,
+    validate_operation,
 };
 use super::{Decisions, PlanError, Report, RunOptions, RunOutput, Subject};
 use crate::api::decider::{Decider, SeededDecider};
@@ -83,6 +84,12 @@ impl<P: Protocol> ProtocolSubject<P> {
         let mut teardown = Teardown::after_run(outcome.violation().is_some());
         sim.drop_nodes(outcome.simulated.max(sim.now()), &mut teardown);
         teardown.finish();
+        // A run that stopped early may not have reached the views that have the field.
+        if outcome.ending == Ending::Passed
+            && let Some(message) = sim.comparison_error()
+        {
+            return Err(PlanError(message));
+        }
         let mut history = Vec::new();
         if options.history || outcome.ending != Ending::Passed {
             // Drop the rest of the simulator first to reduce peak memory use.
@@ -158,6 +165,8 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         crate::config::scenario::validate(document, &scenario, &info)?;
         if !matches!(P::LINKS, Links::Stream) {
             check_connectionless(document, &scenario)?;
+        } else if P::PROCESSES.is_some() {
+            reject_message_kinds(document, &scenario.faults)?;
         }
         let roster = Roster::new(&scenario.cluster, P::KINDS);
         let schema = enforced_schema::<P>();
@@ -186,6 +195,8 @@ impl<P: Protocol> Subject for ProtocolSubject<P> {
         crate::config::scenario::validate_plan(name, plan, &info)?;
         if !matches!(P::LINKS, Links::Stream) {
             check_connectionless(&Document::without_text(name), &plan.as_scenario())?;
+        } else if P::PROCESSES.is_some() {
+            reject_message_kinds(&Document::without_text(name), &plan.faults)?;
         }
         let result = config.and_then(|_| check_operations(plan, &validate_operation::<P>));
         let result = result.and_then(|()| check_names(plan, P::KINDS));

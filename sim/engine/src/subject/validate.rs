@@ -4,7 +4,7 @@
 use super::PlanError;
 use crate::api::protocol::{ConfigError, Protocol};
 use crate::config::plan::{Override, Plan};
-use crate::config::scenario::fault::KindSpec;
+use crate::config::scenario::fault::{Fault, KindSpec};
 use crate::config::scenario::roster::Roster;
 use crate::config::scenario::schema::TableDoc;
 use crate::config::scenario::tables::Scenario;
@@ -57,6 +57,18 @@ pub(super) fn check_connectionless(
     let protocol = &scenario.scenario.protocol;
     let message = format!("`{key}` needs TCP connections or streams; {protocol} has none");
     Err(document.key_error(&path, message))
+}
+
+/// Rejects the faults that select a kind of message, for programs that exchange only packets.
+pub(super) fn reject_message_kinds(
+    document: &Document,
+    faults: &[Fault],
+) -> Result<(), ScenarioError> {
+    let Some(index) = faults.iter().position(|fault| fault.spec().message.is_some()) else {
+        return Ok(());
+    };
+    let message = "`message` selects a kind of message, but the packets of real programs have none";
+    Err(document.key_error(&steps!["faults", index, "message"], message))
 }
 
 /// Returns the JSON schema of a protocol's configuration, if the protocol enforces its ranges.

@@ -12,6 +12,7 @@ mod budget;
 mod clients;
 mod clocks;
 mod disk;
+mod fault_conditions;
 mod fault_points;
 mod faults;
 mod harness;

@@ -54,6 +54,7 @@ fn overrides_drop_delay_or_duplicate_only_matching_messages() {
         Override { copy: Some(Span::millis(30)), ..override_from_n1("n2", "a", 3, after(20)) },
     ];
     expect![[r#"
+        0 n1 starts network delays b to n2 for 40ms · network delays a to n2 for 20ms
         0 n1 a from n1 to n2 lost
         0 n1 a from n1 to n2 lost
         0 n1 a from n1 to n3 lost
@@ -73,7 +74,7 @@ fn overridden_message_bypasses_partition() {
     fixed.overrides = vec![override_from_n1("n2", "a", 1, NamedDelivery::After(Span::millis(3)))];
     expect![[r#"
         0 + partition n1 | n2, n3 ("cut")
-        1 n1 sends a to n2
+        1 n1 sends a to n2 · network delays a to n2 for 3ms
         1 n1 sends a to n2
         1 n1 a from n1 to n2 lost: cut off
         4 n2 gets a from n1
@@ -268,4 +269,40 @@ fn converged_keyword_is_alias_for_convergent() {
     };
     assert_eq!(consistency("converged"), Some(Consistency::Convergent));
     assert_eq!(consistency("convergent"), consistency("converged"));
+}
+
+fn json_round_trip(plan: &Plan) -> Plan {
+    let text = serde_json::to_string(plan).expect("a plan is serializable");
+    serde_json::from_str(&text).expect("the plan is valid")
+}
+
+#[test]
+fn pushing_a_link_keeps_the_idle_timeout() {
+    let script = "set network.idle_timeout=1s
+        set network.links=[{ from = 'n1', to = 'n2', latency = '7ms' }]
+        n3 start: send n2 a";
+    let mut plan = script::plan_for::<true>(script, 1);
+    let mut link = plan.network.links[0].clone();
+    link.from = Some(squall_engine::scenario::fault::Target::One("n3".to_string()));
+    plan.network.links.push(link);
+    let stored = json_round_trip(&plan);
+    assert_eq!(stored.network.link_overrides().len(), 2);
+    for plan in [plan, stored] {
+        assert_eq!(plan.network.idle_timeout(), Some(Span::secs(1)));
+        let subject = ProtocolSubject::<script::ScriptProtocol<true, false>>::new();
+        subject.check("plan", &plan).expect("the plan is valid");
+        assert!(run_over_streams(plan).transcript.contains("7 n2 gets a"));
+    }
+}
+
+#[test]
+fn pushing_a_fault_point_keeps_until() {
+    let with_points = |points: &str| {
+        let keys = "at = '1ms', nodes = 'n1', until.event = 'm1'";
+        plan(&format!("fault {{ {keys}, chance.points = [{points}] }}"), 1)
+    };
+    let mut edited = with_points("'early'");
+    edited.faults[0].chance.as_mut().expect("it has the table").points.push("late".to_string());
+    assert!(edited.faults[0].has_end());
+    assert_eq!(json_round_trip(&edited), with_points("'early', 'late'"));
 }

@@ -184,6 +184,12 @@ impl Coverage {
         }
         for fault in &plan.faults {
             self.add_fault(fault, !outcome.unfired.contains(&fault.name));
+            let spec = fault.spec();
+            if let Some(until) = &spec.until {
+                let name = spec.until_name();
+                let fired = !outcome.unfired.contains(&name);
+                self.triggers.entry(name).or_default().record_run(fired, until.required);
+            }
         }
         if plan.cluster.clients > 0 {
             *self.answered.get_or_insert_default() += outcome.stats.ok;

@@ -191,6 +191,7 @@ pub(crate) fn shrink_with_trigger_counts(
             obstacles = vec![Obstacle::NotRepeatable];
         }
         let Shrinker { best, report, runs, symptom, original_size: before, .. } = shrinker;
+        debug_assert!(report.outcome.violation().is_some(), "only failing plans are accepted");
         let result = ShrinkResult {
             after: Size::from_run(&best, &report),
             changed: changes::diff_settings(plan, &best),
@@ -229,13 +230,16 @@ impl Size {
         }
     }
 
-    /// Returns the number of injected faults, plus that of the messages which `plan` drops or
-    /// duplicates. An override that only fixes a latency is not a fault.
+    /// Returns the number of injected faults, plus that of the messages which `plan` drops,
+    /// duplicates, or delays beyond its `network.latency`. Link priorities count as one fault.
     #[must_use]
     pub fn all_faults(&self, plan: &Plan) -> u64 {
         let dropped = squall_engine::plan::NamedDelivery::Drop;
-        let faulty = plan.overrides.iter().filter(|it| it.fate == dropped || it.copy.is_some());
-        self.faults + faulty.count() as u64
+        let faulty = plan
+            .overrides
+            .iter()
+            .filter(|it| it.fate == dropped || it.copy.is_some() || it.delay(plan).is_some());
+        self.faults + faulty.count() as u64 + u64::from(plan.network.priorities.is_some())
     }
 
     /// Returns true if `self` is larger than `other` in any dimension. Message overrides are
@@ -500,6 +504,7 @@ impl<'a, 'b> Shrinker<'a, 'b> {
     fn pin_fault_times(&mut self) {
         self.current_pass = "times";
         self.try_without_reseeding(self.plan_with_pinned_fault_times());
+        self.replace_end_triggers();
     }
 
     fn plan_with_pinned_fault_times(&self) -> Plan {

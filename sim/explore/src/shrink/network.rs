@@ -59,16 +59,6 @@ pub(super) fn typical_latency(latency: Latency) -> Span {
     }
 }
 
-/// Returns a practical upper bound on the latency of messages that are not delayed by reordering.
-fn max_latency(latency: Latency) -> Span {
-    match latency {
-        Latency::Constant(span) => span,
-        Latency::Uniform(range) => range.high,
-        Latency::Exponential { mean } => mean * 20,
-        Latency::LogNormal { p99, .. } => p99 * 10,
-    }
-}
-
 impl Shrinker<'_, '_> {
     /// Simplifies the network settings as far as possible without adding message overrides.
     pub(super) fn simplify_network(&mut self) {
@@ -80,7 +70,7 @@ impl Shrinker<'_, '_> {
         let typical = typical_latency(network.latency);
         // A network slower than the original could trigger the protocol's timeouts.
         let slowest = if self.class == ViolationClass::Safety {
-            max_latency(network.latency)
+            network.latency.upper_bound()
         } else {
             typical
         };
@@ -93,7 +83,8 @@ impl Shrinker<'_, '_> {
                 return;
             }
         }
-        let simplifications: [fn(&mut Network); 7] = [
+        let simplifications: [fn(&mut Network); 8] = [
+            |network| network.priorities = None,
             |network| network.corruption = Ratio::ZERO,
             |network| network.duplication = Ratio::ZERO,
             |network| network.reordering = Reordering::default(),
@@ -126,7 +117,7 @@ impl Shrinker<'_, '_> {
         if network == self.best.network {
             return;
         }
-        let latency_bound = max_latency(network.latency);
+        let latency_bound = network.latency.upper_bound();
         let needs_override = |sent: &SentMessage| match sent.arrival {
             Ok(after) => sent.copy.is_some() || after > latency_bound.as_nanos(),
             Err(loss) => loss != Loss::Cut,

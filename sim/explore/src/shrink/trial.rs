@@ -162,6 +162,7 @@ impl Shrinker<'_, '_> {
             Some(many) if plans.len() > 1 => many(plans),
             Some(_) | None => plans.iter().map(|plan| (self.run)(plan, None)).collect(),
         };
+        debug_assert_eq!(runs.len(), plans.len(), "results are matched to plans by position");
         plans.iter_mut().zip(limits).for_each(|(plan, limit)| plan.limits.events = limit);
         runs
     }

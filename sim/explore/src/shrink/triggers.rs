@@ -1,4 +1,4 @@
-//! The shrinking pass that lowers the `nth` of triggers.
+//! The shrinking passes that lower the `nth` of triggers, and replace `until` by a duration.
 //!
 //! A fault that waits for the tenth commit never begins in a run with one operation, so its `nth`
 //! must be lowered before operations can be removed.
@@ -6,6 +6,7 @@
 use super::Shrinker;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::fault::Fault;
+use squall_engine::units::SpanRange;
 
 /// Whether shrinking lowers the `nth` of triggers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +26,23 @@ fn trigger_count(fault: &Fault) -> Option<u64> {
 }
 
 impl Shrinker<'_, '_> {
+    /// Tries giving each fault with `until` the duration that it had, which later passes shorten.
+    pub(super) fn replace_end_triggers(&mut self) {
+        for index in 0..self.best.faults.len() {
+            let mut spec = self.best.faults[index].spec();
+            if spec.until.take().is_none() {
+                continue;
+            }
+            let injection = self.report.outcome.strikes.iter().find(|it| it.fault == spec.name);
+            let mut candidate = self.best.clone();
+            candidate.faults[index] = spec.into();
+            if let Some(length) = injection.and_then(|it| Some(it.until?.since(it.at))) {
+                candidate.faults[index].set_length(Some(SpanRange::exactly(length)));
+            }
+            self.try_candidate(candidate);
+        }
+    }
+
     pub(super) fn lower_trigger_counts(&mut self) {
         if self.trigger_counts == TriggerCounts::Keep || !has_counting_trigger(&self.best) {
             return;

@@ -160,6 +160,14 @@ pub fn sweep(
         run_on_threads(jobs, &worker_main, &mut || on_progress(&|| shared.progress()));
         let mut feedback = shared.take_feedback();
         feedback.sort_by_key(|entry| entry.task.number);
+        debug_assert!(
+            feedback.is_sorted_by(|one, next| one.task.number < next.task.number),
+            "each task runs once"
+        );
+        debug_assert!(
+            feedback.iter().all(|entry| (first..end).contains(&entry.task.number)),
+            "feedback from another generation would make plans depend on the threads"
+        );
         // Task indices claimed past the end of this generation belong to the next generation.
         shared.next.fetch_min(end, Ordering::Relaxed);
         let is_done = end >= sweep.space.run_count() || shared.should_stop();

@@ -8,6 +8,7 @@ mod bounds;
 mod check;
 mod check_screen;
 mod damaged;
+mod delays;
 mod diagnostics;
 mod diverged_repro;
 mod excerpt;

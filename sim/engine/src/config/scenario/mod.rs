@@ -12,6 +12,7 @@ pub mod target;
 pub mod validate;
 
 mod deserialize;
+pub(crate) mod field_test;
 pub(crate) mod forms;
 mod path;
 pub(crate) mod ranges;

@@ -1,15 +1,17 @@
-//! Fault triggers (`when`): conditions on a node's behaviour that start a fault.
+//! Fault triggers (`when`, `until`): conditions on a node's behaviour that start or end a fault.
 
 use super::error::{ScenarioError, format_alternatives};
 use super::fault::Target;
+use super::field_test::FieldTest;
 use super::tree::steps;
 use super::validate::TableValidator;
 use crate::base::units::{NonZeroSpan, Span, not_zero};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The condition that starts a fault. All given keys must match when a handler returns. They are
-/// evaluated against the node's new view and the handler's effects, before any effect is performed.
+/// The condition that starts or ends a fault. All given keys must match when a handler returns.
+/// They are evaluated against the node's new view and the handler's effects, before any effect is
+/// performed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Trigger {
@@ -23,7 +25,8 @@ pub struct Trigger {
     /// The role that the node has after the handler returns.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// A field of the node's new view, or a field with its value, such as `term=5`.
+    /// A field of the node's new view, or a comparison such as `term=5` or `commit>=200`. `=` and
+    /// `!=` compare text; `<`, `<=`, `>` and `>=` compare numbers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
     /// The kind of message that the node received or, if `point` is a send, is sending.
@@ -94,6 +97,25 @@ impl Point {
 pub const HANDLER_EVENTS: [&str; 6] = ["start", "message", "timer", "synced", "up", "down"];
 
 impl Trigger {
+    pub(crate) fn field_test(&self) -> Option<FieldTest<'_>> {
+        self.field.as_deref().map(FieldTest::parse)
+    }
+
+    /// Checks a trigger that ends a fault. A pinned plan keeps such a trigger, but has no `bind`.
+    pub(super) fn validate_end(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
+        if self.point.is_some() || self.file.is_some() {
+            let key = if self.point.is_some() { "point" } else { "file" };
+            let message = format!("`until` has no `{key}`; it matches when a handler returns");
+            return table.key_error(&steps![key], message);
+        }
+        let mut selectors = self.nodes.iter().flat_map(Target::selectors);
+        if let Some(name) = selectors.find(|selector| selector.starts_with('$')) {
+            let message = format!("`until` cannot watch `{name}`; name nodes, a kind or a role");
+            return table.value_error(&steps!["nodes"], message);
+        }
+        self.validate(table)
+    }
+
     /// Checks that the trigger's condition can occur.
     pub(super) fn validate(&self, table: &TableValidator<'_>) -> Result<(), ScenarioError> {
         if let Some(target) = &self.nodes {
@@ -107,6 +129,9 @@ impl Trigger {
             }
         }
         self.check_key_combination(table)?;
+        if let Some(message) = self.field_test().and_then(|test| test.syntax_error()) {
+            return table.value_error(&steps!["field"], message);
+        }
         let info = table.protocol_info();
         if self.assertion.is_some() && !info.has_program_assertions() {
             let message = "`assertion` applies to real programs only; `event` can name a mark";

@@ -97,6 +97,16 @@ pub(super) struct LinkFault {
     pub(super) fault_index: u32,
     pub(super) links: LinkSet,
     pub(super) degradation: Degradation,
+    /// The only kind of message that the fault affects.
+    pub(super) kind: Option<String>,
+    /// Whether a message of `kind` has been sent on the links.
+    pub(super) has_matched: bool,
+}
+
+impl LinkFault {
+    pub(super) fn affects(&self, from: usize, to: usize, kind: Option<&str>) -> bool {
+        self.links.covers(from, to) && (self.kind.is_none() || self.kind.as_deref() == kind)
+    }
 }
 
 /// The profiles of links that permanently differ from `[network]`. Participants that match the same

@@ -205,8 +205,36 @@ impl Network {
 
     /// Degrades a set of links on behalf of the fault `fault_index`.
     pub fn degrade(&mut self, fault_index: u32, links: LinkSet, degradation: Degradation) {
-        self.link_faults.push(LinkFault { fault_index, links, degradation });
+        self.degrade_kind(fault_index, links, None, degradation);
+    }
+
+    /// Like [`Network::degrade`]. With a `kind`, all other messages are unaffected.
+    pub(crate) fn degrade_kind(
+        &mut self,
+        fault_index: u32,
+        links: LinkSet,
+        kind: Option<String>,
+        degradation: Degradation,
+    ) {
+        self.link_faults.push(LinkFault {
+            fault_index,
+            links,
+            degradation,
+            kind,
+            has_matched: false,
+        });
         self.update_fast_path();
+    }
+
+    /// Returns true if an active fault affects only one kind of message.
+    pub(crate) fn selects_kinds(&self) -> bool {
+        self.link_faults.iter().any(|fault| fault.kind.is_some())
+    }
+
+    /// Returns the kind of message that an active fault selects, if none has been sent.
+    pub(crate) fn unmatched_kind(&self, fault_index: u32) -> Option<&str> {
+        let fault = self.link_faults.iter().find(|fault| fault.fault_index == fault_index)?;
+        if fault.has_matched { None } else { fault.kind.as_deref() }
     }
 
     /// Removes the cuts and link degradations of the fault `fault_index`.
@@ -248,6 +276,19 @@ impl Network {
         random: [u32; 4],
         size: impl FnOnce() -> u64,
     ) -> LinkOutcome {
+        self.transmit_kind(transit, None, now, random, size)
+    }
+
+    /// Like [`Network::transmit`], but also applies the faults that select `kind`.
+    #[inline]
+    pub(crate) fn transmit_kind(
+        &mut self,
+        transit: Transit,
+        kind: Option<&str>,
+        now: Time,
+        random: [u32; 4],
+        size: impl FnOnce() -> u64,
+    ) -> LinkOutcome {
         if transit.from == transit.to {
             return LinkOutcome { arrival: Ok(0), copy: None, corrupted: false };
         }
@@ -255,7 +296,9 @@ impl Network {
             return self.base.effective_link().decide_outcome(random);
         }
         let mut size = Some(size);
-        self.transmit_slow_path(transit, now, random, &mut || size.take().map_or(0, |size| size()))
+        self.transmit_slow_path(transit, kind, now, random, &mut || {
+            size.take().map_or(0, |size| size())
+        })
     }
 
     /// Fast path for [`Network::transmit`], which covers most messages. Returns the delay in
@@ -293,6 +336,7 @@ impl Network {
     fn transmit_slow_path(
         &mut self,
         transit: Transit,
+        kind: Option<&str>,
         now: Time,
         random: [u32; 4],
         size: &mut dyn FnMut() -> u64,
@@ -302,12 +346,16 @@ impl Network {
             return lost(Loss::Cut);
         }
         let (from, to) = (self.participant_index(transit.from), self.participant_index(transit.to));
+        if kind.is_some() {
+            for fault in &mut self.link_faults {
+                fault.has_matched |= fault.affects(from, to, kind);
+            }
+        }
         let priority_delay =
             self.priorities.as_mut().map_or(0, |priorities| priorities.next_delay(from, to));
         let profile = self.overrides.as_ref().and_then(|overrides| overrides.profile(from, to));
         let mut link = profile.unwrap_or(&self.base).effective_link();
-        let matching =
-            || self.link_faults.iter().filter(|matching| matching.links.covers(from, to));
+        let matching = || self.link_faults.iter().filter(|fault| fault.affects(from, to, kind));
         matching().for_each(|fault| fault.degradation.apply_to_link(&mut link));
         let mut queued = 0;
         if let Some(bandwidth) = link.bandwidth {
@@ -328,7 +376,7 @@ impl Network {
             let start = delay.saturating_add(queued).saturating_add(priority_delay);
             self.link_faults
                 .iter()
-                .filter(|fault| fault.links.covers(from, to))
+                .filter(|fault| fault.affects(from, to, kind))
                 .fold(start, |delay, fault| fault.degradation.adjust_delay(delay, now, random))
         };
         outcome.arrival = outcome.arrival.map(add_delays);

@@ -24,6 +24,10 @@ macro_rules! buffering_fault {
                 TargetSpec::Links(self.ends())
             }
 
+            fn fixed_end_reason(&self) -> Option<&'static str> {
+                Some("a message's arrival is fixed when it is sent; use `for`")
+            }
+
             fn inject(
                 &self,
                 targets: ResolvedTargets,

@@ -163,6 +163,10 @@ impl FaultBehaviour for Connection {
         Some(parts.join(", "))
     }
 
+    fn fixed_end_reason(&self) -> Option<&'static str> {
+        self.is_instantaneous().then_some("its action takes no time")
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

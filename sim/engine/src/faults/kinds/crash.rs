@@ -95,6 +95,10 @@ impl FaultBehaviour for Crash {
         true
     }
 
+    fn fixed_end_reason(&self) -> Option<&'static str> {
+        self.for_good.then_some("it has `for_good`")
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

@@ -68,8 +68,8 @@ impl Fault {
         step_node(self.of.as_ref(), self.nodes.as_ref())
     }
 
-    /// Returns true if the fault has a duration or ends on its own. Other faults last until the
-    /// fault phase ends.
+    /// Returns true if the fault has a duration or an `until`, or ends on its own. Other faults
+    /// last until the fault phase ends.
     #[must_use]
     pub fn has_end(&self) -> bool {
         self.spec().has_end()
@@ -77,6 +77,12 @@ impl Fault {
 }
 
 impl FaultSpec {
+    /// Returns the name under which results list the fault's `until`.
+    #[must_use]
+    pub fn until_name(&self) -> String {
+        format!("{}.until", self.name)
+    }
+
     pub(crate) fn behaviour(&self) -> &dyn FaultBehaviour {
         self.kind.behaviour()
     }
@@ -105,7 +111,7 @@ impl FaultSpec {
     }
 
     pub(crate) fn has_end(&self) -> bool {
-        self.behaviour().ends_on_completion() || self.length().is_some()
+        self.behaviour().ends_on_completion() || self.length().is_some() || self.until.is_some()
     }
 }
 

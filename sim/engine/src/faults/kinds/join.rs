@@ -51,6 +51,10 @@ impl FaultBehaviour for Join {
         true
     }
 
+    fn fixed_end_reason(&self) -> Option<&'static str> {
+        Some("its nodes stay")
+    }
+
     fn inject(
         &self,
         targets: ResolvedTargets,

@@ -111,12 +111,20 @@ pub(super) fn degrade_links(
     let ResolvedTargets::Links { links, .. } = targets else {
         unreachable!("a link fault always targets links")
     };
-    cx.system.network_mut().degrade(cx.fault_index, links, degradation);
+    let kind = cx.fault.message.clone();
+    cx.system.network_mut().degrade_kind(cx.fault_index, links, kind, degradation);
     Some(Box::new(ActiveLinkFault))
 }
 
 impl ActiveFault for ActiveLinkFault {
     fn end(&mut self, cx: &mut FaultContext<'_>) {
+        self.check_effect(cx);
         cx.system.network_mut().heal(cx.fault_index);
+    }
+
+    fn check_effect(&self, cx: &mut FaultContext<'_>) {
+        if let Some(kind) = cx.system.network().unmatched_kind(cx.fault_index) {
+            cx.no_effect.get_or_insert_with(|| format!("no `{kind}` was sent on its links"));
+        }
     }
 }

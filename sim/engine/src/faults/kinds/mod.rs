@@ -172,6 +172,12 @@ fault_kinds! {
         /// With a `crash` of real programs: a power loss, and the choices that decide what survives
         /// it. Used in repros of the exhaustive search.
         outcome: Vec<u64>,
+        /// The fault ends when a node fires this trigger, unless its duration ends first. Has the
+        /// keys of `when`, except `point` and `file`.
+        until: Trigger,
+        /// With `degrade`, `lag`, `hold` or `clog`: affects only messages of this kind, such as
+        /// `VoteReply`. Default: all messages.
+        message: String,
     }
     added kinds {
         /// Resets, drops or cuts single connections, while new ones work.
@@ -288,6 +294,11 @@ pub(crate) trait FaultBehaviour {
     /// Returns true if the fault ends when its work is complete rather than after a fixed duration.
     fn ends_on_completion(&self) -> bool {
         false
+    }
+
+    /// Returns the reason why `until` cannot end the fault, or `None` if it can.
+    fn fixed_end_reason(&self) -> Option<&'static str> {
+        self.ends_on_completion().then_some("it ends when it completes")
     }
 
     /// Returns true if a fault of an added kind takes effect even if its duration is zero.

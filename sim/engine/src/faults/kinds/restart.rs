@@ -72,8 +72,19 @@ impl FaultBehaviour for Restart {
     ) -> Option<Box<dyn ActiveFault>> {
         let waiting = targets.selected_nodes().iter().copied().collect();
         let mut active = ActiveRestart { restart: self.clone(), waiting, down: Vec::new() };
+        // New settings also reach a node that is down. Otherwise, the restart counts only once it
+        // has stopped or booted a node.
+        if self.config.is_empty() {
+            cx.no_effect.get_or_insert_with(|| "its nodes are already down".to_string());
+        }
         active.stop_next_node(cx);
         Some(Box::new(active))
+    }
+}
+
+fn record_effect_if_up(node: NodeId, cx: &mut FaultContext<'_>) {
+    if cx.system.is_up(node) {
+        *cx.no_effect = None;
     }
 }
 
@@ -82,6 +93,7 @@ impl ActiveRestart {
     fn stop_next_node(&mut self, cx: &mut FaultContext<'_>) {
         while let Some(node) = self.waiting.pop_front() {
             self.down.push(node);
+            record_effect_if_up(node, cx);
             cx.system.configure(node, &self.restart.config);
             if !cx.system.request_stop(node, cx.fault_index, STOPPED_ALARM + node.raw(), cx.cause) {
                 cx.system.stop(node, cx.cause);
@@ -119,6 +131,7 @@ impl ActiveFault for ActiveRestart {
         let node = NodeId::node(alarm);
         self.down.retain(|other| *other != node);
         cx.system.release(node, cx.fault_index, cx.cause);
+        record_effect_if_up(node, cx);
         self.down.is_empty() && self.waiting.is_empty()
     }
 

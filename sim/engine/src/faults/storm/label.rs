@@ -45,7 +45,11 @@ impl Fault {
 
 impl FaultSpec {
     fn magnitude(&self) -> Option<String> {
-        self.behaviour().magnitude()
+        let kind = self.message.as_ref().map(|kind| format!("only {kind}"));
+        match (self.behaviour().magnitude(), kind) {
+            (Some(magnitude), Some(kind)) => Some(format!("{magnitude}, {kind}")),
+            (magnitude, kind) => magnitude.or(kind),
+        }
     }
 }
 

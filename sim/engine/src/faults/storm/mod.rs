@@ -5,6 +5,7 @@
 //! or duration affects nothing else. Faults end when the fault-free final phase (the calm) begins.
 
 mod budget;
+mod comparisons;
 mod label;
 #[cfg(test)]
 mod mock;
@@ -14,6 +15,7 @@ mod pin;
 mod system;
 mod targeting;
 mod trigger;
+mod until;
 mod waits;
 
 pub(crate) use label::NameSuffix;
@@ -63,6 +65,10 @@ pub struct Storm {
     injections: Vec<Injection>,
     /// Triggers that have not fired.
     armed: Vec<trigger::ArmedTrigger>,
+    /// The `until` triggers of active faults that have not fired.
+    ending: Vec<trigger::ArmedTrigger>,
+    /// The comparisons of triggers that no view could be tested with so far.
+    untested: Vec<comparisons::UntestedComparison>,
     /// Faults that start when a given event's handler returns, as (event, fault) pairs in
     /// descending order.
     after_handler: Vec<(u64, u32)>,
@@ -99,6 +105,7 @@ struct FaultState {
     phase: FaultPhase,
     /// Whether the fault has become due, and has applied its `before_sync` or `at_site` key.
     has_waited: bool,
+    has_until_fired: bool,
     /// The event that started the fault.
     begin_event: EventId,
     /// Latest time at which the fault ends.
@@ -157,6 +164,7 @@ impl FaultState {
             entry: 0,
             phase: FaultPhase::Planned,
             has_waited: false,
+            has_until_fired: false,
             begin_event: EventId::BEGINNING,
             until: Time::MAX,
             cut_short: false,
@@ -183,8 +191,11 @@ impl Storm {
         after_handler.sort_by_key(|handler| Reverse(*handler));
         let heading = &plan.scenario;
         let calm = Time::ZERO + heading.duration.saturating_sub(heading.calm);
+        let faults: Vec<FaultState> =
+            plan.faults.iter().map(|fault| FaultState::new(fault, &mut stream)).collect();
         Storm {
-            faults: plan.faults.iter().map(|fault| FaultState::new(fault, &mut stream)).collect(),
+            untested: comparisons::list_comparisons(&faults),
+            faults,
             calm_start: (heading.calm > Span::ZERO).then_some(calm),
             storm_length: calm.since(Time::ZERO),
             last_end: plan.checks.may_extend_run().then_some(Time::ZERO + heading.duration),
@@ -233,7 +244,11 @@ impl Storm {
     #[inline]
     #[must_use]
     pub fn waits_for_handlers(&self) -> bool {
-        !(self.waiting.is_empty() && self.armed.is_empty() && self.after_handler.is_empty())
+        !(self.waiting.is_empty()
+            && self.armed.is_empty()
+            && self.after_handler.is_empty()
+            && self.ending.is_empty()
+            && self.untested.is_empty())
     }
 
     /// Returns true if a fault is deferred until another event with the same timestamp has
@@ -347,6 +362,9 @@ impl Storm {
         input: &HandlerInput,
         marks: &[&str],
     ) {
+        // Both precede the faults that begin here, which a pinned plan starts in another way.
+        self.test_comparisons(system, node);
+        self.check_end_triggers(system, node, input, marks);
         let event_number = event.0 - self.skips.len() as u64;
         while let Some((_, fault)) = self.after_handler.pop_if(|(event, _)| *event <= event_number)
         {
@@ -448,6 +466,7 @@ impl Storm {
         state.cut_short = end.zip(calm).is_some_and(|(end, calm)| end > calm);
         state.phase = FaultPhase::Settled;
         state.begin_event = begin_event;
+        self.arm_end_trigger(system, index);
         let active =
             fault.behaviour().inject(targets, &mut self.fault_context(system, index, begin_event));
         self.faults[index as usize].active = active;
@@ -556,6 +575,7 @@ impl Storm {
     fn end_fault(&mut self, system: &mut dyn System, index: u32) {
         let state = &mut self.faults[index as usize];
         let Some(mut active) = state.active.take() else { return };
+        self.ending.retain(|armed| armed.fault != index);
         self.injections[state.injection_index].until = Some(system.now());
         let name = &state.fault.name;
         system.fault_ended(name);

@@ -2,7 +2,8 @@
 //! triggers, roles or random choices.
 //!
 //! A pinned fault keeps its duration and targets, and starts between the same two events. This
-//! holds even if other faults are removed from the plan.
+//! holds even if other faults are removed from the plan. It also keeps its `until`, because a
+//! duration cannot place its end among the events that have the same time.
 
 use super::{ResolvedTargets, Storm, System};
 use crate::base::ids::{EventId, NodeId, Time};
@@ -38,22 +39,7 @@ impl Storm {
     ) -> FaultSpec {
         let state = &self.faults[index as usize];
         let fault = &*state.fault;
-        let mut pinned = FaultSpec {
-            at: None,
-            past: None,
-            step: None,
-            after_step: None,
-            of: None,
-            handler: None,
-            when: None,
-            after: None,
-            delay: None,
-            within: None,
-            bind: None,
-            before_sync: None,
-            at_site: None,
-            ..fault.clone()
-        };
+        let mut pinned = without_start(fault);
         // A pinned plan omits skipped faults, so their events must not be counted.
         let without_skips =
             |event: EventId| event.0 - self.skips.partition_point(|skip| *skip <= event) as u64;
@@ -128,6 +114,26 @@ impl Storm {
         if selectors != target.selectors() {
             *target = Target::Many(selectors);
         }
+    }
+}
+
+/// Returns a copy of the fault without `bind` and the keys that decide when it begins.
+fn without_start(fault: &FaultSpec) -> FaultSpec {
+    FaultSpec {
+        at: None,
+        past: None,
+        step: None,
+        after_step: None,
+        of: None,
+        handler: None,
+        when: None,
+        after: None,
+        delay: None,
+        within: None,
+        bind: None,
+        before_sync: None,
+        at_site: None,
+        ..fault.clone()
     }
 }
 

@@ -1,4 +1,4 @@
-//! Triggers: conditions on node activity that start a fault.
+//! Triggers: conditions on node activity that start or end a fault.
 //!
 //! A trigger fires at most once, at a time and node that depend on the run. In a run without
 //! triggers, the overhead is one branch per handler and per step.
@@ -80,27 +80,38 @@ impl ArmedTrigger {
         }
     }
 
+    /// Returns the role or field value to which `changed` refers.
+    fn watched_value<'v>(&self, view: &'v View) -> Option<&'v str> {
+        if self.trigger.role.is_some() {
+            Some(view.shown_role())
+        } else {
+            self.trigger.field_test()?.value(view)
+        }
+    }
+
+    /// Makes `changed` compare the node's next view with `view`.
+    pub(super) fn set_baseline(&mut self, node: NodeId, view: &View) {
+        let value = self.watched_value(view).unwrap_or_default();
+        self.last_values.insert(node, value.to_string());
+    }
+
     /// Returns true if a handler's input and marks and the node's view match the trigger.
-    fn matches_handler(
+    pub(super) fn matches_handler(
         &mut self,
         node: NodeId,
         view: &View,
         input: &HandlerInput,
         marks: &[&str],
     ) -> bool {
-        let Trigger { event, role, field, message, prints, changed, point, .. } = &self.trigger;
-        let value = match (role, field) {
-            (Some(_), _) => view.shown_role().to_string(),
-            (None, Some(field)) => field_value(view, field).unwrap_or_default(),
-            (None, None) => String::new(),
-        };
+        let Trigger { event, role, message, prints, changed, point, .. } = &self.trigger;
+        let value = self.watched_value(view).unwrap_or_default().to_string();
         let before = self.last_values.insert(node, value.clone());
         let is_new = before.as_ref() != Some(&value) && (before.is_some() || role.is_some());
         let sends = point.is_some_and(Point::is_send);
         let is_event = |event: &String| *event == input.event || marks.contains(&event.as_str());
         event.as_ref().is_none_or(is_event)
             && role.as_ref().is_none_or(|role| *role == view.shown_role())
-            && field.as_ref().is_none_or(|field| matches_field(view, field))
+            && self.trigger.field_test().is_none_or(|test| test.evaluate(view) == Some(true))
             && prints.as_ref().is_none_or(|text| view.prints().contains(text))
             && self.trigger.assertion.as_ref().is_none_or(|id| view.has_reached(id))
             && (sends || message.is_none() || *message == input.message)
@@ -169,38 +180,31 @@ impl ArmedTrigger {
     }
 
     /// Records a match. Returns true if this is the `nth` match, which fires the trigger.
-    fn record_match(&mut self) -> bool {
+    pub(super) fn record_match(&mut self) -> bool {
         self.count += 1;
         self.count == self.trigger.nth.unwrap_or(1)
     }
 
-    fn is_within_deadline(&self, now: Time) -> bool {
+    pub(super) fn is_within_deadline(&self, now: Time) -> bool {
         self.trigger.within.is_none_or(|within| now <= Time::ZERO + within)
     }
 }
 
 /// Returns true if a trigger waits for a step, and matches either all handlers of a node or none.
 fn depends_only_on_node(trigger: &Trigger, system: &dyn System) -> bool {
-    let Trigger { nodes, event, role, field, message, prints, assertion, point, .. } = trigger;
+    let Trigger { event, role, field, message, prints, assertion, point, .. } = trigger;
+    point.is_some_and(|point| point.is_send() || message.is_none())
+        && [event, role, field, prints, assertion].iter().all(|condition| condition.is_none())
+        && watches_fixed_nodes(trigger, system)
+}
+
+/// Returns true if the nodes that a trigger watches do not depend on the run.
+pub(super) fn watches_fixed_nodes(trigger: &Trigger, system: &dyn System) -> bool {
     let is_fixed = |selector: &String| {
         let selector = Selector::parse(selector, system.roster(), system.roles());
         matches!(selector, Some(Selector::Name(_) | Selector::Kind(_)))
     };
-    point.is_some_and(|point| point.is_send() || message.is_none())
-        && [event, role, field, prints, assertion].iter().all(|condition| condition.is_none())
-        && nodes.iter().flat_map(Target::selectors).all(is_fixed)
-}
-
-/// Returns the value of the view field named by a pattern such as `term` or `term=5`.
-fn field_value(view: &View, field: &str) -> Option<String> {
-    let name = field.split_once('=').map_or(field, |(name, _)| name).trim();
-    view.fields().find(|(other, _)| *other == name).map(|(_, value)| value.to_string())
-}
-
-/// Returns true if the view has the field and, for a `name=value` pattern, the given value.
-fn matches_field(view: &View, field: &str) -> bool {
-    let wanted = field.split_once('=').map(|(_, value)| value.trim());
-    field_value(view, field).is_some_and(|value| wanted.is_none_or(|wanted| wanted == value))
+    trigger.nodes.iter().flat_map(Target::selectors).all(is_fixed)
 }
 
 impl Storm {
@@ -215,12 +219,18 @@ impl Storm {
     ) -> bool {
         self.waiting.is_empty()
             && self.after_handler.is_empty()
-            && self.armed.iter().all(|armed| armed.ignores_handler(node, input, marks, has_role))
+            && self.untested.is_empty()
+            && self
+                .armed
+                .iter()
+                .chain(&self.ending)
+                .all(|armed| armed.ignores_handler(node, input, marks, has_role))
     }
 
     /// Returns true if a trigger waits for a received message of some kind.
     pub(crate) fn waits_for_received_kind(&self) -> bool {
         self.armed_triggers()
+            .chain(self.ending.iter().map(|armed| &armed.trigger))
             .any(|it| it.message.is_some() && !it.point.is_some_and(Point::is_send))
     }
 
@@ -282,7 +292,7 @@ impl Storm {
     }
 
     /// Returns true if the trigger's node selectors include `node`.
-    fn trigger_applies_to(
+    pub(super) fn trigger_applies_to(
         &self,
         system: &dyn System,
         trigger: &Trigger,

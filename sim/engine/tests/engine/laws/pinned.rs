@@ -91,6 +91,18 @@ proptest! {
     }
 
     #[test]
+    fn pinning_preserves_digest_with_until_and_message(seed in any::<u64>()) {
+        let faults = "
+            fault { name = 'r', when = { event = 'm1', nth = 11 }, nodes = 'it', message = 'a',
+            + degrade.loss = '50%', until = { event = 'm1', nth = 3 } }
+            fault { name = 's', after = 'r', nodes = 'random 1', crash = {},
+            + until = { field = 'term>=3', changed = true } }
+            fault { name = 't', when = { point = 'after-send', nth = 5 }, nodes = 'n4', pause = {},
+            + until = { message = 'a', nth = 20 } }";
+        check_pinning(plan(&format!("{FAULT_SCRIPT}{faults}"), seed))?;
+    }
+
+    #[test]
     fn removing_fault_does_not_change_triggered_faults(seed in any::<u64>()) {
         let script = r#"
             set scenario.calm=200ms

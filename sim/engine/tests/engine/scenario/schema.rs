@@ -152,6 +152,7 @@ fn every_common_fault_key_is_documented() {
           delay: a duration or a range such as "150ms..300ms"
           for: a duration or a range such as "150ms..300ms"
           handler: an integer
+          message: a string
           name: a string
           nodes: a string or a list of strings
           of: a string
@@ -160,6 +161,7 @@ fn every_common_fault_key_is_documented() {
           revision: an integer
           step: an integer, at least 1
           through_calm: true or false
+          until: a table
           when: a table
           within: a duration such as "150ms"
     "#]]
@@ -202,7 +204,7 @@ const TABLES: Expect = expect![[r#"
     clocks: drift offset
     cluster: client_kind clients first nodes spares zones
     disk: sync verified
-    faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership name nodes of outcome partition past pause restart revision slow stall step through_calm when wipe within
+    faults: address after after_step at at_site before_sync bind chance clock clog connection crash damage degrade delay disk dns exhaust for handler hold join lag membership message name nodes of outcome partition past pause restart revision slow stall step through_calm until when wipe within
     faults.address: dns_delay down
     faults.at_site: nth within
     faults.before_sync: across_blocks nth within
@@ -228,6 +230,7 @@ const TABLES: Expect = expect![[r#"
     faults.restart: config down gap
     faults.slow: cpu disk
     faults.stall: skip syscall
+    faults.until: assertion changed event field file message nodes nth point prints required role within
     faults.when: assertion changed event field file message nodes nth point prints required role within
     faults.wipe: backup down
     limits: check effects events in_flight inbox

@@ -75,3 +75,46 @@ fn pinned_start_conditions_are_validated() {
     with("step = 3\nof = \"n9\"", "s.toml:13:6: no node is called `n9`");
     with("at = \"1s\"\nof = \"n2\"", "s.toml:13:1: `of` needs `step` or `after_step`");
 }
+
+/// Validates a fault on n1 whose `keys` begin in line 12.
+fn assert_keys(keys: &str, want: &str) {
+    assert_fault_validation(&format!("at = '1s'\nnodes = 'n1'\n{keys}"), want);
+}
+
+#[test]
+fn malformed_comparisons_are_rejected() {
+    let operator = "unknown operator; expected `=`, `!=`, `<`, `<=`, `>` or `>=`";
+    for (field, want) in [
+        ("commit=>2", operator),
+        ("commit==2", operator),
+        ("commit<>2", operator),
+        ("commit>=many", "`many` is not a number; only `=` and `!=` compare text"),
+        ("commit<NaN", "`NaN` is not a number; only `=` and `!=` compare text"),
+        (">2", "`field` must begin with the name of a field"),
+    ] {
+        let keys = format!("until.field = '{field}'\ncrash = {{}}");
+        assert_keys(&keys, &format!("s.toml:12:15: {want}"));
+    }
+}
+
+#[test]
+fn until_and_message_are_rejected_where_they_cannot_work() {
+    for (kind, want) in [
+        ("restart = {}", "`restart`: it ends when it completes"),
+        ("crash.for_good = true", "`crash`: it has `for_good`"),
+        ("hold = {}", "`hold`: a message's arrival is fixed when it is sent; use `for`"),
+    ] {
+        let keys = format!("until = {{ role = 'leader' }}\n{kind}");
+        assert_keys(&keys, &format!("s.toml:12:1: `until` cannot end this {want}"));
+    }
+    for (key, want) in [
+        (
+            "until.point = 'after-sync'",
+            "7: `until` has no `point`; it matches when a handler returns",
+        ),
+        ("until.nodes = '$old'", "15: `until` cannot watch `$old`; name nodes, a kind or a role"),
+        ("message = 'Vote'", "1: `message` needs `degrade`, `lag`, `hold` or `clog`"),
+    ] {
+        assert_keys(&format!("{key}\npause = {{}}"), &format!("s.toml:12:{want}"));
+    }
+}

@@ -62,6 +62,7 @@ pub(super) struct BufferedEvent {
     pub(super) logs: Vec<LogRecord>,
     /// Whether a real program only woke up or got an acknowledgement.
     pub(super) is_idle: bool,
+    pub(super) sends_delayed_message: bool,
     /// Whether the nodes are real programs.
     pub(super) has_programs: bool,
 }
@@ -192,6 +193,7 @@ impl Reader for StoryBuilder {
             return;
         }
         let previous = self.events.last_key_value().map_or(0, |(id, _)| id.0);
+        debug_assert!(previous <= event.id.0, "events arrive in the order of the run");
         self.has_gap |= previous + 1 != event.id.0;
         let is_in_window = self.is_in_window(event.id);
         if is_in_window && std::mem::take(&mut self.has_gap) {
@@ -213,6 +215,7 @@ impl Reader for StoryBuilder {
             notes: Vec::new(),
             role_change: None,
             changes: Vec::new(),
+            sends_delayed_message: event.sends_delayed_message(),
             logs: state.logs(event.id),
             is_idle: matches!(event.text.as_deref(), Some("Wake" | "acknowledges")) && has_programs,
             has_programs,

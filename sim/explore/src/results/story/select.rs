@@ -129,6 +129,7 @@ impl<'a, 'b> Selector<'a, 'b> {
             self.propose(Rank::Required, events.map(|(id, _)| *id));
         }
         self.propose_faults();
+        self.propose_delays();
         self.propose_operations();
         self.propose_operation_messages();
         self.propose_requests();
@@ -238,6 +239,14 @@ impl<'a, 'b> Selector<'a, 'b> {
                 && index.events.get(&event.cause).is_some_and(|cause| cause.place.is_some())
         };
         self.propose(Rank::Telling, self.before_focus(is_halt).into_iter().take(2));
+    }
+
+    /// Proposes the sends of delayed messages, which may not arrive before the violation.
+    fn propose_delays(&mut self) {
+        let events = self.index.events.iter().rev();
+        let sends: Vec<EventId> =
+            events.filter(|(_, event)| event.sends_delayed_message).map(|(id, _)| *id).collect();
+        self.propose_split(Rank::Required, Rank::Context, RARE, &sends);
     }
 
     fn propose_operations(&mut self) {

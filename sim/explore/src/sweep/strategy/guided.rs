@@ -20,7 +20,7 @@ use squall_engine::ids::EventId;
 use squall_engine::plan::Plan;
 use squall_engine::scenario::{ProtocolInfo, Roster, ScenarioError};
 use squall_engine::sim::ChoicePoint;
-use squall_engine::sorted::VecMap;
+use squall_engine::sorted::{VecMap, VecSet};
 use squall_engine::stream::{Stream, StreamKind};
 use std::sync::Mutex;
 
@@ -92,6 +92,11 @@ impl GuidedStrategy {
         }
         known.corpus.choose(&mut Stream::named(group, StreamKind::Chaos, "guided branches"))
     }
+}
+
+fn has_unique_fault_names(plan: &Plan) -> bool {
+    let names: VecSet<&str> = plan.faults.iter().map(|fault| fault.name.as_str()).collect();
+    names.len() == plan.faults.len()
 }
 
 impl Knowledge {
@@ -169,6 +174,7 @@ impl Knowledge {
         if !self.keeps_fault_rate {
             vary_open_settings(&mut plan, &variant.planner, &self.facts, stream);
         }
+        debug_assert!(has_unique_fault_names(&plan), "a fault's name selects its random streams");
         Ok(plan)
     }
 

@@ -38,12 +38,35 @@ pub(super) fn vary_open_settings(
     }
 }
 
+/// Returns true if the scenario sets `key`, also through `[vary]`.
+fn is_set(planner: &Planner<'_>, plan: &Plan, key: &str) -> bool {
+    let overlaps = |other: &str| key.starts_with(other) || other.starts_with(key);
+    planner.document().has_key(&key.split('.').collect::<Vec<_>>())
+        || plan.varied.iter().any(|(other, _)| overlaps(other))
+}
+
+/// Returns true if the scenario has settings for single links, or scripts a `degrade` fault.
+fn sets_links(planner: &Planner<'_>, plan: &Plan) -> bool {
+    let is_scripted = |fault: &Fault| fault.degrade.is_some() && !is_chaos(fault);
+    is_set(planner, plan, "network.links") || plan.faults.iter().any(is_scripted)
+}
+
+/// Returns true if the scenario says how long messages take.
+pub(super) fn sets_message_delays(planner: &Planner<'_>, plan: &Plan) -> bool {
+    let keys = [
+        "network.latency",
+        "network.reordering",
+        "network.zones",
+        "network.priorities",
+        "chaos.degrade.latency",
+        "chaos.degrade.reordering",
+    ];
+    sets_links(planner, plan) || keys.iter().any(|key| is_set(planner, plan, key))
+}
+
 impl Variation<'_> {
-    /// Returns true if the scenario sets `key`, also through `[vary]`.
     fn is_set(&self, key: &str) -> bool {
-        let overlaps = |other: &str| key.starts_with(other) || other.starts_with(key);
-        self.planner.document().has_key(&key.split('.').collect::<Vec<_>>())
-            || self.plan.varied.iter().any(|(other, _)| overlaps(other))
+        is_set(self.planner, self.plan, key)
     }
 
     fn varies(&mut self, key: &str) -> bool {
@@ -110,8 +133,7 @@ impl Variation<'_> {
     }
 
     fn vary_network(&mut self) {
-        let is_scripted = |fault: &Fault| fault.degrade.is_some() && !is_chaos(fault);
-        if self.is_set("network.links") || self.plan.faults.iter().any(is_scripted) {
+        if sets_links(self.planner, self.plan) {
             return;
         }
         let mut degrade = Degrade { from: all_nodes(), to: all_nodes(), ..Degrade::default() };

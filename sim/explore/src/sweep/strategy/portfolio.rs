@@ -1,6 +1,8 @@
 //! The portfolio strategy: mostly guided runs, and some of each other strategy for the bugs that
 //! frequent faults hide.
 
+use super::intensity::depends_on_fault_rate;
+use super::open_settings::sets_message_delays;
 use super::{
     GuidedStrategy, PctStrategy, RunFeedback, Strategy, SwarmStrategy, Task, UniformStrategy,
 };
@@ -17,24 +19,31 @@ const CYCLE: u64 = 16;
 /// Divides the seeds among the uniform, swarm, PCT and guided strategies. The guided one learns
 /// from all runs.
 pub(super) struct PortfolioStrategy<'a> {
-    unguided: [Box<dyn Strategy + 'a>; 3],
+    swarm: SwarmStrategy<'a>,
     guided: GuidedStrategy,
-    variants: u64,
+    /// For each variant, whether its scenario leaves open the delays that PCT adds.
+    allows_pct: Vec<bool>,
 }
 
 impl<'a> PortfolioStrategy<'a> {
     pub(super) fn new(variants: &[Variant<'a>]) -> Result<PortfolioStrategy<'a>, ScenarioError> {
-        let unguided: [Box<dyn Strategy + 'a>; 3] = [
-            Box::new(UniformStrategy),
-            Box::new(SwarmStrategy::new(variants)?),
-            Box::new(PctStrategy),
-        ];
-        let guided = GuidedStrategy::new(variants)?;
-        Ok(PortfolioStrategy { unguided, guided, variants: variants.len() as u64 })
+        let mut allows_pct = Vec::new();
+        for Variant { planner, .. } in variants {
+            let plan = planner.plan(0)?;
+            allows_pct.push(!sets_message_delays(planner, &plan) && !depends_on_fault_rate(&plan));
+        }
+        let (swarm, guided) = (SwarmStrategy::new(variants)?, GuidedStrategy::new(variants)?);
+        Ok(PortfolioStrategy { swarm, guided, allows_pct })
     }
 
     fn unguided_strategy(&self, task: Task) -> Option<&dyn Strategy> {
-        Some(&**self.unguided.get((task.number / self.variants % CYCLE) as usize)?)
+        let variants = self.allows_pct.len() as u64;
+        match task.number / variants % CYCLE {
+            0 => Some(&UniformStrategy),
+            1 => Some(&self.swarm),
+            2 if self.allows_pct[task.lane] => Some(&PctStrategy),
+            _ => None,
+        }
     }
 }
 

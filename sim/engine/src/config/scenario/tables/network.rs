@@ -295,6 +295,20 @@ pub enum Latency {
     },
 }
 
+impl Latency {
+    /// Returns a practical upper bound on the latency.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn upper_bound(self) -> Span {
+        match self {
+            Latency::Constant(span) => span,
+            Latency::Uniform(range) => range.high,
+            Latency::Exponential { mean } => mean * 20,
+            Latency::LogNormal { p99, .. } => p99 * 10,
+        }
+    }
+}
+
 impl Default for Latency {
     fn default() -> Latency {
         Latency::Uniform(SpanRange::new(Span::millis(1), Span::millis(10)))

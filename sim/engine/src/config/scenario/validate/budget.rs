@@ -101,5 +101,5 @@ fn is_still_active(fault: &FaultSpec, at: Span) -> bool {
         KindSpec::Restart(restart) => Some(restart.down),
         _ => fault.length(),
     };
-    length.is_none_or(|length| start + length.low > at)
+    fault.until.is_none() && length.is_none_or(|length| start + length.low > at)
 }

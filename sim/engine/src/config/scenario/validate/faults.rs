@@ -46,6 +46,8 @@ impl Validator<'_> {
             if let Some(when) = &fault.when {
                 when.validate(&TableValidator::for_fault(self, index, "when"))?;
             }
+            self.validate_until(index, fault)?;
+            self.validate_message(index, fault)?;
             self.validate_it_selector(index, fault)?;
             self.validate_within_and_bind(index, fault)?;
         }
@@ -136,6 +138,28 @@ impl Validator<'_> {
             return self.key_error(&steps!["faults", index, "outcome"], message);
         }
         TableValidator::for_fault(self, index, "outcome").require_programs("outcome")
+    }
+
+    fn validate_until(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
+        let Some(until) = &fault.until else { return Ok(()) };
+        let table = TableValidator::for_fault(self, index, "until");
+        if let Some(reason) = fault.behaviour().fixed_end_reason() {
+            let kind = fault.kind.name();
+            return table.key_error(&[], format!("`until` cannot end this `{kind}`: {reason}"));
+        }
+        until.validate_end(&table)
+    }
+
+    fn validate_message(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
+        let Some(kind) = &fault.message else { return Ok(()) };
+        let at = steps!["faults", index, "message"];
+        if !fault.targets_links() {
+            return self.key_error(&at, "`message` needs `degrade`, `lag`, `hold` or `clog`");
+        }
+        if kind.is_empty() {
+            return self.value_error(&at, "`message` must not be empty; omit it instead");
+        }
+        Ok(())
     }
 
     fn validate_fault_name(&self, index: usize, fault: &FaultSpec) -> Result<(), ScenarioError> {
