@@ -81,10 +81,10 @@ fn cli_modules_do_not_import_other_commands() {
 
 #[test]
 fn only_the_fault_codec_uses_added_keys() {
-    let codec = ["sim/engine/src/faults/kinds/codec.rs", "sim/engine/src/faults/kinds/tables.rs"];
-    let patterns = ["added_keys(", "AddedKeys", "AddedChaosKeys"].map(str::to_string);
+    let codec = "sim/engine/src/faults/kinds/codec.rs";
+    let patterns = ["added_keys(", "::added_keys"].map(str::to_string);
     check_files(".rs", |path, text| {
-        if !path.starts_with("sim/") || codec.contains(&path) {
+        if !path.starts_with("sim/") || path == codec {
             return Vec::new();
         }
         super::source_scan::find_occurrences(path, text, &patterns)

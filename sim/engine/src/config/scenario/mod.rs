@@ -39,10 +39,10 @@ pub mod fault {
     #[doc(hidden)]
     pub use crate::compat::scenario_fault::*;
     pub use crate::faults::kinds::{
-        Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection, ConnectionAction,
-        Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust, Fault, FaultKind,
-        FaultSpec, Hold, Join, KindSpec, Lag, LinkEndpoints, Membership, Partition, Pause, Restart,
-        Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall, Unsynced, Wipe,
-        assign_default_names,
+        AddedKeys, Address, AtSite, BeforeSync, Chance, ClientSide, Clock, Clog, Connection,
+        ConnectionAction, Crash, Damage, DamageAction, Degrade, Direction, Disk, Dns, Exhaust,
+        Fault, FaultKind, FaultSpec, Hold, Join, KindSpec, Lag, LinkEndpoints, Membership,
+        Partition, Pause, Restart, Shape, Slow, Stall, Strobe, SyscallClass, ThreadStall, Unsynced,
+        Wipe, assign_default_names,
     };
 }

@@ -5,7 +5,9 @@
 //! reserved entry of `chance.points`, as `\0KIND\0JSON`. A value without added keys has no such
 //! entry. Users can edit the list, so the entry may be at any position.
 
-use super::{AddedKeys, Chance, Chaos, ChaosChance, ChaosSpec, Fault, FaultSpec, KindSpec};
+use super::{
+    AddedChaosKeys, AddedKeys, Chance, Chaos, ChaosChance, ChaosSpec, Fault, FaultSpec, KindSpec,
+};
 use crate::base::units::{Ratio, Span, SpanRange};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -129,6 +131,13 @@ impl AddedKeys {
 }
 
 impl Chaos {
+    /// Returns the keys that have no field in this type. New code uses `spec`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn added_keys(&self) -> AddedChaosKeys {
+        self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
+    }
+
     /// Decodes the table.
     #[must_use]
     #[doc(hidden)]
@@ -138,8 +147,26 @@ impl Chaos {
 }
 
 impl Fault {
-    fn added_keys(&self) -> AddedKeys {
+    /// Returns the keys that have no field in this type. New code uses `spec`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn added_keys(&self) -> AddedKeys {
         self.chance.as_ref().map(Carrier::added_keys).unwrap_or_default()
+    }
+
+    /// Changes the keys that have no field in this type. New code uses `edit`.
+    #[doc(hidden)]
+    pub fn edit_added_keys(&mut self, edit: &mut dyn FnMut(&mut AddedKeys)) {
+        let (chance, mut keys) = raise(self.chance.take());
+        edit(&mut keys);
+        self.chance = keys.lower(chance);
+    }
+
+    /// Returns a fault that has only `keys`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn from_added_keys(keys: &AddedKeys) -> Fault {
+        Fault { chance: keys.lower(None), ..Fault::default() }
     }
 
     /// Decodes the fault.
@@ -168,8 +195,7 @@ impl Fault {
 
     /// Sets the key `revision`, also of a fault that is not valid.
     pub(super) fn set_revision_key(&mut self, revision: Option<u32>) {
-        let (chance, keys) = raise(self.chance.take());
-        self.chance = AddedKeys { revision, ..keys }.lower(chance);
+        self.edit_added_keys(&mut |keys| keys.revision = revision);
     }
 
     /// Returns the scenario key of every kind that is set. A valid fault has exactly one.

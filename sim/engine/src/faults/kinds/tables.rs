@@ -86,16 +86,18 @@ macro_rules! fault_kinds {
 
         /// The keys of a fault that have no field in [`Fault`].
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        struct AddedKeys {
+        #[non_exhaustive]
+        #[doc(hidden)]
+        pub struct AddedKeys {
             $(
                 $(#[$new_doc])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                $new_field: Option<$NewField>,
+                pub $new_field: Option<$NewField>,
             )*
             $(
                 $(#[$new_about])*
                 #[serde(skip_serializing_if = "Option::is_none")]
-                $new_key: Option<$NewKind>,
+                pub $new_key: Option<$NewKind>,
             )*
         }
 
@@ -299,9 +301,11 @@ macro_rules! chaos_kinds {
 
         /// The keys of `[chaos]` that have no field in [`Chaos`].
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-        struct AddedChaosKeys {
-            $($(#[$new_doc])* $new_field: Option<$NewField>,)*
-            $($(#[$new_about])* $new_key: Option<$NewTable>,)*
+        #[non_exhaustive]
+        #[doc(hidden)]
+        pub struct AddedChaosKeys {
+            $($(#[$new_doc])* pub $new_field: Option<$NewField>,)*
+            $($(#[$new_about])* pub $new_key: Option<$NewTable>,)*
         }
 
         impl From<Chaos> for ChaosSpec {

@@ -8,8 +8,8 @@ mod network;
 mod time_limit;
 
 pub use crate::faults::kinds::{
-    Chaos, ChaosAddress, ChaosChance, ChaosClock, ChaosClog, ChaosConnection, ChaosCrash,
-    ChaosDamage, ChaosDegrade, ChaosDisk, ChaosDns, ChaosExhaust, ChaosHold, ChaosLag,
+    AddedChaosKeys, Chaos, ChaosAddress, ChaosChance, ChaosClock, ChaosClog, ChaosConnection,
+    ChaosCrash, ChaosDamage, ChaosDegrade, ChaosDisk, ChaosDns, ChaosExhaust, ChaosHold, ChaosLag,
     ChaosMembership, ChaosPartition, ChaosPause, ChaosRestart, ChaosSlow, ChaosSpec, ChaosStall,
     ChaosWipe, Extent,
 };
