@@ -104,8 +104,7 @@ pub fn render_html(
     let data =
         escape_script_data(&build_inspector_data(recording, &events, view.cursor).to_string());
     page += &format!("</main>\n<script type=\"application/json\" id=\"data\">{data}</script>\n");
-    page += &format!("<script>\n{SCRIPT}</script>\n</html>\n");
-    page
+    page + &format!("<script>\n{SCRIPT}</script>\n</html>\n")
 }
 
 /// Escapes JSON so that it cannot end the `script` element that contains it.

@@ -204,7 +204,8 @@ fn seeds_without_operations_are_vacuous() {
         || idle().seeds(0..3).holds(),
         expect![[r#"
             copies: vacuous: 3 seeds passed, but
-              no operation succeeded; if this is intended, add `allow = ["no-operations"]` to `[checks]`
+              no-operations in 3 runs: no operation succeeded
+              if this is intended, add `allow = ["no-operations"]` to `[checks]`
 
               seed 0 begins with:
 

@@ -226,7 +226,47 @@ fn summaries_show_requests_with_problems_first() {
         rows(&format!("{NO_CLIENTS} --seeds 3"), None),
         rows("--set config.bug=stale", None),
     ];
-    expect![[""]].assert_eq(&summaries.concat());
+    expect![[r#"
+          requests    34 sent by drivers, 28 ok, 4 rejected, 2 failed, 0 open
+                      client   server   route         ok  rejected  failed  open   p50    max  last ok  error
+                      load1    api1:80  POST /<b>      1         -       2     -  2 ms  30 ms    1.5 s  503 <b>
+                      worker1  api1:80  GET /jobs      5         -       -     1  2 ms  30 ms    1.5 s  -
+                      load1    api1:80  GET /missing   0         4       -     -     -      -        -  -
+                      load1    api1:80  GET /a         9         -       -     -  2 ms  30 ms    1.5 s  -
+                      load1    api1:80  GET /b         9         -       -     -  2 ms  30 ms    1.5 s  -
+                      1 more in --json
+          ended       2 × api1: cat <b> (SIGSEGV)
+          repeated    40 × api1:  [1m<b>
+
+          requests    34 sent by drivers, 28 ok, 4 rejected, 2 failed, 0 open
+                      client   server   route         ok  rejected  failed  open
+                      load1    api1:80  POST /<b>      1         -       2     -
+                      worker1  api1:80  GET /jobs      5         -       -     1
+                      load1    api1:80  GET /missing   0         4       -     -
+                      load1    api1:80  GET /a         9         -       -     -
+                      load1    api1:80  GET /b         9         -       -     -
+                      1 more in --json
+          ended       2 × api1: cat <b> (SIGSEGV)
+          repeated    40 × api1:  [1m<b>
+
+          requests    102 sent by drivers, 84 ok, 12 rejected, 6 failed, 0 open
+                      client   server   route         ok  rejected  failed  open    max  error
+                      load1    api1:80  POST /<b>      3         -       6     -  30 ms  503 <b>
+                      worker1  api1:80  GET /jobs     15         -       -     3  30 ms  -
+                      load1    api1:80  GET /missing   0        12       -     -      -  -
+                      load1    api1:80  GET /a        27         -       -     -  30 ms  -
+                      load1    api1:80  GET /b        27         -       -     -  30 ms  -
+                      1 more in --json
+          ended       6 × api1: cat <b> (SIGSEGV)
+          repeated    120 × api1:  [1m<b>
+
+          requests    6 sent between services, 5 ok, 0 rejected, 0 failed, 1 open
+                      client   server   route      ok  open   p50    max  last ok
+                      worker1  api1:80  GET /jobs   5     1  2 ms  30 ms    1.5 s
+          ended       2 × api1: cat <b> (SIGSEGV)
+          repeated    40 × api1:  [1m<b>
+
+    "#]].assert_eq(&summaries.concat());
 }
 
 #[test]

@@ -70,11 +70,6 @@ pub(crate) fn run(
     if let (Some(seed), [selected]) = (single_seed, selected.as_slice()) {
         return run_single_seed(selected, seed, options, console, &mut watchdog);
     }
-    if !matches!(seeds, SeedSelection::Many(_)) {
-        for selected in &selected {
-            warn_if_chaos_faults_cannot_occur(selected, console);
-        }
-    }
     reject_single_run_options(options)?;
     let (range, single) = match seeds {
         SeedSelection::Many(range) => (range, false),
@@ -87,8 +82,11 @@ pub(crate) fn run(
     if several || range.start() != range.end() {
         reject_output_paths(&selected, *range.start(), options)?;
     }
-    for SelectedScenario { planner, .. } in &selected {
-        reject_unsupported_options(planner.subject(), options)?;
+    for scenario in &selected {
+        reject_unsupported_options(scenario.planner.subject(), options)?;
+        if single {
+            warn_if_chaos_faults_cannot_occur(scenario, console);
+        }
     }
     let variants = selected.into_iter().map(SelectedScenario::into_variant);
     if single {

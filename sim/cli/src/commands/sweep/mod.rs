@@ -72,8 +72,8 @@ pub(crate) fn sweep(
     console: &mut Console<'_>,
 ) -> Result<Exit, CliError> {
     let settings = SweepSettings::new(options)?;
-    let chosen =
-        select_runnable_scenarios(catalogue, &options.scenarios, &options.settings(), console)?;
+    let (sets, stop_after) = (options.settings(), options.stop_after);
+    let chosen = select_runnable_scenarios(catalogue, &options.scenarios, &sets, console)?;
     let variants = build_variants(chosen, options.grid)?;
     let shard = shard::resolve_shard(options.shard.as_deref(), console.environment)?;
     let known = read_known_failures(options)?;
@@ -94,7 +94,6 @@ pub(crate) fn sweep(
     let host = SweepHost::new(&dir, &settings, console);
     print_heading(&settings, (&variants, shard, jobs), options, console)?;
     search.print_estimate(options.json, console)?;
-    let (sets, stop_after) = (options.settings(), options.stop_after);
     let mut sweep = Sweep { lanes: variants, space, jobs, sets, stop_after, findings };
     resume::resume_killed_sweep(catalogue, &leftovers, &mut sweep, &host, console)?;
     let (swept, shards) = (sweep_params(options, &settings), &[sweep.space.shard]);

@@ -244,6 +244,10 @@ pub(super) fn schema_alternatives<'a>(root: &'a Value, schema: &'a Value) -> Vec
 
 /// Describes the values that a schema accepts.
 fn describe_accepted_values(root: &Value, schema: &Value) -> String {
+    // `squall describe warnings` lists these values, which would fill a screen.
+    if matches!(schema["$ref"].as_str(), Some("#/$defs/Waiver" | "#/$defs/Denial")) {
+        return "a code".to_string();
+    }
     let mut descriptions: Vec<String> = Vec::new();
     for schema in schema_alternatives(root, schema) {
         let description = describe_alternative(root, schema);
