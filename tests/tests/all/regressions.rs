@@ -99,7 +99,7 @@ fn repros_hold_as_tests_when_bug_is_disabled() {
 #[test]
 fn repros_of_released_versions_are_tests() {
     use squall_protocols::{raft::Raft, two_phase_commit::TwoPhaseCommit};
-    for release in ["b5eac9a", "7ece5b9", "d686107"] {
+    for release in squall_tests::workspace::RELEASES {
         let path = |file: &str| format!("released/{release}/{file}");
         squall::check::<Raft>().repro(path("shrunk.json")).finds("linearizable/stale-read");
         squall::check::<TwoPhaseCommit>().repro(path("pinned.json")).finds("atomicity");

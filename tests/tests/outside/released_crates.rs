@@ -2,7 +2,7 @@
 //! own CI workflow.
 
 use crate::run_external_cargo;
-use squall_tests::workspace::{files, read, root};
+use squall_tests::workspace::{RELEASES, files, read, root};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -25,7 +25,7 @@ fn install_crate(release: &str, subcommand: &str) -> PathBuf {
 
 /// Runs the step of each crate's workflow that has this cargo subcommand.
 fn run_workflow_step(subcommand: &str) {
-    for release in ["d686107", "7ece5b9", "b5eac9a"] {
+    for release in RELEASES {
         let dir = install_crate(release, subcommand);
         let workflow = fs::read_to_string(dir.join(".github/workflows/storms.yml"))
             .expect("the crate has a workflow");

@@ -3,11 +3,14 @@
 
 use super::harness::{CommandOutput, TempDir, run_cli};
 use serde_json::Value;
+use squall::engine::plan::Plan;
+use squall_tests::workspace::RELEASES;
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-const RELEASES: [&str; 3] = ["d686107", "7ece5b9", "b5eac9a"];
+/// The releases that have the files of `released/scenarios/since-0.1.3`.
+const SINCE_0_1_3: &[&str] = RELEASES.split_at(3).1;
 /// The formats in which any run can be exported.
 pub(super) const FORMATS: [&str; 5] = ["jsonl", "shiviz", "perfetto", "mermaid", "dot"];
 
@@ -120,9 +123,9 @@ fn released_repros_can_be_shrunk_and_explained() {
 fn released_traces_still_open() {
     let scratch = TempDir::new("released-traces");
     for release in RELEASES {
-        let directories = ["", "/sweep", "/shard-1"].map(|sub| format!("released/{release}{sub}"));
-        for path in directories.iter().flat_map(|directory| files_with_suffix(directory, ".trace"))
-        {
+        let directories = ["sweep", "shard-1"].map(|sub| format!("released/{release}/{sub}"));
+        let swept = directories.iter().flat_map(|directory| files_with_suffix(directory, ".trace"));
+        for path in swept.chain([format!("released/{release}/pinned.trace")]) {
             let repro = read_json(Path::new(&path).with_extension("json"));
             let report = run_all_viewers(&path, &scratch);
             let signature = repro["signature"].as_str().expect("a recorded failure");
@@ -132,8 +135,9 @@ fn released_traces_still_open() {
             };
             assert!(report.contains(&verdict), "{path}");
         }
-        let path = format!("released/{release}/sweep/released.scenarios.stale-read~2etoml");
-        let export = format!("export {path}+linearizable.stale-read.trace --format jepsen-edn");
+        let traces = files_with_suffix(&format!("released/{release}/sweep"), ".trace");
+        let trace = traces.iter().find(|path| path.contains("linearizable.stale-read"));
+        let export = format!("export {} --format jepsen-edn", trace.expect("a stale read"));
         assert!(run_expecting_exit(&export, 0).out.contains(":invoke"));
     }
 }
@@ -219,5 +223,62 @@ fn missed_deadline_still_matches_released_baseline() {
         );
         let output = run_expecting_exit(&sweep, 0);
         assert!(output.out.contains("progress/livelock, known"), "{release}: {}", output.out);
+    }
+}
+
+#[test]
+fn released_connection_faults_reproduce_recorded_digest() {
+    run_expecting_exit("run released/scenarios/since-0.1.3/connections.toml --seed 1", 0);
+    for release in SINCE_0_1_3 {
+        let path = format!("released/{release}/connections.json");
+        let output = run_expecting_exit(&format!("run {path} --json"), 0);
+        let run: Value = serde_json::from_str(&output.out).expect("valid JSON");
+        assert_eq!(run["digest"], read_json(&path)["digest"], "{path}");
+    }
+}
+
+/// The digest of real programs depends on the host, so this test compares the keys instead.
+#[test]
+fn released_plans_of_programs_keep_every_key() {
+    for release in SINCE_0_1_3 {
+        let stored = &read_json(format!("released/{release}/programs.json"))["plan"];
+        let plan: Plan = serde_json::from_str(&stored.to_string()).expect("a valid plan");
+        assert_eq!(serde_json::to_value(plan).expect("a plan is JSON"), *stored);
+        for stored in stored["config"]["programs"].as_object().expect("a table").values() {
+            let program: squall_programs::ProgramConfig =
+                serde_json::from_str(&stored.to_string()).expect("a valid program");
+            assert_eq!(serde_json::to_value(program).expect("a program is JSON"), *stored);
+        }
+    }
+}
+
+#[test]
+fn released_traces_of_programs_still_open() {
+    let scratch = TempDir::new("released-programs");
+    for release in SINCE_0_1_3 {
+        let report = run_all_viewers(&format!("released/{release}/programs.trace"), &scratch);
+        assert!(report.contains("worker1"), "{release}");
+    }
+}
+
+#[test]
+fn released_sweeps_of_programs_keep_warnings_and_notes() {
+    for release in SINCE_0_1_3 {
+        let out = TempDir::new("released-notes");
+        let merge =
+            format!("merge released/{release}/programs --json --out {}", out.path().display());
+        let summary: Value =
+            serde_json::from_str(&run_expecting_exit(&merge, 0).out).expect("valid JSON");
+        let gaps = &summary["gaps"]["released/scenarios/since-0.1.3/programs.toml"];
+        for (code, severity) in [
+            ("unused-faults", "warning"),
+            ("ambiguous-exit", "warning"),
+            ("thread-panic", "warning"),
+            ("periodic-lines", "not checked"),
+        ] {
+            let has_code = |gap: &&Value| gap.to_string().contains(code);
+            let gap = gaps.as_array().expect("a list").iter().find(has_code);
+            assert!(gap.is_some_and(|gap| gap["severity"] == severity), "{code}: {gaps:#}");
+        }
     }
 }
