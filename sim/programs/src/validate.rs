@@ -33,6 +33,16 @@ pub(crate) fn validate(scenario: &Scenario, config: &Config) -> Result<(), Inval
     for (kind, program) in &config.programs {
         validate_program(&["config", "programs", kind], program, &roster)?;
         validate_container(&["config", "programs", kind], program, &roster)?;
+        if program.healthcheck.is_some() && program.ready.is_none() && !program.has_image() {
+            return invalid(
+                &["config", "programs", kind, "healthcheck"],
+                "`healthcheck` needs an `image` or `ready`",
+            );
+        }
+        if !program.routes.is_empty() && scenario.checks.responds_within().is_none() {
+            let message = "`routes` needs `checks.responds_within`, such as \"5s\"";
+            return invalid(&["config", "programs", kind, "routes"], message);
+        }
     }
     validate_commands::validate(scenario, config, &roster)?;
     validate_target_kind(scenario, config)?;
@@ -140,7 +150,6 @@ fn validate_container(
         ("volumes", !program.volumes.is_empty()),
         ("tmpfs", !program.tmpfs.is_empty()),
         ("read_only", !program.read_only.is_empty()),
-        ("healthcheck", program.healthcheck.is_some()),
     ] {
         if is_set && !program.has_image() {
             return invalid(key, format!("`{key}` needs an `image`"));

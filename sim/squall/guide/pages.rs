@@ -43,6 +43,7 @@ pages! {
     }
     "real programs" {
         programs "programs": "the main scenario keys for real programs"
+        verdicts "verdicts": "when a run of real programs fails, and its table of requests"
         images "images": "container images as nodes"
         compose "compose": "Compose projects and Antithesis test templates"
         servers "servers": "shipped scenarios for real servers, and how the models compare"

@@ -18,7 +18,7 @@ pub use crate::interleaving::{CodePoint, DelayScript, InvalidCodePoint, RareSite
 pub use crate::net::faults::{
     ConnectionAction, ConnectionFault, DnsFault, NetworkEvent, NetworkRules,
 };
-pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
+pub use crate::net::{Datagram, Packet, Segment, SegmentKind, TapEnd, TapEvent, TcpSettings};
 
 /// The settings of a whole run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -373,6 +373,9 @@ pub enum ClientAction {
     Send(#[serde(with = "serde_bytes")] Vec<u8>),
     /// Resets the connection.
     Reset,
+    /// Closes the connection with a FIN.
+    #[doc(hidden)]
+    Close,
 }
 
 /// An event that a simulated client observes on its TCP connection to a node.
@@ -463,8 +466,7 @@ pub enum ProcessEvent {
     /// The process bound a socket to a port other than 0.
     Bound(BoundPort),
     /// The process exited. This event is omitted if the failure of a first process ends its
-    /// command, and if a process exits with 0 that has no `Started` event, has executed no
-    /// program, is not a main process and owns no port.
+    /// command.
     Exited(ProcessExit),
     /// The process was created or executed a program during this request, and is still alive.
     Started(ProcessStart),
@@ -480,6 +482,9 @@ pub struct ProcessStart {
     pub name: String,
     /// See [`ProcessExit::command`].
     pub command: u64,
+    /// See [`ProcessExit::executable`].
+    #[doc(hidden)]
+    pub executable: u64,
     /// See [`ProcessExit::is_main`].
     pub is_main: bool,
 }
@@ -518,6 +523,12 @@ pub struct ProcessExit {
     pub pid: i32,
     /// A hash of the process's arguments, which is the same if its command is run again.
     pub command: u64,
+    /// A hash of the path of the executable, and of the name under which it was started.
+    #[doc(hidden)]
+    pub executable: u64,
+    /// Whether the process had a [`ProcessEvent::Started`] for its last executable.
+    #[doc(hidden)]
+    pub was_started: bool,
     /// How long the process lived, in nanoseconds.
     pub lifetime: u64,
     /// The name of the parent process, unless that is init.
@@ -588,6 +599,12 @@ pub struct Response {
     pub clients: Vec<(ClientId, ClientEvent)>,
     /// The clients whose connections a program has taken from its accept queue.
     pub accepted: Vec<ClientId>,
+    /// The events of outgoing connections, each with a number that identifies its socket.
+    #[doc(hidden)]
+    pub taps: Vec<(u64, TapEvent)>,
+    /// Whether any process has a TCP or UDP socket, through which a packet could wake it.
+    #[doc(hidden)]
+    pub has_sockets: bool,
     /// The monotonic time at which the node needs another request.
     pub wake: Option<u64>,
     /// The output of the node's commands, in the order in which it was written.

@@ -1,8 +1,8 @@
-//! HTTP/1.1 framing, and a client that only checks the status of `GET /`.
+//! Whole HTTP/1 responses, and a client that only checks the status of `GET /`.
 
 use super::{BuiltInClient, Outcome};
+use crate::http1::{Decoder, Part};
 use crate::server::{Answer, Operation};
-use httparse::Status;
 use squall::prelude::{KvAnswer, KvOp};
 
 pub(super) struct Http;
@@ -45,28 +45,13 @@ fn outcome_of_status(response: &Response) -> Outcome {
     }
 }
 
+#[derive(Default)]
 pub(super) struct Response {
     pub(super) status: u16,
     pub(super) body: Vec<u8>,
     /// The length of the whole response in bytes, including headers and chunk framing.
     length: usize,
-}
-
-/// The status line and the headers of a response.
-struct Head {
-    status: u16,
-    framing: Framing,
     is_persistent: bool,
-    /// The offset of the body in the received bytes.
-    end: usize,
-}
-
-/// How the end of a body is found (RFC 9112, section 6.3).
-#[derive(PartialEq, Eq)]
-enum Framing {
-    Length(usize),
-    Chunked,
-    UntilClose,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -98,113 +83,32 @@ pub(super) fn decode_with(
 
 /// Parses `received` as a response whose body ended when the server closed the connection.
 pub(super) fn parse_close_delimited(received: &[u8]) -> Option<Response> {
-    let head = parse_final_head(received).ok()?;
-    let body = received[head.end..].to_vec();
-    let response = Response { status: head.status, body, length: received.len() };
-    (head.framing == Framing::UntilClose).then_some(response)
+    parse(received, true).ok()
 }
 
 /// Returns true if the connection stays open after `response` (RFC 9112, section 9.3).
 pub(super) fn is_persistent(response: &[u8]) -> bool {
-    parse_final_head(response).is_ok_and(|head| head.is_persistent)
+    parse(response, true).is_ok_and(|response| response.is_persistent)
 }
 
 pub(super) fn parse_response(received: &[u8]) -> Result<Response, ParseError> {
-    let head = parse_final_head(received)?;
-    let rest = &received[head.end..];
-    let (body, length) = match head.framing {
-        Framing::Chunked => parse_chunked(rest)?,
-        Framing::Length(length) => {
-            (rest.get(..length).ok_or(ParseError::Incomplete)?.to_vec(), length)
-        }
-        Framing::UntilClose => return Err(ParseError::Incomplete),
-    };
-    Ok(Response { status: head.status, body, length: head.end + length })
+    parse(received, false)
 }
 
-/// Parses the head of the first response that is not an interim one, such as `103 Early Hints`.
-fn parse_final_head(received: &[u8]) -> Result<Head, ParseError> {
-    let mut head = parse_head(received, 0)?;
-    while matches!(head.status, 100 | 102..200) {
-        head = parse_head(received, head.end)?;
-    }
-    Ok(head)
-}
-
-fn parse_head(received: &[u8], start: usize) -> Result<Head, ParseError> {
-    let mut headers = allocate_header_slots(&received[start..]);
-    let mut head = httparse::Response::new(&mut headers);
-    let parsed = head.parse(&received[start..]);
-    let expected = if head.code.is_some() { "HTTP headers" } else { "an HTTP status line" };
-    let end = start + require_complete(parsed, expected)?;
-    let status = head.code.expect("a complete response head has a status");
-    let options = header_elements(head.headers, "connection");
-    let has_option = |name: &str| options.iter().any(|option| option == name);
-    let is_persistent =
-        !has_option("close") && (head.version == Some(1) || has_option("keep-alive"));
-    Ok(Head { status, framing: find_framing(status, head.headers)?, is_persistent, end })
-}
-
-fn find_framing(status: u16, headers: &[httparse::Header<'_>]) -> Result<Framing, ParseError> {
-    if matches!(status, 100..200 | 204 | 304) {
-        return Ok(Framing::Length(0));
-    }
-    if let Some(coding) = header_elements(headers, "transfer-encoding").last() {
-        return Ok(if coding == "chunked" { Framing::Chunked } else { Framing::UntilClose });
-    }
-    let lengths = header_elements(headers, "content-length");
-    let Some(first) = lengths.first() else { return Ok(Framing::UntilClose) };
-    match first.parse() {
-        Ok(length) if lengths.iter().all(|other| other == first) => Ok(Framing::Length(length)),
-        _ => Err(ParseError::Malformed("one number as the Content-Length")),
-    }
-}
-
-/// Returns the comma-separated elements of all headers with this name, in lower case.
-fn header_elements(headers: &[httparse::Header<'_>], name: &str) -> Vec<String> {
-    let mut elements = Vec::new();
-    for header in headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name)) {
-        let value = String::from_utf8_lossy(header.value).to_ascii_lowercase();
-        elements.extend(value.split(',').map(|element| element.trim().to_string()));
-    }
-    elements
-}
-
-/// Parses a chunked HTTP body. Returns the decoded bytes and the encoded length, including
-/// trailers.
-fn parse_chunked(received: &[u8]) -> Result<(Vec<u8>, usize), ParseError> {
-    let mut rest = received;
-    let mut body = Vec::new();
+fn parse(received: &[u8], is_closed: bool) -> Result<Response, ParseError> {
+    let (mut decoder, mut rest) = (Decoder::for_responses(), received);
+    let mut response = Response::default();
     loop {
-        let (start, size) =
-            require_complete(httparse::parse_chunk_size(rest), "an HTTP chunk size")?;
-        rest = &rest[start..];
-        if size == 0 {
-            let mut slots = allocate_header_slots(rest);
-            let (end, _) =
-                require_complete(httparse::parse_headers(rest, &mut slots), "HTTP trailers")?;
-            return Ok((body, received.len() - rest.len() + end));
+        match decoder.next(&mut rest).map_err(ParseError::Malformed)? {
+            Some(Part::Head(head)) => {
+                (response.status, response.is_persistent) = (head.status, head.is_persistent);
+            }
+            Some(Part::Body(bytes)) => response.body.extend_from_slice(bytes),
+            None if !(is_closed && decoder.ends_at_close()) => return Err(ParseError::Incomplete),
+            Some(Part::End) | None => {
+                return Ok(Response { length: received.len() - rest.len(), ..response });
+            }
         }
-        let size = usize::try_from(size).unwrap_or(usize::MAX);
-        let (chunk, after) = rest.split_at_checked(size).ok_or(ParseError::Incomplete)?;
-        body.extend_from_slice(chunk);
-        rest = after.get(b"\r\n".len()..).ok_or(ParseError::Incomplete)?;
-    }
-}
-
-/// Allocates one header slot for each line of `received`, so that httparse never runs out of slots.
-fn allocate_header_slots(received: &[u8]) -> Vec<httparse::Header<'_>> {
-    vec![httparse::EMPTY_HEADER; received.split(|byte| *byte == b'\n').count()]
-}
-
-fn require_complete<T, E>(
-    parsed: Result<Status<T>, E>,
-    expected: &'static str,
-) -> Result<T, ParseError> {
-    match parsed {
-        Ok(Status::Complete(value)) => Ok(value),
-        Ok(Status::Partial) => Err(ParseError::Incomplete),
-        Err(_) => Err(ParseError::Malformed(expected)),
     }
 }
 

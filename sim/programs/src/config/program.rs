@@ -82,7 +82,7 @@ pub(crate) struct Program {
     /// `files` below them stay writable unless they are listed too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) read_only: Vec<String>,
-    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and `ready.command` must pass
+    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and the probe of `ready` must pass
     /// again at the end of a run. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) healthcheck: Option<bool>,
@@ -150,9 +150,14 @@ impl Program {
         }
         let long_polls = self.long_polls.as_deref().unwrap_or_default();
         for (key, targets) in [("long_polls", long_polls), ("routes", &self.routes)] {
-            if let Some(target) = targets.iter().find(|target| !target.starts_with('/')) {
+            let is_command =
+                |it: &str| !it.is_empty() && it.bytes().all(|it| it.is_ascii_uppercase());
+            if let Some(target) = targets.iter().find(|it| !it.starts_with('/') && !is_command(it))
+            {
                 let target = target.escape_debug();
-                return Err(format!("`{key}` of `{kind}` has `{target}`; expected a leading `/`"));
+                return Err(format!(
+                    "`{key}` of `{kind}` has `{target}`; expected a leading `/`, or a command such as BRPOP"
+                ));
             }
         }
         let escapes = |path: &str| {

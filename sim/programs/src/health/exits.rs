@@ -1,14 +1,12 @@
-//! Counts the exits that do not violate the property `runs`, and warns about those that no fault
-//! explains.
+//! Lists the processes that have ended without violating the property `runs`, and warns about
+//! crashes, exits before any fault, and processes that may have been the server.
 
-use super::suspects::Suspects;
-use super::workers::Workers;
-use super::{MAX_WARNINGS, Moment, Timeline, allow_hint};
+use super::{MAX_WARNINGS, Moment, Timeline};
 use squall::engine::scenario::{Roster, Waiver};
-use squall::engine::sim::ProtocolWarning;
+use squall::engine::sim::{EndedProcess, ProtocolWarning};
 use squall::prelude::*;
-
-pub(super) const AMBIGUOUS_EXIT: &str = "ambiguous-exit";
+use squall::sorted::{VecMap, VecSet};
+use squall_tracer::ipc::{ExitStatus, JobId};
 
 /// The exit of a program that its restart policy allows, or the failure of one of its processes.
 pub(crate) struct UnexpectedExit {
@@ -24,7 +22,12 @@ pub(crate) struct UnexpectedExit {
 #[derive(Default)]
 pub(crate) struct Exits {
     unexpected: Vec<(Moment, UnexpectedExit)>,
-    pub(crate) workers: Workers,
+    /// For each start of a program, the warning about a process that it has not replaced.
+    missing: VecMap<(NodeId, JobId), (Moment, Waiver, String)>,
+    /// The number of exits and the time of the last, by success, node, name and status.
+    ended: VecMap<(bool, NodeId, String, String), (u64, Time)>,
+    /// The nodes whose program has run to a successful end.
+    pub(crate) completed: VecSet<NodeId>,
 }
 
 impl Exits {
@@ -38,40 +41,61 @@ impl Exits {
         }
     }
 
-    pub(super) fn count(&self, node: NodeId) -> usize {
-        self.unexpected.iter().filter(|(_, exit)| exit.node == node).count()
+    pub(crate) fn set_missing(
+        &mut self,
+        node: NodeId,
+        job: JobId,
+        warning: Option<(Waiver, String)>,
+    ) {
+        let earlier = self.missing.remove(&(node, job));
+        if let Some((code, text)) = warning {
+            let moment = earlier.map_or_else(Moment::now, |(moment, ..)| moment);
+            self.missing.insert((node, job), (moment, code, text));
+        }
+    }
+
+    pub(crate) fn count(&mut self, node: NodeId, name: &str, status: &ExitStatus) {
+        let text = match status {
+            ExitStatus::Code(code) => format!("status {code}"),
+            ExitStatus::Signal(signal) => signal.clone(),
+            _ => "unknown".to_string(),
+        };
+        let key = (*status == ExitStatus::Code(0), node, name.to_string(), text);
+        let (count, last_at) = self.ended.entry(key).or_default();
+        (*count, *last_at) = (*count + 1, Moment::now().at);
+    }
+
+    /// Returns the ended processes, those with status 0 last.
+    pub(super) fn list(&self, roster: &Roster) -> Vec<EndedProcess> {
+        let mut list = Vec::new();
+        for ((_, node, command, status), (count, last_at)) in self.ended.clone() {
+            list.push(EndedProcess { node: roster.name(node), command, status, count, last_at });
+        }
+        list
     }
 
     /// Returns a warning for each of the first nodes that have unexplained exits.
-    pub(super) fn warnings(
-        &self,
-        roster: &Roster,
-        timeline: &Timeline,
-        suspects: &Suspects,
-    ) -> Vec<ProtocolWarning> {
+    pub(super) fn warnings(&self, roster: &Roster, timeline: &Timeline) -> Vec<ProtocolWarning> {
         let describe = |node: NodeId| {
-            let once = |(moment, text)| (moment, text, 1);
-            let known =
-                suspects.describe_server(node).map(once).or_else(|| self.describe(node, timeline));
-            let reason =
-                if known.is_some() { Waiver::UnexpectedExit.name() } else { AMBIGUOUS_EXIT };
-            let (moment, text, count) =
-                known.or_else(|| suspects.describe(node, timeline).map(once))?;
-            let (name, hint) = (roster.name(node), allow_hint(Waiver::UnexpectedExit));
-            let sentence = format!("{name} {text}; if the exit is intended, {hint}");
-            Some(moment.warning(reason, sentence, count))
+            let name = roster.name(node);
+            if let Some((moment, text, count)) = self.describe(node, timeline) {
+                return Some(moment.warning(
+                    Waiver::UnexpectedExit.name(),
+                    format!("{name} {text}"),
+                    count,
+                ));
+            }
+            let (_, (moment, code, text)) = self.missing.iter().find(|(key, _)| key.0 == node)?;
+            Some(moment.warning(code.name(), format!("{name} {text}"), 1))
         };
-        let report = |node| describe(node).or_else(|| self.workers.report(node, roster, timeline));
-        let mut reports: Vec<_> = roster.nodes().filter_map(report).collect();
-        reports.sort_by_key(|it| (it.is_note(), it.reason != Waiver::UnexpectedExit.name()));
-        reports.truncate(MAX_WARNINGS);
-        reports
+        roster.nodes().filter_map(describe).take(MAX_WARNINGS).collect()
     }
 
     /// Returns the first unexplained exit of `node`, a verb phrase for all, and their count.
     fn describe(&self, node: NodeId, timeline: &Timeline) -> Option<(Moment, String, usize)> {
         let mut exits = self.unexpected.iter().filter(|(Moment { at, .. }, exit)| {
-            exit.node == node && !(exit.is_excusable && timeline.is_disturbed(*at, *at))
+            exit.node == node
+                && !(exit.is_excusable && timeline.first_fault.is_some_and(|it| it <= *at))
         });
         let (moment, UnexpectedExit { text, quote, .. }) = exits.next()?;
         let count = 1 + exits.count();

@@ -1,34 +1,23 @@
-//! Tracks the ports on which programs should accept connections, and judges their probes.
+//! Tracks the ports on which programs listen, and probes them after a run.
+//!
+//! Clients keep their connections and stay with one node, so the run itself need not show that a
+//! server has stopped accepting, or that a node without clients hangs.
 
-use super::probes::{self, Finding, Probe, VIOLATION_TIMEOUT};
-use super::service::PASSIVE_ROLES;
-use super::{Health, Moment, Timeline, allow_hint};
-use crate::assertions::FirstFailure;
+use super::probes::{Finding, Probe, RETRY_INTERVAL};
+use super::{LateFailure, replicas_of};
 use crate::client;
 use crate::config::{Config, kind_of};
-use crate::host::{Epilogue, Run};
+use crate::host::Epilogue;
 use crate::server::Operation;
-use squall::engine::handler_tracker::HandlerTracker;
-use squall::engine::plan::Plan;
-use squall::engine::run::{Ending, Outcome};
-use squall::engine::scenario::tables::TimeLimit;
-use squall::engine::scenario::{Roster, Waiver};
-use squall::engine::sim::ProtocolWarning;
 use squall::prelude::*;
 use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{Input, JobId, ProcessEvent, Request, Response};
 
-/// A program that is running and ready.
-#[derive(Clone, Copy)]
-pub(crate) struct ReadyProgram {
-    pub(crate) job: JobId,
-    pub(crate) role: &'static str,
-    pub(crate) ready_port: Option<u16>,
-}
+/// How long a server may take before it gets a warning.
+const WARNING_TIMEOUT: Span = Span::secs(10);
 
 #[derive(Default)]
 struct NodePorts {
-    program: Option<ReadyProgram>,
     /// The TCP ports on which the node has listened since its boot.
     listened: VecSet<u16>,
     /// The commands whose living processes have bound each TCP port.
@@ -43,10 +32,6 @@ pub(crate) struct Listeners {
 }
 
 impl Listeners {
-    pub(crate) fn set_program(&mut self, node: NodeId, program: Option<ReadyProgram>) {
-        self.nodes.entry(node).or_default().program = program;
-    }
-
     pub(super) fn observe(&mut self, node: NodeId, request: &Request, response: &Response) {
         let ports = self.nodes.entry(node).or_default();
         if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
@@ -67,132 +52,117 @@ impl Listeners {
     }
 }
 
-/// Returns the probes for the ports that the scenario names for `node`, and for its other ports.
-fn probes_of(run: &Run, health: &Health, node: NodeId) -> Vec<Probe> {
-    let mut probes = Vec::new();
-    let Some(ports) = health.listeners.nodes.get(&node) else { return probes };
-    let Some(ReadyProgram { job, role, ready_port }) = ports.program else { return probes };
-    let machine = run.machine(node);
-    if !machine.is_booted() || machine.has_halted || machine.unfinished.has_fault() {
-        return probes;
-    }
-    let client_port = run.client_port(node);
-    let others = ports.listened.iter().copied().filter(|port| {
-        let is_own = ports.owners.get(port) == Some(&job);
-        Some(*port) != client_port && (is_own || Some(*port) == ready_port)
-    });
-    for port in client_port.into_iter().chain(others) {
-        if !health.network.is_loopback_only(node, port) {
-            let mut probe = Probe::new(node, port, role);
-            probe.is_for_clients = Some(port) == client_port;
-            probe.is_named = probe.is_for_clients || Some(port) == ready_port;
-            probes.push(probe);
-        }
-    }
-    probes
+/// The probes of all ports of a run that has passed.
+pub(super) struct PortCheck<'a> {
+    pub(super) config: &'a Config,
+    /// Whether no fault is active and no node is missing, so that reads must succeed.
+    pub(super) is_calm: bool,
+    /// How long a declared port may take before that is a violation, if it can be one.
+    pub(super) timeout: Option<Span>,
 }
 
-/// Probes the servers of a run that has passed. If the clients could not connect to any of them,
-/// the run violates `serves`. Otherwise returns a warning for each probe that failed.
-pub(super) fn check(
-    run: &Run,
-    (plan, config): (&Plan, &Config),
-    timeline: &Timeline,
-    tracker: Option<&dyn HandlerTracker>,
-    outcome: &mut Outcome,
-) -> Vec<(NodeId, ProtocolWarning)> {
-    let (mut health, roster) = (run.health(), &run.roster);
-    let mut probes: Vec<Probe> =
-        roster.nodes().flat_map(|node| probes_of(run, &health, node)).collect();
-    let is_calm = timeline.quiet_since() < outcome.simulated
-        && !run.cluster().is_incomplete()
-        && roster.nodes().all(|node| !run.machine(node).unfinished.has_fault());
-    let servers = roster.nodes().filter(|node| run.client_port(*node).is_some()).count();
-    let can_violate = is_calm
-        && plan.checks.recovers_within.is_some_and(|limit| limit != TimeLimit::Off)
-        && probes.iter().filter(|probe| probe.is_for_clients).count() == servers;
-    let can_warn = !plan.checks.allow.contains(&Waiver::IdleNodes);
-    probes.retain(|probe| can_warn || can_violate && probe.is_for_clients);
-    if outcome.ending != Ending::Passed || probes.is_empty() {
-        return Vec::new();
-    }
-    if is_calm && can_warn {
-        let traffic = &mut health.traffic;
-        traffic.consumers.judge(run, &traffic.unanswered.routes, timeline);
-        for probe in &mut probes {
-            let endpoint = probe.endpoint();
-            if !PASSIVE_ROLES.contains(&probe.role) {
-                health.traffic.unanswered.watch(endpoint, timeline);
-            }
-            if probe.is_for_clients {
-                probe.read = client::for_kind(config.client).zip(health.listeners.last_read);
-            } else {
-                probe.failed_get = health.traffic.service.request_to_repeat(endpoint);
-            }
+impl PortCheck<'_> {
+    /// Checks that some server accepts a new connection on the port of the built-in clients.
+    pub(super) fn check_clients_port(
+        &self,
+        epilogue: &mut Epilogue<'_>,
+    ) -> Result<(), LateFailure> {
+        let run = epilogue.run;
+        let servers: Vec<NodeId> =
+            run.roster.nodes().filter(|it| run.client_port(*it).is_some()).collect();
+        let port = servers.first().and_then(|node| run.client_port(*node));
+        let Some((port, timeout)) = port.zip(self.timeout) else { return Ok(()) };
+        if !servers.iter().all(|node| epilogue.programs.contains_key(node)) {
+            return Ok(());
         }
-    }
-    drop(health);
-    probes::run(run, Epilogue::new(run, outcome, tracker), &mut probes);
-    if can_violate && probes::is_unreachable(&probes) {
-        record_violation(run, &probes, outcome);
-        return Vec::new();
-    }
-    retain_failed(&mut probes, &mut run.health(), roster);
-    let end = Moment { event: EventId(outcome.events), at: outcome.simulated };
-    probes.iter().map(|probe| (probe.node, warning(run, probe, end))).collect()
-}
-
-/// Records in `health` which silent ports the probes excuse, and keeps the probes that failed.
-fn retain_failed(probes: &mut Vec<Probe>, health: &mut Health, roster: &Roster) {
-    for probe in &*probes {
-        let has_late_response = match probe.failed_get {
-            Some(_) => probe.finding == Finding::Healthy,
-            None => health.traffic.unanswered.has_late_response(probe.endpoint()),
+        let (read, deadline) = (self.read(epilogue), epilogue.now() + timeout);
+        let probe = Probe { port, request: read.as_deref(), timeout: WARNING_TIMEOUT };
+        let problem = loop {
+            let is_unreachable =
+                |it: &Finding| matches!(it, Finding::Refused | Finding::NotAccepted);
+            let attempts = servers
+                .iter()
+                .map(|node| probe.attempt(epilogue, *node).err().filter(is_unreachable));
+            let Some(findings) = attempts.collect::<Option<Vec<_>>>() else { return Ok(()) };
+            if deadline <= epilogue.now() {
+                break describe(&findings[0], port);
+            }
+            epilogue.wait(RETRY_INTERVAL);
         };
-        if has_late_response {
-            health.traffic.service.record_late_response(probe.endpoint());
-        }
+        let message = format!(
+            "no server accepted a new connection in the {timeout} after the run: {} {problem}; \
+             `checks.recovers_within = false` turns this check off",
+            run.roster.name(servers[0])
+        );
+        let (cause, failure) = (
+            kind_of(servers[0], &run.roster).to_string(),
+            PropertyFailure::new("not-accepting", message),
+        );
+        Err(LateFailure { property: "serves", cause, failure })
     }
-    // A port may have nothing but long polls, so `ambiguous-request` reports its silence.
-    probes.retain(|probe| {
-        let is_ambiguous = probe.read.is_none()
-            && matches!(probe.finding, Finding::Healthy | Finding::Unanswered | Finding::Error(_))
-            && health.traffic.unanswered.is_ambiguous(probe.endpoint());
-        if is_ambiguous {
-            health.traffic.service.excuse_silence(probe.endpoint());
+
+    /// Probes each port of a node. Returns a warning about the first that fails.
+    pub(super) fn check_node(
+        &self,
+        epilogue: &mut Epilogue<'_>,
+        node: NodeId,
+    ) -> Result<Option<String>, LateFailure> {
+        let (run, mut warning) = (epilogue.run, None);
+        let Some(program) = epilogue.programs.get(&node) else { return Ok(None) };
+        let ready_port = program.config().ready.as_ref().and_then(|ready| ready.port);
+        let ready_port = ready_port.filter(|_| program.config().healthcheck != Some(false));
+        let (job, client_port) = (program.job(), run.client_port(node));
+        let mut ports: VecSet<u16> = client_port.into_iter().collect();
+        if let Some(NodePorts { listened, owners }) = run.health().listeners.nodes.get(&node) {
+            ports.extend(
+                listened
+                    .iter()
+                    .filter(|it| owners.get(it).copied() == job || Some(**it) == ready_port),
+            );
         }
-        !is_ambiguous
-    });
-    let is_standby = |probe: &Probe| {
-        let services = [&health.clients, &health.traffic.service];
-        services.iter().any(|service| service.is_standby(probe.node, probe.role, roster))
-    };
-    probes.retain(|probe| !(probe.is_satisfied() || probe.is_rejected() && is_standby(probe)));
+        ports.retain(|port| !run.health().network.is_loopback_only(node, *port));
+        let replicas = replicas_of(node, self.config, &run.roster);
+        for port in ports {
+            let read = if Some(port) == client_port { self.read(epilogue) } else { None };
+            let probe = Probe { port, request: read.as_deref(), timeout: WARNING_TIMEOUT };
+            let limit = if Some(port) == ready_port { self.timeout } else { None };
+            let deadline = epilogue.now() + limit.unwrap_or(WARNING_TIMEOUT);
+            let result = match probe.attempt(epilogue, node) {
+                // A program may close a port that the scenario does not name.
+                Err(Finding::Refused) if ![client_port, ready_port].contains(&Some(port)) => Ok(()),
+                Err(Finding::Refused | Finding::Failed(_)) => {
+                    probe.retry(epilogue, &replicas, deadline)
+                }
+                result => result,
+            };
+            let Err(finding) = result else { continue };
+            let problem =
+                format!("{} {} after the run", run.roster.name(node), describe(&finding, port));
+            if let (Finding::Refused, Some(limit)) = (finding, limit) {
+                let message = format!("{problem}, for {limit}, although that is its `ready.port`");
+                let (cause, failure) = (
+                    kind_of(node, &run.roster).to_string(),
+                    PropertyFailure::new("unhealthy", message),
+                );
+                return Err(LateFailure { property: "runs", cause, failure });
+            }
+            warning.get_or_insert(problem);
+        }
+        Ok(warning)
+    }
+
+    /// Returns the last successful read of a built-in client, if that must succeed again.
+    fn read(&self, epilogue: &Epilogue<'_>) -> Option<Vec<u8>> {
+        let read = epilogue.run.health().listeners.last_read?;
+        if self.is_calm { client::for_kind(self.config.client)?.encode(&read) } else { None }
+    }
 }
 
-fn warning(run: &Run, probe: &Probe, end: Moment) -> ProtocolWarning {
-    let standby = if probe.is_rejected() { "declare a standby with `roles`, or " } else { "" };
-    let sentence = format!(
-        "{} {} in the {} after the run; if that is intended, {standby}{}",
-        run.roster.name(probe.node),
-        probe.describe(),
-        probe.timeout(),
-        allow_hint(Waiver::IdleNodes)
-    );
-    end.warning(Waiver::IdleNodes.name(), sentence, 1)
-}
-
-fn record_violation(run: &Run, probes: &[Probe], outcome: &mut Outcome) {
-    let Some(probe) = probes.iter().find(|probe| probe.is_for_clients) else { return };
-    let message = format!(
-        "no server accepted a new connection in the {VIOLATION_TIMEOUT} after the run: {} {}; \
-         `checks.recovers_within = false` turns this check off",
-        run.roster.name(probe.node),
-        probe.describe()
-    );
-    let failure = FirstFailure::default();
-    failure
-        .record(kind_of(probe.node, &run.roster), PropertyFailure::new("not-accepting", message));
-    failure.update_outcome("serves", outcome);
-    outcome.detected_late |= outcome.violation().is_some();
+/// Describes a finding as a verb phrase.
+fn describe(finding: &Finding, port: u16) -> String {
+    match finding {
+        Finding::Refused => format!("refused new connections on port {port}"),
+        Finding::NotAccepted => format!("listened on port {port}, but accepted no connection"),
+        _ => format!("failed a read on port {port} ({finding})"),
+    }
 }

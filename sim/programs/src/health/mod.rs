@@ -1,51 +1,42 @@
-//! Warns about programs that are running but are not healthy: they exit without a fault, lose a
-//! thread, serve nothing, cannot be reached, or are stuck in a loop.
+//! Judges the programs of a finished run, by four rules:
 //!
-//! The modules here collect evidence during a run, which they never influence. Most of it is judged
-//! at the end, when the times of all faults are known.
+//! 1. Facts fail: [`crate::process`] supervises the programs, and [`listeners`] probes their ports.
+//! 2. Declarations fail: [`recovery`] and [`panics`].
+//! 3. Everything else is data: [`crate::requests`], [`exits`] and [`repeats`].
+//! 4. A run that tested nothing says so: [`vacuity`].
 
-mod cadence;
-mod consumers;
-mod exchange;
 mod exits;
 mod listeners;
 mod network;
-mod outage;
+mod outages;
 mod panics;
-mod polls;
 mod probes;
+mod recovery;
 mod redirected;
 mod repeats;
-mod repetition;
-mod response;
-mod routes;
-mod service;
-mod suspects;
 mod timeline;
 mod tracebacks;
-mod traffic;
-mod unanswered;
-mod workers;
+mod vacuity;
 
 pub(crate) use exits::UnexpectedExit;
-pub(crate) use listeners::ReadyProgram;
 pub(crate) use panics::Origin;
-pub(crate) use service::{Endpoint, Reply};
+pub(crate) use recovery::{Demand, ResponseLimits};
 
+use crate::assertions::FirstFailure;
 use crate::config::{Config, kind_of};
-use crate::host::{CommandPurpose, Run};
-use crate::log_patterns::{self, ANY_PANIC};
-use crate::process::StdoutUse;
-use repeats::Load;
-use routes::FindingKind;
+use crate::host::{Epilogue, Run};
+use crate::log_patterns;
+use crate::process::Survivor;
+use crate::requests::{Requests, Table};
+use listeners::PortCheck;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::plan::Plan;
 use squall::engine::run::{Ending, Outcome};
-use squall::engine::scenario::protocol_info::ASSERTIONS;
+use squall::engine::scenario::tables::TimeLimit;
 use squall::engine::scenario::{Roster, Waiver};
-use squall::engine::sim::{ErrorCounts, Progress, ProtocolWarning};
+use squall::engine::sim::{ErrorCounts, Observations, ProtocolWarning};
 use squall::prelude::*;
-use squall_tracer::ipc::{Request, Response};
+use squall_tracer::ipc::{Input, Request, Response};
 use timeline::{Moment, Timeline};
 
 /// How many warnings with the same reason a run reports.
@@ -58,60 +49,63 @@ const AVAILABILITY: [&str; 6] =
 #[derive(Default)]
 pub(crate) struct Health {
     pub(crate) exits: exits::Exits,
-    pub(crate) suspects: suspects::Suspects,
     pub(crate) redirected: redirected::Redirected,
     pub(crate) panics: panics::Panics,
     pub(crate) network: network::Network,
     pub(crate) repeats: repeats::Repeats,
     pub(crate) listeners: listeners::Listeners,
     pub(crate) client_errors: ErrorCounts,
-    /// How each node answered the scenario's clients.
-    pub(crate) clients: service::Service,
-    /// How each node answered the requests of other nodes, such as a proxy.
-    pub(crate) traffic: traffic::Traffic,
+    pub(crate) requests: Requests,
+    /// The time of the latest tracer request.
+    now: Time,
+}
+
+/// A violation that is found after the engine's run has ended.
+pub(crate) struct LateFailure {
+    pub(crate) property: &'static str,
+    /// The text by which sweeps group failures.
+    pub(crate) cause: String,
+    pub(crate) failure: PropertyFailure,
 }
 
 impl Health {
     pub(crate) fn new(config: &Config, roster: &Roster) -> Health {
         let mut health = Health::default();
         for node in roster.nodes() {
-            health.traffic.unanswered.kinds.insert(node, roster.kind_of(node));
-            if let Some(program) = config.programs.get(kind_of(node, roster))
-                && let Some(targets) = &program.long_polls
-            {
-                health.traffic.unanswered.routes.long_polls.insert(node, targets.clone());
-            }
+            let Some(program) = config.programs.get(kind_of(node, roster)) else { continue };
+            let patterns = [program.long_polls.clone().unwrap_or_default(), program.routes.clone()];
+            health.requests.table.patterns.insert(node, patterns);
         }
         health
     }
 
-    pub(crate) fn record_ready(&mut self, node: NodeId) {
-        self.repeats.record_ready(node);
-        self.traffic.unanswered.routes.ready_at.entry(node).or_insert(Moment::now().at);
-    }
-
-    /// Records that the program of `node` restarts.
-    pub(crate) fn record_start(&mut self, node: NodeId) {
-        self.clients.record_start(node);
-        self.traffic.service.record_start(node);
-        self.traffic.unanswered.record_start(node);
-        self.traffic.consumers.record_start(node);
-        self.suspects.record_stop(node);
-        self.exits.workers.record_restart(node);
-    }
-
     /// Observes a tracer request for `node`, and takes the redirected output from its response.
-    pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &mut Response) {
+    pub(crate) fn observe(
+        &mut self,
+        run: &Run,
+        node: NodeId,
+        request: &Request,
+        response: &mut Response,
+    ) {
+        self.now = self.now.max(Moment::now().at);
         self.network.observe(node, request, response);
         self.listeners.observe(node, request, response);
-        self.traffic.observe(node, response);
+        if request.inputs.iter().any(|input| matches!(input, Input::Boot(_))) {
+            self.requests.reset(run, node, self.now);
+        }
+        for (socket, event) in response.taps.drain(..) {
+            self.requests.observe(run, (node, socket), &event, self.now);
+        }
         self.redirected.extract(node, &mut response.output);
     }
 }
 
-/// Returns the instruction that silences the warnings of `rule`.
-pub(crate) fn allow_hint(rule: Waiver) -> String {
-    format!("add \"{}\" to `checks.allow`", rule.name())
+/// Returns the nodes of which one must serve in place of `node`. If its kind has roles, `node` may
+/// be a standby.
+fn replicas_of(node: NodeId, config: &Config, roster: &Roster) -> Vec<NodeId> {
+    let kind = kind_of(node, roster);
+    let has_roles = config.programs.get(kind).is_some_and(|it| !it.roles.is_empty());
+    roster.nodes().filter(|it| *it == node || has_roles && kind_of(*it, roster) == kind).collect()
 }
 
 /// Records a violation of `logs` if the program of `node` has survived a panic that its `fail_on`
@@ -125,71 +119,111 @@ pub(crate) fn check_remaining_panics(run: &Run) {
     run.health().panics.report_fatal(None, &run.roster, &run.log_patterns);
 }
 
-/// Probes the servers of a finished run, and adds the run's warnings to its outcome.
+/// Probes the servers of a finished run, and adds its observations and warnings to its outcome.
 pub(crate) fn update_outcome(
     run: &Run,
     plan: &Plan,
     config: &Config,
-    stdout: StdoutUse,
     tracker: Option<&dyn HandlerTracker>,
     outcome: &mut Outcome,
 ) {
-    let is_incomplete = run.cluster().is_incomplete();
-    let mut timeline = Timeline::new(plan, outcome, is_incomplete);
-    if config.programs.values().any(|program| program.limits.stall_even.is_some()) {
-        timeline.add_storm(run.calm_start);
-    }
-    let probed = listeners::check(run, (plan, config), &timeline, tracker, outcome);
-    let (health, roster) = (run.health(), &run.roster);
-    outcome.stats.set_client_errors(&health.client_errors);
-    let is_unchecked = outcome.ending == Ending::Passed && !has_checks(run, config, outcome);
-    let load = Load {
-        has_clients: plan.cluster.clients > 0,
-        has_drivers: run.cluster().has_commands(CommandPurpose::Driver),
-    };
-    let is_enabled = |rule| !plan.checks.allow.contains(&rule);
+    let (timeline, roster) = (Timeline::new(run, config, outcome), &run.roster);
+    let table = run.health().requests.finish();
+    let (requests, ended_processes) = (table.stats(roster), run.health().exits.list(roster));
+    let repeated_lines = run.health().repeats.list(roster);
+    outcome.stats.set_client_errors(&run.health().client_errors);
+    outcome.stats.set_observations(&Observations { requests, ended_processes, repeated_lines });
     let mut warnings = Vec::new();
-    warnings.extend(diagnose_loopback(&health, roster, outcome));
-    if is_enabled(Waiver::NoPackets)
-        && is_unchecked
-        && !load.has_drivers
-        && is_silent(run, config, &health)
-    {
-        let sentence = "no node sent a packet, and no client, command or assertion checked them";
-        warnings.push(Moment::START.warning(Waiver::NoPackets.name(), sentence.to_string(), 1));
+    if outcome.ending == Ending::Passed {
+        let mut epilogue = Epilogue::new(run, outcome, tracker);
+        let result = check_servers(&mut epilogue, plan, config, &table, &timeline);
+        // The death of a program explains the failure of any probe.
+        match epilogue.failure.map_or(result, Err) {
+            Ok(found) => warnings = found,
+            Err(LateFailure { property, cause, failure }) => {
+                let first = FirstFailure::default();
+                first.record(&cause, failure);
+                first.update_outcome(property, outcome);
+                outcome.detected_late |= outcome.violation().is_some();
+            }
+        }
     }
+    if outcome.ending == Ending::Passed {
+        let doubts = run.cluster().warnings(roster).into_iter();
+        warnings.extend(doubts.map(|(code, sentence)| Moment::START.warning(code, sentence, 1)));
+        if let Some(vacuous) = vacuity::warning(run, config, &table, outcome)
+            && !plan.checks.allows(&vacuous.reason)
+        {
+            let symptoms =
+                [Waiver::DriverInterrupted, Waiver::RecoveryUnchecked, Waiver::IdleNodes]
+                    .map(Waiver::name);
+            warnings.retain(|it| !symptoms.contains(&it.reason.as_str()));
+            warnings.push(vacuous);
+        }
+    }
+    let health = run.health();
+    warnings.extend(diagnose_loopback(&health, roster, outcome));
     let violation = outcome.violation();
-    let is_panic =
-        violation.is_some_and(|it| it.property == log_patterns::PROPERTY && it.reason == "panic");
-    if is_enabled(Waiver::ThreadPanic) && !is_panic {
+    if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {
         warnings.extend(health.panics.warnings(roster));
     }
-    if is_enabled(Waiver::UnexpectedExit) && violation.is_none_or(|it| it.reason != "crash-loop") {
-        warnings.extend(health.exits.warnings(roster, &timeline, &health.suspects));
-        warnings.extend(health.suspects.loop_note(roster, &timeline));
+    if violation.is_none_or(|it| it.property != "runs") {
+        warnings.extend(health.exits.warnings(roster, &timeline));
     }
-    if is_enabled(Waiver::IdleNodes) {
-        let idle = idle_warnings(run, &health, &timeline, &probed, outcome, is_unchecked);
-        if is_unchecked && idle.iter().all(ProtocolWarning::is_note) {
-            let unread = health.traffic.unread_warning(roster, load.has_drivers);
-            warnings.extend(unread.or_else(|| health.traffic.unmatched_note(roster)));
-        }
-        warnings.extend(idle);
-    }
-    if is_enabled(Waiver::LongPolls) {
-        warnings.extend(health.traffic.unanswered.routes.poll_note(roster, &timeline));
-    }
-    // Nodes rightly keep trying to reach a missing peer, and Maelstrom nodes log every message.
-    if is_enabled(Waiver::RepeatedLines) && !is_incomplete && stdout == StdoutUse::Log {
-        let is_restarting = |node| health.exits.count(node) > 1;
-        let stuck = health.repeats.warnings(roster, &timeline, load, &is_restarting);
-        if stuck.is_empty() {
-            warnings.extend(health.repeats.periodic_note(roster, &timeline, is_unchecked));
-        }
-        warnings.extend(stuck);
-    }
-    warnings.retain(|it| outcome.ending == Ending::Passed || !it.is_note());
     outcome.oversights.extend(warnings);
+}
+
+/// Checks the probes, ports and routes of a run that has passed so far. Returns their warnings.
+fn check_servers(
+    epilogue: &mut Epilogue<'_>,
+    plan: &Plan,
+    config: &Config,
+    table: &Table,
+    timeline: &Timeline,
+) -> Result<Vec<ProtocolWarning>, LateFailure> {
+    let (run, end) = (epilogue.run, Moment { event: epilogue.last_event(), at: timeline.end });
+    let has_fault = |node| run.machine(node).unfinished.has_fault();
+    let is_quiet = !run.roster.nodes().any(has_fault);
+    let recovers_within = plan.checks.recovers_within.and_then(|it| it.span(&plan.workload));
+    let timeouts = epilogue.programs.values().map(Survivor::recovery_timeout);
+    let timeout = timeouts.chain(recovers_within).max().unwrap_or_default();
+    let can_violate = is_quiet && plan.checks.recovers_within != Some(TimeLimit::Off);
+    let mut warnings = Vec::new();
+    if let Some(limits) = run.response_limits {
+        let unchecked = if is_quiet && !run.cluster().has_lost_quorum() {
+            limits.check(epilogue, table, timeline)?
+        } else {
+            Some("a fault has lasted to the end".to_string())
+        };
+        // Test templates stop their drivers at the calm, and have their own final commands.
+        let is_expected =
+            !config.drivers.is_empty() || config.programs.values().any(|it| !it.routes.is_empty());
+        if is_expected && let Some(problem) = unchecked {
+            let sentence = format!("`responds_within` has no verdict: {problem}");
+            warnings.push(end.warning(Waiver::RecoveryUnchecked.name(), sentence, 1));
+        }
+    }
+    if can_violate {
+        epilogue.repeat_probes(timeout);
+    }
+    let is_calm = is_quiet && !run.cluster().is_incomplete();
+    let ports = PortCheck { config, is_calm, timeout: (can_violate && is_calm).then_some(timeout) };
+    if recovers_within.is_some() {
+        ports.check_clients_port(epilogue)?;
+    }
+    if !plan.checks.allow.contains(&Waiver::IdleNodes) {
+        let mut idle = outages::warnings(run, config, table, timeline);
+        for node in run.roster.nodes().filter(|node| !has_fault(*node)) {
+            if let Some(sentence) = ports.check_node(epilogue, node)?
+                && idle.iter().all(|(other, _)| *other != node)
+            {
+                idle.push((node, end.warning(Waiver::IdleNodes.name(), sentence, 1)));
+            }
+        }
+        warnings.extend(idle.into_iter().map(|(_, warning)| warning).take(MAX_WARNINGS));
+    }
+    epilogue.settle(timeout);
+    Ok(warnings)
 }
 
 /// Warns about a server that listens only on loopback, also in a violation that this explains.
@@ -206,73 +240,4 @@ fn diagnose_loopback(
     }
     let sentence = format!("{problem}; bind to 0.0.0.0 or to `{{ip}}`");
     Some(Moment::START.warning("loopback-only", sentence, 1))
-}
-
-/// Returns one warning for each of the first nodes that failed their requests or their probe,
-/// and reports the routes of the other nodes whose last requests were not served.
-fn idle_warnings(
-    run: &Run,
-    health: &Health,
-    timeline: &Timeline,
-    probed: &[(NodeId, ProtocolWarning)],
-    outcome: &Outcome,
-    is_unchecked: bool,
-) -> Vec<ProtocolWarning> {
-    let (roster, services) = (&run.roster, [&health.clients, &health.traffic.service]);
-    // A violation says more than the failed requests before it.
-    let has_passed = outcome.ending == Ending::Passed;
-    let describe = |node: NodeId| {
-        let idle = services.iter().find_map(|it| it.idle_warning(node, roster, timeline));
-        let outage = || {
-            services.iter().find_map(|it| it.outage_warning(node, roster, timeline, is_unchecked))
-        };
-        let probe = || probed.iter().find(|(other, _)| *other == node).map(|(_, it)| it.clone());
-        let partial =
-            || health.traffic.partial_outage_warning(node, roster, timeline, is_unchecked);
-        let hang = || health.traffic.unanswered.warning(node, roster);
-        if has_passed {
-            idle.or_else(outage).or_else(probe).or_else(partial).or_else(hang)
-        } else {
-            idle.or_else(probe)
-        }
-    };
-    let mut findings = health.traffic.unanswered.findings(timeline, is_unchecked);
-    let mut warnings = Vec::new();
-    for node in roster.nodes() {
-        if let Some(warning) = describe(node) {
-            warnings.push(warning);
-            findings.retain(|it| it.endpoint.node != node);
-        }
-    }
-    warnings.truncate(MAX_WARNINGS);
-    if has_passed {
-        let report =
-            |kind: FindingKind| kind.report(&findings, roster, &health.traffic.unanswered.routes);
-        warnings.extend(report(FindingKind::Hanging).or_else(|| report(FindingKind::Open)));
-        warnings.extend(report(FindingKind::Failed));
-        warnings.extend(health.traffic.consumers.reports(roster));
-    }
-    warnings
-}
-
-/// Returns true if a run has checked more than that no program exits or panics. A driver does not
-/// count: a load generator succeeds whatever the responses were.
-fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
-    let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
-    let has_assertions = outcome.standings.iter().any(|status| {
-        status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
-    });
-    run.roster.client_count() > 0
-        || run.cluster().has_commands(CommandPurpose::FinalCheck)
-        || has_assertions
-        || patterns.any(|pattern| pattern != ANY_PANIC)
-}
-
-/// Returns true if several programs ran without any packet.
-fn is_silent(run: &Run, config: &Config, health: &Health) -> bool {
-    let has_program = |node: &NodeId| {
-        let program = config.programs.get(kind_of(*node, &run.roster));
-        !run.roster.is_spare(*node) && program.is_some_and(|it| !it.command.is_empty())
-    };
-    run.roster.nodes().filter(has_program).count() > 1 && !health.network.has_packets
 }

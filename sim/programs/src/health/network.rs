@@ -3,7 +3,7 @@
 
 use squall::engine::scenario::Roster;
 use squall::prelude::NodeId;
-use squall::sorted::VecMap;
+use squall::sorted::{VecMap, VecSet};
 use squall_tracer::ipc::{
     ClientAction, Input, Packet, ProcessEvent, Request, Response, SegmentKind,
 };
@@ -28,14 +28,17 @@ enum Binding {
 
 #[derive(Default)]
 pub(crate) struct Network {
-    pub(super) has_packets: bool,
+    /// The nodes that have sent a packet to another node.
+    pub(super) senders: VecSet<NodeId>,
     bindings: VecMap<Port, Binding>,
 }
 
 impl Network {
     /// Observes a tracer request for `node`, and its response.
     pub(crate) fn observe(&mut self, node: NodeId, request: &Request, response: &Response) {
-        self.has_packets |= !response.packets.is_empty();
+        if !response.packets.is_empty() {
+            self.senders.insert(node);
+        }
         for input in &request.inputs {
             let (number, is_tcp) = match input {
                 Input::Client(_, ClientAction::Connect { port, .. }) => (*port, true),

@@ -1,7 +1,7 @@
 //! Finds the panics and uncaught exceptions that end a thread or a task, but not its process.
 
 use super::tracebacks::TracebackReader;
-use super::{MAX_WARNINGS, Moment, allow_hint};
+use super::{MAX_WARNINGS, Moment};
 use crate::log_patterns::{ANY_PANIC, LogPatterns};
 use crate::process::normalize;
 use crate::{preview, sanitizers};
@@ -153,10 +153,9 @@ impl Panics {
             let others =
                 if count > 1 { format!(" ({count} alike in this run)") } else { String::new() };
             let mut sentence = panic.describe(roster, &others);
-            if matches!(panic.origin, Origin::MainThread { is_certain: false, .. }) {
-                let hint = allow_hint(Waiver::ThreadPanic);
-                sentence += &format!("; if the program handles this exception, {hint}");
-            } else if !panic.is_fatal {
+            if !panic.is_fatal
+                && !matches!(panic.origin, Origin::MainThread { is_certain: false, .. })
+            {
                 sentence += &format!("; `fail_on = [\"{ANY_PANIC}\"]` makes this a violation");
             }
             warnings.push(panic.moment.warning(Waiver::ThreadPanic.name(), sentence, count));

@@ -1,10 +1,12 @@
 //! Runs the programs for a moment after a run has ended, in a phase called the epilogue.
 //!
 //! Like the prelude, the epilogue is a small simulation without faults. It creates no engine
-//! events, and the programs' output is discarded, so it cannot change the run or its digest.
+//! events, so it can change the run's verdict, but not its digest.
 
 use super::Run;
 use super::prelude::{PACKET_LATENCY, SYNC_LATENCY};
+use crate::health::LateFailure;
+use crate::process::Survivor;
 use squall::engine::handler_tracker::HandlerTracker;
 use squall::engine::run::Outcome;
 use squall::prelude::*;
@@ -42,6 +44,10 @@ impl Unfinished {
         }
     }
 
+    pub(crate) fn has_syncs(&self) -> bool {
+        !self.syncs.is_empty()
+    }
+
     /// Returns true if the tracer still injects a fault.
     pub(crate) fn has_fault(&self) -> bool {
         !self.faults.is_empty() || self.has_network_faults
@@ -51,17 +57,20 @@ impl Unfinished {
     /// serve only a few connections at a time.
     fn finish(&self) -> Vec<Input> {
         let syncs = self.syncs.iter().map(|id| Input::SyncDone { id: *id, ok: true });
-        syncs.chain(self.clients.iter().map(|id| Input::Client(*id, ClientAction::Reset))).collect()
+        syncs.chain(self.clients.iter().map(|id| Input::Client(*id, ClientAction::Close))).collect()
     }
 }
 
 pub(crate) struct Epilogue<'r> {
-    run: &'r Run,
+    pub(crate) run: &'r Run,
+    pub(crate) programs: VecMap<NodeId, Survivor>,
+    /// The first violation of the property `runs`, which ends the epilogue.
+    pub(crate) failure: Option<LateFailure>,
     tracker: Option<&'r dyn HandlerTracker>,
     /// The event that the watchdog names if a program hangs.
     event: EventId,
     start: Time,
-    pub(crate) elapsed: Span,
+    elapsed: Span,
     /// The time of the latest step of each node that is up.
     last_steps: VecMap<NodeId, Span>,
     wakes: VecMap<NodeId, Span>,
@@ -75,10 +84,21 @@ impl<'r> Epilogue<'r> {
         outcome: &Outcome,
         tracker: Option<&'r dyn HandlerTracker>,
     ) -> Epilogue<'r> {
-        let (last_steps, wakes, pending) = Default::default();
+        let (last_steps, wakes, pending, failure) = Default::default();
+        let programs = run.survivors.take();
         let (event, start, elapsed) = (EventId(outcome.events + 1), outcome.simulated, Span::ZERO);
-        let mut epilogue =
-            Epilogue { run, tracker, event, start, elapsed, last_steps, wakes, pending };
+        let mut epilogue = Epilogue {
+            run,
+            programs,
+            failure,
+            tracker,
+            event,
+            start,
+            elapsed,
+            last_steps,
+            wakes,
+            pending,
+        };
         for node in run.roster.nodes() {
             let mut machine = run.machine(node);
             if machine.is_booted() && !machine.has_halted {
@@ -101,24 +121,65 @@ impl<'r> Epilogue<'r> {
         }
     }
 
-    /// Runs the node that is due next, and returns its response. Returns `None` if no node is due
-    /// until `limit`.
-    pub(crate) fn step(&mut self, limit: Span) -> Option<(NodeId, Response)> {
-        let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
-        let (at, node) = self.pending.keys().next().copied().into_iter().chain(wakes).min()?;
-        if at > limit {
-            return None;
+    /// Returns the last event of the run.
+    pub(crate) fn last_event(&self) -> EventId {
+        EventId(self.event.0 - 1)
+    }
+
+    /// Repeats `ready.http` and `ready.command` until they pass, or fail for `timeout`.
+    pub(crate) fn repeat_probes(&mut self, timeout: Span) {
+        for (node, program) in self.programs.iter_mut() {
+            program.repeat_probe(timeout);
+            self.wakes.insert(*node, self.elapsed);
         }
+        self.settle(timeout);
+    }
+
+    /// Runs all nodes for `span`.
+    pub(crate) fn wait(&mut self, span: Span) {
+        let until = self.now() + span;
+        while self.step(until).is_some() {}
+    }
+
+    /// Runs the nodes while a program is [undecided](Survivor::is_undecided), for at most `limit`.
+    pub(crate) fn settle(&mut self, limit: Span) {
+        let until = self.now() + limit;
+        while self.programs.values().any(|it| it.is_undecided(self.run))
+            && self.step(until).is_some()
+        {}
+    }
+
+    /// Runs the node that is due next, and returns its response. If no node is due by `until`,
+    /// advances the time to that and returns `None`.
+    pub(crate) fn step(&mut self, until: Time) -> Option<Response> {
+        let wakes = self.wakes.iter().map(|(node, at)| (*at, *node));
+        let next = self.pending.keys().next().copied().into_iter().chain(wakes).min();
+        let is_due = |(at, _): &(Span, NodeId)| self.start + *at <= until && self.failure.is_none();
+        let Some((at, node)) = next.filter(is_due) else {
+            self.elapsed = until.since(self.start);
+            return None;
+        };
+        debug_assert!(self.elapsed <= at, "the epilogue's time goes back");
         self.elapsed = at;
-        let inputs = self.pending.remove(&(at, node)).unwrap_or_default();
+        let mut inputs = self.pending.remove(&(at, node)).unwrap_or_default();
         let idle = at.saturating_sub(self.last_steps.insert(node, at).unwrap_or(at));
+        let monotonic = self.run.machine(node).advance(idle);
+        if let Some(program) = self.programs.get_mut(&node) {
+            inputs.extend(program.take_inputs(self.run, monotonic));
+        }
         if let Some(tracker) = self.tracker {
             tracker.begins(node, self.event);
         }
-        let mut response = self.run.machine(node).run_after_end(self.run, idle, inputs);
+        let mut response = self.run.machine(node).run_after_end(self.run, inputs);
         if let Some(tracker) = self.tracker {
             // The watchdog stays idle, as it has been since the run's last event.
             tracker.checks_history();
+        }
+        match self.programs.get_mut(&node).map(|it| it.observe(self.run, monotonic, &mut response))
+        {
+            Some(Ok(wake)) => response.wake = response.wake.into_iter().chain(wake).min(),
+            Some(Err(failure)) => self.failure = Some(failure),
+            None => {}
         }
         match response.wake {
             Some(wake) => self.wakes.insert(node, at + self.run.machine(node).time_until(wake)),
@@ -132,6 +193,6 @@ impl<'r> Epilogue<'r> {
         for id in response.syncs.drain(..) {
             self.send(node, SYNC_LATENCY, vec![Input::SyncDone { id, ok: true }]);
         }
-        Some((node, response))
+        Some(response)
     }
 }

@@ -214,13 +214,19 @@ impl Machine {
         self.clock = Clock { monotonic: self.clock.monotonic + idle, wall: self.clock.wall + idle };
     }
 
-    /// Advances the clocks by `idle`, and runs the program in the epilogue.
-    pub(super) fn run_after_end(&mut self, run: &Run, idle: Span, inputs: Vec<Input>) -> Response {
+    /// Advances the clocks in the epilogue, and returns the monotonic time.
+    pub(super) fn advance(&mut self, idle: Span) -> u64 {
         self.clock.monotonic += idle.as_nanos();
         self.clock.wall += idle.as_nanos();
+        self.clock.monotonic
+    }
+
+    /// Runs the program in the epilogue.
+    pub(super) fn run_after_end(&mut self, run: &Run, inputs: Vec<Input>) -> Response {
         let mut request = self.new_request();
         (request.inputs, request.disk_full) = (inputs, false);
         let mut response = run.request_unobserved(&request);
+        self.unfinished.observe(&request, &response);
         response.wake = response.wake.map(|at| at.saturating_sub(self.monotonic_offset));
         response
     }
@@ -355,6 +361,7 @@ impl Machine {
         let Some(mut merged) = self.backlog.take() else { return later };
         merged.packets = later.packets;
         merged.wake = later.wake;
+        merged.has_sockets = later.has_sockets;
         merged.next_change = later.next_change;
         merged.rare_site = later.rare_site;
         merged.connections = later.connections.or(merged.connections);

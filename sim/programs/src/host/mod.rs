@@ -56,6 +56,13 @@ impl<P: ProgramProtocol> ProgramHost<P> {
     }
 }
 
+/// The engine drops its host at the end of a run, after which the programs run on in the epilogue.
+impl<P: ProgramProtocol> Drop for ProgramHost<P> {
+    fn drop(&mut self) {
+        self.nodes.iter_mut().flatten().for_each(|node| P::process(node).hand_over());
+    }
+}
+
 impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     const REPRODUCIBLE: bool = true;
 

@@ -11,9 +11,9 @@ use crate::assertions::Assertions;
 use crate::client;
 use crate::config::{Config, Start, kind_of};
 use crate::executable::{check_installed, is_on_node};
-use crate::health::Health;
+use crate::health::{Health, ResponseLimits};
 use crate::log_patterns::LogPatterns;
-use crate::process::{StdoutUse, Supervisor};
+use crate::process::{StdoutUse, Supervisor, Survivor};
 use crate::transcript::Transcript;
 use squall::cleanup;
 use squall::engine::handler_tracker::HandlerTracker;
@@ -56,8 +56,9 @@ pub(crate) struct Run {
     /// Whether the engine measures the time under faults. It does so only for
     /// `checks.wait_for_ready`.
     pub(crate) measures_fault_time: bool,
-    /// Whether `checks.allow` has `unexpected-exit`, so that only a port identifies a server.
+    /// Whether `checks.allow` has `unexpected-exit`, so that a crashed process needs no replacement.
     pub(crate) allows_exits: bool,
+    pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.
     client_target: Option<(String, u16)>,
     health: RefCell<Health>,
@@ -72,6 +73,7 @@ pub(crate) struct Run {
     /// The supervisors of the nodes that booted before time 0 (`start = "ready"`). Each node
     /// removes its supervisor from this map at its first event.
     pub(crate) supervisors: RefCell<VecMap<NodeId, Supervisor>>,
+    pub(crate) survivors: RefCell<VecMap<NodeId, Survivor>>,
     cluster: RefCell<ClusterProgress>,
     last_job: Cell<u32>,
     /// The plan's name and seed, which prefix error messages.
@@ -111,7 +113,6 @@ impl Run {
     ) -> Result<Run, PlanError> {
         let roster = Roster::new(&plan.cluster, &[]);
         check_commands_installed(config, &roster)?;
-        let health = RefCell::new(Health::new(config, &roster));
         let create_transcript = |directory: &String| {
             Transcript::create(Path::new(directory), &roster, stdout)
                 .map_err(|error| PlanError(format!("cannot keep the run in {directory}: {error}")))
@@ -150,7 +151,9 @@ impl Run {
             measures_fault_time: plan.checks.wait_for_ready == Some(true),
             allows_exits: plan.checks.allow.contains(&Waiver::UnexpectedExit),
             client_target: client_target(plan, config),
-            health,
+            health: RefCell::new(Health::new(config, &roster)),
+            response_limits: ResponseLimits::of(plan),
+            survivors: RefCell::default(),
             interleaving: RefCell::new(Interleaving::new(stdout)),
             command_tap: RefCell::default(),
             last_crash: RefCell::default(),
@@ -197,6 +200,16 @@ impl Run {
 
     pub(crate) fn interleaving(&self) -> RefMut<'_, Interleaving> {
         self.interleaving.borrow_mut()
+    }
+
+    /// Decides whether drivers must go on for `checks.responds_within`. Call this when one exits.
+    pub(crate) fn update_demand(&self) {
+        let Some(limits) = self.response_limits else { return };
+        if self.cluster().is_repeating_drivers() {
+            let faults_end = self.cluster().last_boot().max(self.calm_start);
+            let demand = limits.demand(self, faults_end);
+            self.cluster().set_demand(demand);
+        }
     }
 
     /// Returns the port of `node` to which built-in clients connect, if they do.
@@ -248,7 +261,7 @@ impl Run {
             self.abort(&error);
         }
         self.log_patterns.read_output(node, &response.output);
-        self.health().observe(node, request, &mut response);
+        self.health().observe(self, node, request, &mut response);
         self.interleaving().observe(node, &mut response, &self.roster);
         for warning in response.warnings.drain(..) {
             self.warnings.borrow_mut().insert((node, warning));
@@ -377,14 +390,6 @@ impl Run {
         if let Some(problem) = self.cluster().describe_unfinished(&self.roster) {
             self.abort(&format!("the run has no verdict: {problem}"));
         }
-    }
-
-    pub(crate) fn driver_warnings(&self) -> Vec<ProtocolWarning> {
-        let convert = |(reason, sentence): (&str, String)| {
-            let (reason, event) = (reason.to_string(), EventId::BEGINNING);
-            ProtocolWarning { reason, sentence, event, at: Time::ZERO, times: 1 }
-        };
-        self.cluster().warnings(&self.roster).into_iter().map(convert).collect()
     }
 
     /// Stores a node's last log line, which is quoted if the run hangs.

@@ -1,7 +1,7 @@
 //! Describes HTTP/1 requests and responses.
 
+use crate::http1::{Decoder, Part};
 use flate2::read::{GzDecoder, ZlibDecoder};
-use httparse::Status;
 use std::io::Read;
 
 /// How many bytes at the start of a message or a body are decoded.
@@ -12,7 +12,8 @@ const MAX_PREFIX: usize = 4000;
 pub(super) struct Body {
     is_chunked: bool,
     is_compressed: bool,
-    /// The first bytes of the body, as they were sent.
+    decoder: Decoder,
+    /// The first bytes of the body, without chunk framing.
     raw: Vec<u8>,
 }
 
@@ -25,7 +26,7 @@ impl Body {
     /// Appends a segment, and describes the text that it adds.
     pub(super) fn describe_segment(&mut self, bytes: &[u8]) -> String {
         let known = self.decode().len();
-        self.raw.extend(bytes.iter().take(MAX_PREFIX.saturating_sub(self.raw.len())));
+        self.append(bytes);
         match to_words(self.decode().get(known..).unwrap_or_default()) {
             Some(text) => format!("… {}", super::shorten(&text)),
             None if self.is_chunked && bytes == b"0\r\n\r\n" => "… end of body".to_string(),
@@ -33,9 +34,23 @@ impl Body {
         }
     }
 
+    /// Decodes the next bytes, up to the end of the message or an error.
+    fn append(&mut self, mut bytes: &[u8]) {
+        loop {
+            match self.decoder.next(&mut bytes) {
+                Ok(Some(Part::Head(head))) => {
+                    (self.is_chunked, self.is_compressed) = (head.is_chunked, head.is_compressed);
+                }
+                Ok(Some(Part::Body(piece))) => {
+                    self.raw.extend(piece.iter().take(MAX_PREFIX - self.raw.len()));
+                }
+                _ => return,
+            }
+        }
+    }
+
     fn decode(&self) -> Vec<u8> {
-        let body = if self.is_chunked { join_chunks(&self.raw) } else { self.raw.clone() };
-        if self.is_compressed { decompress(&body) } else { body }
+        if self.is_compressed { decompress(&self.raw) } else { self.raw.clone() }
     }
 }
 
@@ -61,25 +76,15 @@ pub(super) fn describe_gzip(bytes: &[u8]) -> Option<String> {
 
 /// Splits a message into its start line without the version, and its body.
 fn parse(bytes: &[u8]) -> Option<(String, Body)> {
-    let bytes = &bytes[..bytes.len().min(MAX_PREFIX)];
-    let line_end = bytes.iter().position(|byte| *byte == b'\r')?;
+    let line_end = bytes.iter().take(MAX_PREFIX).position(|byte| *byte == b'\r')?;
     let first = std::str::from_utf8(&bytes[..line_end]).ok()?;
     let first = ["HTTP/1.1", "HTTP/1.0"]
         .into_iter()
         .find_map(|version| first.strip_prefix(version).or_else(|| first.strip_suffix(version)))?;
-    let head_end = bytes.windows(4).position(|window| window == b"\r\n\r\n");
-    let (head, body) = bytes.split_at(head_end.map_or(bytes.len(), |end| end + 4));
-    let head = String::from_utf8_lossy(head).to_ascii_lowercase();
-    let has_coding = |coding: &str| {
-        let names = ["transfer-encoding:", "content-encoding:"];
-        head.lines()
-            .any(|line| names.iter().any(|it| line.starts_with(it)) && line.contains(coding))
-    };
-    let body = Body {
-        is_chunked: has_coding("chunked"),
-        is_compressed: has_coding("gzip") || has_coding("deflate"),
-        raw: body.to_vec(),
-    };
+    let is_response = bytes.starts_with(b"HTTP/");
+    let decoder = if is_response { Decoder::for_responses() } else { Decoder::for_requests() };
+    let mut body = Body { is_chunked: false, is_compressed: false, decoder, raw: Vec::new() };
+    body.append(bytes);
     Some((first.trim().to_string(), body))
 }
 
@@ -106,18 +111,6 @@ fn decompress(bytes: &[u8]) -> Vec<u8> {
     let mut body = Vec::new();
     // An incomplete stream ends with an error, after the bytes that could be decoded.
     let _ = decoder.take(MAX_PREFIX as u64).read_to_end(&mut body);
-    body
-}
-
-/// Removes the framing of a chunked body, which may end anywhere.
-fn join_chunks(mut rest: &[u8]) -> Vec<u8> {
-    let mut body = Vec::new();
-    while let Ok(Status::Complete((start, size @ 1..))) = httparse::parse_chunk_size(rest) {
-        rest = &rest[start..];
-        let size = usize::try_from(size).unwrap_or(usize::MAX).min(rest.len());
-        body.extend_from_slice(&rest[..size]);
-        rest = rest.get(size + b"\r\n".len()..).unwrap_or_default();
-    }
     body
 }
 

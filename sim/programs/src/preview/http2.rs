@@ -1,8 +1,8 @@
 //! Describes the frames of cleartext HTTP/2 (RFC 9113), and the gRPC calls in them.
 
+use super::frames::{Decoder, Frame};
 use super::protobuf;
-use super::streams::{Decoder, Frame, RequestEvent, StreamEvent};
-use std::net::SocketAddrV4;
+use crate::requests::{Event, Status};
 
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 const HEADER_SIZE: usize = 9;
@@ -28,13 +28,8 @@ const PRIORITY: u8 = 0x20;
 const STATUSES: &str = "OK CANCELLED UNKNOWN INVALID_ARGUMENT DEADLINE_EXCEEDED NOT_FOUND \
     ALREADY_EXISTS PERMISSION_DENIED RESOURCE_EXHAUSTED FAILED_PRECONDITION ABORTED OUT_OF_RANGE \
     UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED";
-/// The gRPC status codes that blame the server, from `DEADLINE_EXCEEDED` to `DATA_LOSS`.
-const SERVER_STATUSES: [u32; 5] = [4, 12, 13, 14, 15];
-const CANCELLED: u32 = 1;
-/// A handler can end with this status just before its client cancels the call.
-const DEADLINE_EXCEEDED: u32 = 4;
-/// `UNKNOWN`, `RESOURCE_EXHAUSTED` and `FAILED_PRECONDITION`, which can be ordinary results.
-const AMBIGUOUS_STATUSES: [u32; 3] = [2, 8, 9];
+/// The gRPC status codes that `google.rpc.Code` maps to a 5xx status of HTTP.
+const SERVER_STATUSES: [u32; 6] = [2, 4, 12, 13, 14, 15];
 /// The names of HTTP/2's error codes, in order from 0.
 const ERRORS: &str = "NO_ERROR PROTOCOL_ERROR INTERNAL_ERROR FLOW_CONTROL_ERROR SETTINGS_TIMEOUT \
     STREAM_CLOSED FRAME_SIZE_ERROR REFUSED_STREAM CANCEL COMPRESSION_ERROR CONNECT_ERROR \
@@ -49,10 +44,7 @@ pub(super) struct Http2 {
     /// The start of a header block whose last fragment has not arrived yet.
     block: Vec<u8>,
     is_grpc: bool,
-    /// The latest stream whose status is a failure. Its body is not a successful response.
-    failed_stream: Option<u32>,
     is_client: bool,
-    events: Vec<(u32, RequestEvent)>,
 }
 
 impl Http2 {
@@ -69,16 +61,20 @@ impl Http2 {
                 hpack: Some(hpack),
                 block: Vec::new(),
                 is_grpc: false,
-                failed_stream: None,
                 is_client: expects_preface,
-                events: Vec::new(),
             }
         })
     }
 
     /// Adds a fragment to the current header block, and describes the block once it is complete.
     /// `fragment` is `None` if the frame was malformed or truncated.
-    fn decode_headers(&mut self, stream: u32, flags: u8, fragment: Option<&[u8]>) -> Frame {
+    fn decode_headers(
+        &mut self,
+        stream: u32,
+        flags: u8,
+        fragment: Option<&[u8]>,
+        events: &mut Vec<Event>,
+    ) -> Frame {
         match fragment {
             Some(bytes) if self.block.len() < MAX_HEADER_BYTES => self.block.extend(bytes),
             _ => self.hpack = None,
@@ -98,12 +94,6 @@ impl Http2 {
         if let Some(content_type) = get("content-type") {
             self.is_grpc = content_type.starts_with("application/grpc");
         }
-        let grpc_status = get("grpc-status").and_then(|code| code.parse().ok()).unwrap_or(0);
-        if SERVER_STATUSES.contains(&grpc_status)
-            || get(":status").is_some_and(|status| status.starts_with('5'))
-        {
-            self.failed_stream = Some(stream);
-        }
         let text = match (get("grpc-status"), get(":path"), get(":status")) {
             (Some(code), ..) => {
                 let name = code.parse().map(|code| code_name(STATUSES, code)).unwrap_or(code);
@@ -115,28 +105,20 @@ impl Http2 {
             (.., Some(status)) if !self.is_grpc || status != "200" => format!("HTTP/2 {status}"),
             _ => return Frame::Control("HTTP/2 HEADERS"),
         };
-        if self.is_client {
-            self.events.push((stream, RequestEvent::Begin(text.clone())));
-        } else if grpc_status == DEADLINE_EXCEEDED {
-            self.events.push((stream, RequestEvent::Cancel));
-        } else if self.failed_stream == Some(stream)
-            || grpc_status == CANCELLED
-            || AMBIGUOUS_STATUSES.contains(&grpc_status)
-        {
-            self.events.push((stream, RequestEvent::End(Some(super::shorten(&text)))));
-        }
-        let text = format!("{text} (stream {stream})");
-        if AMBIGUOUS_STATUSES.contains(&grpc_status) {
-            return Frame::Rejection(text);
-        }
-        self.content(stream, text)
+        let grpc_status = get("grpc-status").and_then(|code| code.parse().ok());
+        events.push(match (grpc_status, get(":status").and_then(|code| code.parse().ok())) {
+            _ if self.is_client => Event::begin(stream, text.clone()),
+            (Some(code), _) if SERVER_STATUSES.contains(&code) => {
+                Event::Status(stream, Status::Failed(super::shorten(&text)))
+            }
+            (Some(1..), _) => Event::Status(stream, Status::Rejected(super::shorten(&text))),
+            (None, Some(code)) => Event::Status(stream, Status::of_http(code, &text)),
+            _ => Event::Data(stream),
+        });
+        Frame::Content(format!("{text} (stream {stream})"))
     }
 
-    fn content(&self, stream: u32, text: String) -> Frame {
-        if self.failed_stream == Some(stream) { Frame::Failure(text) } else { Frame::Content(text) }
-    }
-
-    fn decode_data(&self, stream: u32, data: &[u8]) -> Frame {
+    fn decode_data(&self, data: &[u8]) -> Frame {
         if data.is_empty() {
             return Frame::Control("HTTP/2 DATA");
         }
@@ -148,7 +130,7 @@ impl Http2 {
             _ => None,
         };
         let text = message.map_or_else(|| super::describe(data), |text| super::shorten(&text));
-        self.content(stream, text)
+        Frame::Content(text)
     }
 }
 
@@ -161,7 +143,7 @@ impl Decoder for Http2 {
         Some(HEADER_SIZE + u32::from_be_bytes([0, a, b, c]) as usize)
     }
 
-    fn decode(&mut self, frame: &[u8]) -> Frame {
+    fn decode(&mut self, frame: &[u8], events: &mut Vec<Event>) -> Frame {
         if std::mem::take(&mut self.expects_preface) {
             return Frame::Control("HTTP/2 preface");
         }
@@ -170,7 +152,7 @@ impl Decoder for Http2 {
         let stream = read_u32(frame, 5) & !(1 << 31);
         let error = |offset| code_name(ERRORS, read_u32(payload, offset));
         let frame = match kind {
-            DATA => self.decode_data(stream, without_padding(payload, flags).unwrap_or_default()),
+            DATA => self.decode_data(without_padding(payload, flags).unwrap_or_default()),
             HEADERS | PUSH_PROMISE | CONTINUATION => {
                 let start = match kind {
                     HEADERS if flags & PRIORITY != 0 => 5,
@@ -178,31 +160,34 @@ impl Decoder for Http2 {
                     _ => 0,
                 };
                 let fragment = without_padding(payload, flags).and_then(|rest| rest.get(start..));
-                self.decode_headers(stream, flags, fragment.filter(|_| is_whole))
+                self.decode_headers(stream, flags, fragment.filter(|_| is_whole), events)
             }
-            RST_STREAM => Frame::Notice(format!("RST_STREAM {} (stream {stream})", error(0))),
-            GOAWAY => Frame::Notice(format!("GOAWAY {}", error(4))),
+            RST_STREAM => Frame::Content(format!("RST_STREAM {} (stream {stream})", error(0))),
+            GOAWAY => Frame::Content(format!("GOAWAY {}", error(4))),
             SETTINGS => Frame::Control("HTTP/2 SETTINGS"),
             PING => Frame::Control("HTTP/2 PING"),
             WINDOW_UPDATE => Frame::Control("HTTP/2 WINDOW_UPDATE"),
             _ => Frame::Control("HTTP/2 frame"),
         };
-        let event = match kind {
-            RST_STREAM => RequestEvent::Cancel,
-            DATA | HEADERS if !self.is_client && flags & END_STREAM != 0 => RequestEvent::End(None),
-            DATA if self.is_client => RequestEvent::Upload,
-            DATA => RequestEvent::Data,
-            _ => return frame,
-        };
-        self.events.push((stream, event));
+        match kind {
+            RST_STREAM if self.is_client => events.push(Event::Cancel(stream)),
+            RST_STREAM => {
+                let status = Status::Failed(format!("RST_STREAM {}", error(0)));
+                events.extend([Event::Status(stream, status), Event::End(stream)]);
+            }
+            DATA if self.is_client => events.push(Event::Upload(stream)),
+            DATA | HEADERS if !self.is_client && flags & END_STREAM != 0 => {
+                events.push(Event::End(stream));
+            }
+            DATA => events.push(Event::Data(stream)),
+            _ => {}
+        }
         frame
     }
 
-    fn take_events(&mut self, ends: (SocketAddrV4, SocketAddrV4), events: &mut Vec<StreamEvent>) {
-        for (stream, event) in self.events.drain(..) {
-            let (is_from_client, has_failed) = (self.is_client, self.failed_stream == Some(stream));
-            events.push(StreamEvent { ends, stream, is_from_client, has_failed, event });
-        }
+    fn track(&mut self, frame: &[u8], events: &mut Vec<Event>) {
+        // The payload of a `DATA` frame affects only its description, which is costly.
+        self.decode(if frame[3] == DATA { &frame[..HEADER_SIZE] } else { frame }, events);
     }
 }
 

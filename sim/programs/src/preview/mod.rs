@@ -1,13 +1,15 @@
 //! One-line previews of network payloads and log output, for traces and messages.
 
 mod bodies;
+mod frames;
 mod http1;
 mod http2;
 mod postgres;
 mod protobuf;
 mod streams;
 
-pub(crate) use streams::{Labels, Meaning, RequestEvent, StreamEvent, Streams};
+pub(crate) use frames::Frames;
+pub(crate) use streams::{Labels, Streams};
 
 use serde_json::Value;
 use squall::logs::{self, Level};
@@ -142,7 +144,7 @@ mod tests {
             (b"*3\r\n$3\r\nSET\r\n$1\r\nx\r\n$4\r\n7002\r\n", "SET x 7002"),
             (b"$-1\r\n", "nil"),
             (b"-READONLY You can't write\r\n", "-READONLY You can't write"),
-            (b"POST /v3/kv/put HTTP/1.1\r\nHost: x\r\n\r\n{}", "POST /v3/kv/put {}"),
+            (b"POST /v3/kv/put HTTP/1.1\r\nContent-Length: 2\r\n\r\n{}", "POST /v3/kv/put {}"),
             (b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nhi", "200 OK hi"),
             (b"HTTP/1.0 404 no such route\r\n\r\n<!DOCTYPE html>", "404 no such route"),
             (b"hello\nworld\n", "hello / world"),

@@ -1,6 +1,7 @@
 //! Describes the messages of PostgreSQL's protocol: queries, rows, command tags and errors.
 
-use super::streams::{Decoder, Frame};
+use super::frames::{Decoder, Frame};
+use crate::requests::{Event, Status};
 use squall::sorted::VecMap;
 
 /// How many prepared statements of a connection are remembered.
@@ -19,6 +20,8 @@ pub(super) struct Postgres {
     statements: VecMap<String, String>,
     /// Whether a row of the current result has been shown.
     has_shown_row: bool,
+    /// The first word of the statement that the next `Sync` message completes.
+    command: Option<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -46,12 +49,20 @@ impl Postgres {
             }
             _ => return None,
         };
-        Some(Postgres { state, statements: VecMap::new(), has_shown_row: false })
+        Some(Postgres { state, statements: VecMap::new(), has_shown_row: false, command: None })
     }
 
-    fn decode_request(&mut self, kind: u8, mut body: &[u8]) -> Frame {
+    fn decode_request(&mut self, kind: u8, mut body: &[u8], events: &mut Vec<Event>) -> Frame {
         match kind {
-            b'Q' => Frame::Content(read_query(&mut body)),
+            b'Q' => {
+                let query = read_query(&mut body);
+                events.push(Event::begin(0, first_word(&query)));
+                Frame::Content(query)
+            }
+            b'S' | b'F' => {
+                events.push(Event::begin(0, self.command.take().unwrap_or("PREPARE".to_string())));
+                Frame::Control("PostgreSQL request")
+            }
             b'P' => {
                 let (name, query) = (read_string(&mut body), read_query(&mut body));
                 if self.statements.len() == MAX_STATEMENTS {
@@ -63,6 +74,7 @@ impl Postgres {
             }
             b'B' => {
                 let (_portal, name) = (read_string(&mut body), read_string(&mut body));
+                self.command = self.statements.get(&name).map(|query| first_word(query));
                 let formats = read_count(&mut body);
                 let values = describe_values(body.get(2 * formats..).unwrap_or_default());
                 Frame::Content(format!("{} {values}", self.statements.get(&name).unwrap_or(&name)))
@@ -74,14 +86,22 @@ impl Postgres {
         }
     }
 
-    fn decode_response(&mut self, kind: u8, mut body: &[u8]) -> Frame {
+    fn decode_response(&mut self, kind: u8, mut body: &[u8], events: &mut Vec<Event>) -> Frame {
+        match kind {
+            b'E' => {
+                let status = if blames_server(body) { Status::Failed } else { Status::Rejected };
+                events.push(Event::Status(0, status(super::shorten(&describe_error(body)))));
+            }
+            b'Z' => events.push(Event::End(0)),
+            // The server ignores `Sync` while it receives `COPY` data, so responses lose their order.
+            b'G' | b'W' => events.push(Event::Upgrade),
+            _ => {}
+        }
         match (kind, std::mem::replace(&mut self.has_shown_row, kind == b'D')) {
             (b'D', false) => Frame::Content(format!("row {}", describe_values(body))),
             (b'D', true) => Frame::Control("PostgreSQL rows"),
             (b'C', _) => Frame::Content(read_string(&mut body)),
-            (b'E', _) if blames_server(body) => Frame::Failure(describe_error(body)),
-            (b'E', _) => Frame::Content(describe_error(body)),
-            (b'N', _) => Frame::Notice(describe_error(body)),
+            (b'E' | b'N', _) => Frame::Content(describe_error(body)),
             (b'R', _) => Frame::Control("PostgreSQL authentication"),
             (b'Z', _) => Frame::Control("ready for query"),
             (b'd', _) => Frame::Control("PostgreSQL CopyData"),
@@ -103,7 +123,7 @@ impl Decoder for Postgres {
         }
     }
 
-    fn decode(&mut self, frame: &[u8]) -> Frame {
+    fn decode(&mut self, frame: &[u8], events: &mut Vec<Event>) -> Frame {
         match self.state {
             _ if self.frame_size(frame) == Some(UNDECODABLE_SIZE) => {
                 Frame::Control("undecodable data")
@@ -111,14 +131,15 @@ impl Decoder for Postgres {
             State::ClientStartup if frame.len() == 8 => Frame::Control("asks for encryption"),
             State::ClientStartup => {
                 self.state = State::Client;
+                events.push(Event::begin(0, "STARTUP".to_string()));
                 Frame::Control("PostgreSQL startup")
             }
             State::ServerStartup if frame.len() == 1 => Frame::Control("N"),
             State::ServerStartup | State::Server => {
                 self.state = State::Server;
-                self.decode_response(frame[0], &frame[5..])
+                self.decode_response(frame[0], &frame[5..], events)
             }
-            State::Client => self.decode_request(frame[0], &frame[5..]),
+            State::Client => self.decode_request(frame[0], &frame[5..], events),
         }
     }
 
@@ -141,6 +162,12 @@ fn read_string(bytes: &mut &[u8]) -> String {
     let text = String::from_utf8_lossy(&bytes[..end]).into_owned();
     *bytes = bytes.get(end + 1..).unwrap_or_default();
     text
+}
+
+/// Returns the keyword with which a statement begins, or `SQL` if it begins with a comment.
+fn first_word(query: &str) -> String {
+    let word = query.split(|it: char| !it.is_ascii_alphabetic()).next().filter(|it| !it.is_empty());
+    word.unwrap_or("SQL").to_ascii_uppercase()
 }
 
 fn read_query(bytes: &mut &[u8]) -> String {

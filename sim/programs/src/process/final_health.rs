@@ -1,9 +1,9 @@
-//! Repeats the health check of a container at the end of a run. Docker never stops checking, so it
-//! would notice a service that a fault has left unhealthy for good.
+//! Repeats a program's readiness probe at the end of a run, to notice a service that a fault has
+//! left unhealthy for good. A container's health check runs within the run, and others after it.
 
 use super::deadline::Now;
 use super::readiness::Readiness;
-use crate::config::Program;
+use crate::config::{Program, Ready};
 use crate::host::{ClusterProgress, Run};
 use squall::prelude::{NodeId, Span};
 use squall_tracer::ipc::{Input, Response};
@@ -11,6 +11,8 @@ use squall_tracer::ipc::{Input, Response};
 pub(super) enum FinalHealth {
     /// The check has yet to begin. It may then take this long to pass.
     Pending(Span),
+    /// Like `Pending`, but the check begins at once.
+    Due(Span),
     Probing(Box<Readiness>),
     /// The check has passed, or there is no ready program that has one.
     Idle,
@@ -27,6 +29,14 @@ impl FinalHealth {
         }
     }
 
+    /// Schedules the probe of a program, unless the run itself has repeated it.
+    pub(super) fn request_in_epilogue(&mut self, program: &Program, timeout: Span) {
+        let is_due = |it: &Ready| it.http.is_some() || it.command.is_some() && !program.has_image();
+        if program.ready.as_ref().is_some_and(is_due) && program.healthcheck != Some(false) {
+            *self = FinalHealth::Due(timeout);
+        }
+    }
+
     pub(super) fn is_undecided(&self) -> bool {
         !matches!(self, FinalHealth::Idle)
     }
@@ -40,10 +50,11 @@ impl FinalHealth {
         now: Now,
         out: &mut Vec<Input>,
     ) {
-        if let (FinalHealth::Pending(timeout), Some(ready)) = (&*self, &program.ready)
-            && run.cluster().time_until_final_health_check() == Some(Span::ZERO)
+        if let (FinalHealth::Pending(timeout) | FinalHealth::Due(timeout), Some(ready)) =
+            (&*self, &program.ready)
+            && self.next_wake(&run.cluster(), now) == Some(now.monotonic)
         {
-            let check = Readiness::new(node, ready.clone(), now, *timeout);
+            let check = Readiness::for_listening(node, ready.clone(), now, *timeout);
             *self = FinalHealth::Probing(Box::new(check));
         }
         if let FinalHealth::Probing(check) = self {
@@ -82,6 +93,7 @@ impl FinalHealth {
             FinalHealth::Pending(_) => {
                 cluster.time_until_final_health_check().map(|span| now.after(span))
             }
+            FinalHealth::Due(_) => Some(now.monotonic),
             FinalHealth::Probing(check) => Some(check.next_wake()),
             FinalHealth::Idle => None,
         }

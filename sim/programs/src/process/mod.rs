@@ -4,6 +4,7 @@
 //! A node's handler calls [`Process::run`], passes on the messages in the result, and then calls
 //! [`Process::finish`].
 
+mod after_run;
 mod crash;
 mod crash_loop;
 mod deadline;
@@ -12,24 +13,23 @@ mod go_trace;
 mod job;
 mod launch;
 mod log;
-mod portless;
 mod readiness;
+mod replacements;
 mod report;
 mod server;
 mod supervisor;
 mod task;
 
+pub(crate) use after_run::Survivor;
 pub(crate) use crash::normalize;
 pub(crate) use deadline::Now;
 pub(crate) use job::{OutputLine, StdoutUse, describe_exit};
 pub(crate) use launch::command as launch_command;
 pub(crate) use launch::stall_allowance;
-pub(crate) use portless::is_wrapper;
-pub(crate) use server::is_failure;
 pub(crate) use supervisor::Supervisor;
 
 use crate::config::{Program, kind_of};
-use crate::health::{self, Endpoint, ReadyProgram, Reply};
+use crate::health;
 use crate::host::{CommandPurpose, Run};
 use deadline::Deadline;
 use log::Log;
@@ -93,7 +93,7 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
-    /// What the log said about the latest exit of the server's process, for when that exit ends the
+    /// What the log said about the latest lost server or crashed process, for when that exit ends the
     /// program only after a delay.
     server_exit: Option<report::ExitOutput>,
     /// The description of the first response that a client could not parse, and whether it looks
@@ -116,7 +116,6 @@ fn mark_step<N: Node>(cx: &mut Context<'_, N>) {
 
 impl Process {
     pub(crate) fn new(run: Rc<Run>, boot: &Boot, config: Program, stdout: StdoutUse) -> Process {
-        run.health().record_start(boot.id);
         Process {
             name: run.roster.name(boot.id),
             kind: kind_of(boot.id, &run.roster).to_string(),
@@ -313,7 +312,6 @@ impl Process {
         }
         self.report_malformed_response(cx);
         self.report_events(cx);
-        self.record_status();
         if let Some(change) = &response.next_change {
             cx.note(format_args!("is about to call {change}"));
             mark_step(cx);
@@ -368,25 +366,6 @@ impl Process {
         has_expired
     }
 
-    /// Records that a client has sent the node a request.
-    pub(crate) fn record_request(&self) {
-        if self.is_ready() {
-            let endpoint = Endpoint { node: self.id, port: None };
-            let clients = &mut self.run.health().clients;
-            clients.record_request(endpoint, None, self.role());
-            clients.expect_response(endpoint, self.role());
-        }
-    }
-
-    /// Records the node's response to a client.
-    pub(crate) fn record_response(&self, is_success: bool, response: &[u8]) {
-        let describe = || crate::preview::describe(response);
-        let reply = if is_success { Reply::Success } else { Reply::Error(&describe) };
-        let endpoint = Endpoint { node: self.id, port: None };
-        self.run.health().clients.record_reply(endpoint, self.role(), reply);
-        self.run.health().traffic.record_client_response(self, is_success, response);
-    }
-
     /// Records a response that a client cannot parse. `is_mismatch` says whether the program has
     /// given no sign that it speaks the client's protocol.
     pub(crate) fn reject_response(&self, problem: String, is_mismatch: bool) {
@@ -400,17 +379,6 @@ impl Process {
             self.run.abort(&format!("{} {problem}", self.name));
         } else {
             self.fail(cx, "malformed-response", &problem);
-        }
-    }
-
-    fn record_status(&self) {
-        let ready_port = self.supervisor.config.ready.as_ref().and_then(|ready| ready.port);
-        let job = self.job().filter(|_| self.is_ready() && matches!(self.state, State::Running));
-        let program = job.map(|job| ReadyProgram { job, role: self.role(), ready_port });
-        let mut health = self.run.health();
-        health.listeners.set_program(self.id, program);
-        if program.is_some() {
-            health.record_ready(self.id);
         }
     }
 

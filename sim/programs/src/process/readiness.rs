@@ -7,6 +7,7 @@ use super::task::Task;
 use crate::address::{PROBE_ADDRESS, probe_id};
 use crate::config::{Program, Ready};
 use crate::host::Run;
+use crate::http1::{Decoder, Part};
 use crate::preview;
 use squall::prelude::{NodeId, Span};
 use squall::sorted::VecSet;
@@ -15,8 +16,6 @@ use squall_tracer::ipc::{ClientAction, ClientEvent, ClientId, Input, Response};
 /// The time between the end of a probe and the next one.
 const PROBE_INTERVAL: Span = Span::millis(250);
 const DEFAULT_PROBE_TIMEOUT: Span = Span::secs(5);
-/// The length of `HTTP/1.1 200`.
-const STATUS_END: usize = 12;
 
 enum Probe {
     /// No probe is scheduled, because the readiness condition needs none or the HTTP port is not
@@ -63,6 +62,21 @@ impl Readiness {
             ports: VecSet::new(),
             condition,
         }
+    }
+
+    /// Like [`Readiness::new`], for a program that has opened its port earlier.
+    pub(super) fn for_listening(
+        node: NodeId,
+        condition: Ready,
+        now: Now,
+        timeout: Span,
+    ) -> Readiness {
+        let mut readiness = Readiness::new(node, condition, now, timeout);
+        readiness.ports.extend(readiness.condition.port);
+        if readiness.condition.http.is_some() {
+            readiness.probe = Probe::Due(now.monotonic);
+        }
+        readiness
     }
 
     /// Starts a probe if one is due.
@@ -182,13 +196,12 @@ impl Readiness {
 
 /// Returns the result of an HTTP probe, or `None` while it is still pending. A status from 200 to
 /// 399 is a success.
-fn http_probe_result(received: &[u8], is_over: bool) -> Option<Result<(), String>> {
-    let start = received.get(..STATUS_END).filter(|start| start.starts_with(b"HTTP/1."));
-    match start.map(|start| &start[STATUS_END - 3..]) {
-        Some([b'2' | b'3', ..]) => Some(Ok(())),
+fn http_probe_result(mut received: &[u8], is_over: bool) -> Option<Result<(), String>> {
+    match Decoder::for_responses().next(&mut received) {
+        Ok(Some(Part::Head(head))) if (200..400).contains(&head.status) => Some(Ok(())),
         _ if !is_over => None,
-        Some(status) => Some(Err(format!("got status {}", String::from_utf8_lossy(status)))),
-        None => Some(Err("got no HTTP response".to_string())),
+        Ok(Some(Part::Head(head))) => Some(Err(format!("got status {}", head.status))),
+        _ => Some(Err("got no HTTP response".to_string())),
     }
 }
 
@@ -199,9 +212,12 @@ mod tests {
     #[test]
     fn http_probe_accepts_only_successes_and_redirects() {
         assert_eq!(http_probe_result(b"HTTP/1.1 20", false), None);
-        assert_eq!(http_probe_result(b"HTTP/1.0 204 No Content", false), Some(Ok(())));
-        assert_eq!(http_probe_result(b"HTTP/1.1 302 Found", true), Some(Ok(())));
-        assert_eq!(http_probe_result(b"HTTP/1.1 503 No", true), Some(Err("got status 503".into())));
+        assert_eq!(http_probe_result(b"HTTP/1.0 204 No Content\r\n\r\n", false), Some(Ok(())));
+        assert_eq!(http_probe_result(b"HTTP/1.1 302 Found\r\n\r\n", true), Some(Ok(())));
+        assert_eq!(
+            http_probe_result(b"HTTP/1.1 503 No\r\n\r\n", true),
+            Some(Err("got status 503".into()))
+        );
         assert!(matches!(http_probe_result(b"-ERR bad 200 command", true), Some(Err(_))));
     }
 }

@@ -143,9 +143,7 @@ impl Process {
 
     fn on_process_exit<N: Node>(&mut self, cx: &mut Context<'_, N>, exit: &Exit, is_server: bool) {
         let now = cx.now().as_nanos();
-        if is_server {
-            self.server_exit = Some(self.exit_output(exit, now));
-        }
+        self.server_exit = Some(self.exit_output(exit, now));
         if exit.is_failure {
             self.record_unexpected_exit(exit, now, !exit.is_crash());
             if is_server {
@@ -159,7 +157,6 @@ impl Process {
         if restarts {
             cx.note(format_args!("{}; starts again in {RESTART_DELAY}", exit.text));
             self.forget_symptoms_of(exit);
-            self.run.health().record_start(self.id);
         } else {
             cx.note(&exit.text);
         }

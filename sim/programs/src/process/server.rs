@@ -2,12 +2,13 @@
 //! pre-forking server.
 //!
 //! The server is the process that owns the program's port, or else the main process of a daemon. If
-//! the server exits while its parent lives, the parent gets time to start another. For a program
-//! without a port, see [`super::portless`].
+//! the server exits while its parent lives, the parent gets time to start another. So does any
+//! process that crashes. The names of processes play no part.
 
 use super::deadline::{Deadline, Now};
 use super::job::describe_exit;
-use super::portless::{Evidence, Identity, is_passive, is_wrapper};
+use super::replacements::Replacements;
+use squall::engine::scenario::Waiver;
 use squall::prelude::Span;
 use squall_tracer::ipc::{ExitStatus, ProcessEvent, ProcessExit};
 
@@ -73,16 +74,22 @@ pub(super) enum Change {
     Lost(Exit),
     /// A new server has taken the place of the lost one.
     Replaced,
-    /// A process other than the server has failed.
-    ChildFailed(Exit),
+    /// A process other than the server has crashed.
+    Crashed(Exit),
 }
 
 struct LostServer {
     process: ProcessExit,
-    port: Option<u16>,
+    port: u16,
     deadline: Deadline,
-    /// Whether the program has only processes that nothing but a timer wakes.
-    is_passive: bool,
+}
+
+/// A process that has not been replaced in time.
+pub(super) enum Overdue {
+    /// The program counts as exited, so its restart policy applies.
+    Server(Exit),
+    /// The program is still running, so no restart policy would replace the process.
+    CrashedProcess(Exit),
 }
 
 /// The state of the server during one start of a program.
@@ -93,8 +100,11 @@ pub(super) struct Server {
     /// How long the program may be without a server.
     timeout: Span,
     lost: Option<LostServer>,
-    /// The evidence about a server without a port, or `None` if the scenario allows its exit.
-    evidence: Option<Evidence>,
+    replacements: Replacements,
+    /// Whether the scenario allows the exit of any process but the server.
+    allows_exits: bool,
+    /// The monotonic time at which the program became ready.
+    ready_at: Option<u64>,
     /// Whether any process of the program has bound a port.
     pub(super) has_bound: bool,
     /// The status of the main process that exited last.
@@ -104,53 +114,30 @@ pub(super) struct Server {
 }
 
 impl Server {
-    pub(super) fn new(ports: Vec<u16>, timeout: Span, evidence: Option<Evidence>) -> Server {
-        Server { ports, timeout, evidence, ..Server::default() }
+    pub(super) fn new(ports: Vec<u16>, timeout: Span, allows_exits: bool) -> Server {
+        Server { ports, timeout, allows_exits, ..Server::default() }
     }
 
     pub(super) fn record_ready(&mut self, now: Now) {
-        if let Some(evidence) = &mut self.evidence {
-            evidence.ready_at = Some(now.monotonic);
-        }
+        self.ready_at.get_or_insert(now.monotonic);
     }
 
-    /// Returns the time since the server became ready, or zero if it has not.
-    pub(super) fn uptime(&self, now: Now) -> Span {
-        let ready_at = self.evidence.as_ref().and_then(|it| it.ready_at);
-        Span::nanos(ready_at.map_or(0, |at| now.monotonic.saturating_sub(at)))
-    }
-
-    /// Judges the exit of a process by the evidence other than its ports.
-    pub(super) fn identify(&self, process: &ProcessExit, now: Now) -> Identity {
-        let is_named = !self.ports.is_empty();
-        self.evidence.as_ref().map_or(Identity::Helper, |it| it.identify(process, is_named, now))
-    }
-
-    /// Returns the monotonic time by which a lost server must be replaced.
+    /// Returns the monotonic time by which a lost server or a crashed process must be replaced.
     pub(super) fn deadline(&self) -> Option<u64> {
-        self.lost.as_ref().map(|lost| lost.deadline.at)
+        let crashed = self.replacements.crashed().filter_map(|it| it.deadline.as_ref());
+        crashed.chain(self.lost.iter().map(|lost| &lost.deadline)).map(|it| it.at).min()
     }
 
     pub(super) fn observe(&mut self, event: &ProcessEvent, now: Now) -> Option<Change> {
+        self.replacements.observe(event);
         match event {
             ProcessEvent::Bound(bound) => {
                 let (is_any_port, port) = (self.ports.is_empty(), bound.address.port());
                 self.has_bound = true;
-                self.lost.take_if(|lost| is_any_port || lost.port == Some(port))?;
+                self.lost.take_if(|lost| is_any_port || lost.port == port)?;
                 Some(Change::Replaced)
             }
-            ProcessEvent::Started(process) => {
-                self.lost.as_mut()?.is_passive &= is_passive(&process.name);
-                self.lost.take_if(|lost| lost.port.is_none() && !is_wrapper(&process.name))?;
-                Some(Change::Replaced)
-            }
-            ProcessEvent::Exited(process) => {
-                let change = self.observe_exit(process, now);
-                if let Some(lost) = &mut self.lost {
-                    lost.is_passive = process.remaining.iter().all(|name| is_passive(name));
-                }
-                change
-            }
+            ProcessEvent::Exited(process) => self.observe_exit(process, now),
             _ => None,
         }
     }
@@ -165,17 +152,41 @@ impl Server {
         } else if exit.is_failure && matches!(process.status, ExitStatus::Signal(_)) {
             self.killed_child = Some((process.clone(), now));
         }
-        let port = self.abandoned_port(process, &exit);
+        let deadline = Deadline::new(now, self.timeout);
         if self.lost.is_none()
-            && (port.is_some() || self.identify(process, now) == Identity::Server)
+            && let Some(port) = self.abandoned_port(process, &exit)
         {
-            let (process, deadline) = (process.clone(), Deadline::new(now, self.timeout));
-            self.lost = Some(LostServer { process, port, deadline, is_passive: false });
+            self.lost = Some(LostServer { process: process.clone(), port, deadline });
             return Some(Change::Lost(exit));
         }
-        let closes_port = process.ports.iter().any(|port| !process.remaining_ports.contains(port));
-        let is_notable = exit.is_crash() || exit.is_failure && (process.is_main || closes_port);
-        is_notable.then_some(Change::ChildFailed(exit))
+        if !self.allows_exits && (exit.is_crash() || self.may_have_served(process, now)) {
+            self.replacements.add(process, exit.is_crash().then_some(deadline));
+        }
+        exit.is_crash().then_some(Change::Crashed(exit))
+    }
+
+    /// Returns true if a main process has ended or another has failed in a ready program, and no
+    /// port shows whether it was the server.
+    fn may_have_served(&self, process: &ProcessExit, now: Now) -> bool {
+        let has_run = process.lifetime > 0 && self.ready_at.is_some_and(|at| at < now.monotonic);
+        self.ports.is_empty()
+            && process.remaining_ports.is_empty()
+            && (process.is_main || is_failure(&process.status))
+            && (has_run || !process.ports.is_empty())
+    }
+
+    /// Returns the warning, as a verb phrase, that is due if the program's run stops now.
+    pub(super) fn describe_missing(&self) -> Option<(Waiver, String)> {
+        let describe =
+            |it: &ProcessExit| format!("`{}`, which {}", it.name, describe_exit(&it.status));
+        if let Some(lost) = &self.lost {
+            let text =
+                format!("lost its server {}, and had not replaced it yet", describe(&lost.process));
+            return Some((Waiver::UnexpectedExit, text));
+        }
+        let ended = self.replacements.awaited.iter().find(|it| it.deadline.is_none())?;
+        let hint = "if that was its server, set `ready.port` or start it with `exec`";
+        Some((Waiver::AmbiguousExit, format!("ran {}; {hint}", describe(&ended.process))))
     }
 
     /// Returns true if a main process is the server, rather than a helper that a script has left in
@@ -199,32 +210,32 @@ impl Server {
         if is_server { ports.first().copied() } else { None }
     }
 
-    /// Returns the program's exit if a lost server has not been replaced in time.
-    pub(super) fn poll_expired(&mut self, now: Now) -> Option<Exit> {
-        let lost = self.lost.take_if(|it| it.deadline.poll_expired(now))?;
-        Some(self.give_up(&lost, "took"))
-    }
-
-    /// Returns the program's exit if nothing can replace a lost server in time, because the
-    /// remaining processes sleep until `wake`. Faults can postpone the deadline by `max_extension`.
-    pub(super) fn poll_asleep(&mut self, wake: Option<u64>, max_extension: Span) -> Option<Exit> {
-        let is_late = |lost: &LostServer| {
-            wake.is_none_or(|at| at.saturating_sub(max_extension.as_nanos()) > lost.deadline.at)
+    /// Returns the process that has not been replaced in time, if any. `asleep_until` is the
+    /// monotonic time before which no process of the node can run.
+    pub(super) fn poll_overdue(&mut self, now: Now, asleep_until: u64) -> Option<Overdue> {
+        let is_overdue = |it: &mut Deadline| it.poll_expired(now) || it.at < asleep_until;
+        let give_up = |process: &ProcessExit, text| {
+            let names_process = is_failure(&process.status);
+            Exit { text, names_process, is_delayed: true, ..Exit::new(&process.status) }
         };
-        let lost = self.lost.take_if(|lost| lost.is_passive && is_late(lost))?;
-        Some(self.give_up(&lost, "can take"))
-    }
-
-    fn give_up(&self, LostServer { process, port, .. }: &LostServer, verb: &str) -> Exit {
-        let port = port.map(|port| format!(" port {port}")).unwrap_or_default();
-        let text = format!(
-            "lost its server: the process `{}` {}, and none {verb} over{port} within {}",
-            process.name,
-            describe_exit(&process.status),
-            self.timeout
-        );
-        let names_process = is_failure(&process.status);
-        Exit { text, names_process, is_delayed: true, ..Exit::new(&process.status) }
+        let timeout = self.timeout;
+        if let Some(LostServer { process, port, deadline }) =
+            self.lost.take_if(|it| is_overdue(&mut it.deadline))
+        {
+            let (name, status) = (&process.name, describe_exit(&process.status));
+            let verb = if deadline.at <= now.monotonic { "took" } else { "can take" };
+            let text = format!(
+                "lost its server: the process `{name}` {status}, and none {verb} over port {port} \
+                 within {timeout}"
+            );
+            return Some(Overdue::Server(give_up(&process, text)));
+        }
+        let mut awaited = self.replacements.awaited.iter_mut();
+        let process =
+            awaited.find_map(|it| is_overdue(it.deadline.as_mut()?).then_some(&it.process))?;
+        let text =
+            format!("{}, and is not replaced within {timeout}", Exit::of_process(process).text);
+        Some(Overdue::CrashedProcess(give_up(process, text)))
     }
 
     /// Describes the end of the program's job. `status` is that of the job's first process, which
@@ -234,7 +245,8 @@ impl Server {
             (ExitStatus::Code(0), Some(main_status)) => Exit::new(main_status),
             _ => Exit::new(status),
         };
-        let server = self.lost.as_ref().map(|lost| &lost.process);
+        let crashed = self.replacements.crashed().last().map(|it| &it.process);
+        let server = self.lost.as_ref().map(|lost| &lost.process).or(crashed);
         let process = if let Some(server) = server.filter(|it| is_failure(&it.status)) {
             // A script that has finished may remove its temporary server with SIGKILL.
             exit.is_failure |= !is_one_of(&server.status, &["SIGKILL"]);
@@ -263,6 +275,6 @@ pub(super) fn is_crash(status: &ExitStatus) -> bool {
 }
 
 /// Returns true unless a process has succeeded or has been asked to stop.
-pub(crate) fn is_failure(status: &ExitStatus) -> bool {
+fn is_failure(status: &ExitStatus) -> bool {
     !matches!(status, ExitStatus::Code(0 | TERMINATED)) && !is_one_of(status, &STOP_SIGNALS)
 }

@@ -10,15 +10,15 @@ use super::deadline::Now;
 use super::final_health::FinalHealth;
 use super::job::{Job, OutputLine, describe_overflow};
 use super::launch;
-use super::portless::{Evidence, Identity};
 use super::readiness::Readiness;
-use super::server::{Change, Exit, Server};
+use super::server::{Change, Exit, Overdue, Server};
 use super::task::{Failure, Task};
 use crate::config::{Program, Restart};
 use crate::host::{CommandPurpose, DEFAULT_COMMAND_TIMEOUT, Run, Shortcut, Status};
 use crate::log_patterns::ANY_PANIC;
+use crate::requests::Source;
 use squall::prelude::*;
-use squall_tracer::ipc::{Input, JobId, ProcessEvent, Response};
+use squall_tracer::ipc::{ExitStatus, Input, JobId, ProcessEvent, Response};
 
 const DEFAULT_READY_TIMEOUT: Span = Span::secs(30);
 pub(super) const RESTART_DELAY: Span = Span::secs(1);
@@ -92,7 +92,9 @@ pub(crate) struct Supervisor {
     readiness: Option<Readiness>,
     /// The monotonic time after which only `limits.stall` excuses the first start.
     late_start: Option<u64>,
-    final_health: FinalHealth,
+    pub(super) final_health: FinalHealth,
+    /// The value of [`Now::fault_time`] at the latest response.
+    pub(super) fault_time: Span,
     pub(super) is_ready: bool,
     /// Whether the node is about to halt. If so, no further commands are started or checked.
     is_halting: bool,
@@ -119,6 +121,7 @@ impl Supervisor {
             readiness: None,
             late_start: None,
             final_health: FinalHealth::Idle,
+            fault_time: Span::ZERO,
             is_ready: false,
             is_halting: false,
             tasks: Vec::new(),
@@ -207,6 +210,7 @@ impl Supervisor {
     /// Updates the state of all commands from a tracer response. `lines` are the lines that the
     /// program printed in that response.
     pub(crate) fn observe(&mut self, run: &Run, now: Now, seen: &Response, lines: &[OutputLine]) {
+        self.fault_time = now.fault_time;
         if run.assertions.is_setup_complete(self.node) {
             run.cluster().record_setup_complete();
         }
@@ -219,12 +223,20 @@ impl Supervisor {
         if self.is_running() && self.job.exceeds_output_limit() {
             self.fail(run, "ended", describe_overflow());
         } else if let Some(status) = self.job.exit_status(seen).filter(|_| self.is_running()) {
+            // The failure of a first process has no event of its own.
+            if *status != ExitStatus::Code(0) && !self.is_halting {
+                let name = self.config.command[0].rsplit('/').next().unwrap_or_default();
+                run.health().exits.count(self.node, name, status);
+            }
             let exit = self.server.explain_job_exit(status, now);
             self.on_exit(run, now, exit);
         } else if !self.is_halting
-            && let Some(exit) = self.poll_lost_server(run, now, seen)
+            && let Some(overdue) = self.poll_overdue(run, now, seen)
         {
-            self.on_exit(run, now, exit);
+            match overdue {
+                Overdue::Server(exit) => self.on_exit(run, now, exit),
+                Overdue::CrashedProcess(exit) => self.end(run, exit),
+            }
         } else if !self.is_halting
             && let Some(readiness) = &mut self.readiness
             && readiness.deadline.poll_expired(now)
@@ -240,18 +252,18 @@ impl Supervisor {
         self.crash_loop.update(now);
     }
 
-    /// Returns the program's exit if its server is lost for good. Deciding that early keeps a later
-    /// crash fault from hiding it.
-    fn poll_lost_server(&mut self, run: &Run, now: Now, response: &Response) -> Option<Exit> {
+    /// Returns a process that is lost for good. If the node sleeps beyond the deadline, that is
+    /// decided at once, which keeps a later crash fault from hiding it.
+    fn poll_overdue(&mut self, run: &Run, now: Now, response: &Response) -> Option<Overdue> {
         self.server.deadline()?;
-        // A client's request or another command could wake a shell.
-        let can_be_woken = self.has_stdin && run.roster.client_count() > 0
-            || run.cluster().has_unfinished_commands();
-        let exit = self.server.poll_expired(now);
-        if exit.is_some() || can_be_woken || self.config.restart != Restart::Never {
-            return exit;
-        }
-        self.server.poll_asleep(response.wake, run.duration)
+        let can_be_woken = response.has_sockets
+            || self.has_stdin && run.roster.client_count() > 0
+            || run.cluster().has_unfinished_commands()
+            || run.machine(self.node).unfinished.has_syncs()
+            || self.config.restart != Restart::Never;
+        let wake = if can_be_woken { 0 } else { response.wake.unwrap_or(u64::MAX) };
+        // Faults can postpone a deadline by the run's duration.
+        self.server.poll_overdue(now, wake.saturating_sub(run.duration.as_nanos()))
     }
 
     /// Returns the monotonic time at which the supervisor next needs to run.
@@ -323,7 +335,7 @@ impl Supervisor {
     }
 
     /// Returns how long a program may take to come back after its server has exited.
-    fn recovery_timeout(&self) -> Span {
+    pub(super) fn recovery_timeout(&self) -> Span {
         let timeout = self.ready_within().unwrap_or(Span::ZERO).max(DEFAULT_READY_TIMEOUT);
         timeout.max(super::stall_allowance(&self.config))
     }
@@ -335,8 +347,8 @@ impl Supervisor {
         } else {
             self.job = Job::new(self.spawn(run, &words, self.has_stdin));
             self.stage = Stage::Running;
-            let evidence = (!run.allows_exits).then(|| Evidence::new(&self.config));
-            self.server = Server::new(self.ports(run), self.recovery_timeout(), evidence);
+            run.health().requests.sources.insert(self.job.id, Source::Program);
+            self.server = Server::new(self.ports(run), self.recovery_timeout(), run.allows_exits);
         }
         let Some(condition) = self.config.ready.clone().filter(|_| shortcut.is_none()) else {
             self.record_up(now);
@@ -384,6 +396,8 @@ impl Supervisor {
             if let Some(Input::Spawn(_, command)) = self.inputs.last_mut() {
                 run.cluster().assignment(index).configure(command);
             }
+            let source = run.cluster().assignment(index).purpose.source();
+            run.health().requests.sources.extend(source.map(|source| (id, source)));
             self.tasks.push((index, Task::new(id, now, timeout)));
             let note = format!("starts {}", run.cluster().assignment(index).title);
             self.events.push(Event::Note(note));
@@ -418,6 +432,7 @@ impl Supervisor {
                 continue;
             };
             self.has_changed = true;
+            run.update_demand();
             let mut cluster = run.cluster();
             cluster.record_exit(index);
             let assignment = cluster.assignment(index);
@@ -476,7 +491,7 @@ impl Supervisor {
                 continue;
             }
             let change = self.server.observe(event, now);
-            self.record_evidence(run, now, event, change.as_ref());
+            self.record_evidence(run, event);
             match change {
                 None => {}
                 Some(Change::Ended(exit)) => self.on_exit(run, now, exit),
@@ -489,7 +504,7 @@ impl Supervisor {
                     }
                     self.events.push(Event::ProcessExited { exit, is_server: true });
                 }
-                Some(Change::ChildFailed(exit)) => {
+                Some(Change::Crashed(exit)) => {
                     self.events.push(Event::ProcessExited { exit, is_server: false });
                 }
             }
@@ -497,27 +512,16 @@ impl Supervisor {
     }
 
     /// Passes an event of one of the program's processes to the checks of the run's health.
-    fn record_evidence(&self, run: &Run, now: Now, event: &ProcessEvent, change: Option<&Change>) {
-        let (mut health, job) = (run.health(), self.job.id);
-        health.suspects.observe(job, event);
-        if let ProcessEvent::Started(process) = event
-            && !process.is_main
-        {
-            health.exits.workers.record_start(self.node, process.command, self.server.uptime(now));
-        }
-        match (event, change) {
-            (_, Some(Change::Replaced)) => health.suspects.discard_server(job),
-            (ProcessEvent::Uncaught(exception), _) => {
+    fn record_evidence(&self, run: &Run, event: &ProcessEvent) {
+        let mut health = run.health();
+        health.exits.set_missing(self.node, self.job.id, self.server.describe_missing());
+        match event {
+            ProcessEvent::Uncaught(exception) => {
                 health.panics.record_uncaught(self.node, exception, self.forbids_panics());
             }
-            (ProcessEvent::Exited(process), _) => {
+            ProcessEvent::Exited(process) => {
                 health.panics.discard_uncaught(self.node, process.pid);
-                let is_server = matches!(change, Some(Change::Lost(_)));
-                if is_server || self.server.identify(process, now) != Identity::Helper {
-                    health.suspects.add(self.node, job, process, is_server);
-                } else if self.is_ready && change.is_none() {
-                    health.exits.workers.record_exit(self.node, process, self.server.uptime(now));
-                }
+                health.exits.count(self.node, &process.name, &process.status);
             }
             _ => {}
         }
@@ -554,13 +558,15 @@ impl Supervisor {
                 run.cluster().doubts.push(("unexpected-exit", sentence));
             }
         }
-        if !self.is_halting && !is_finished {
-            run.health().suspects.discard(self.job.id);
+        if !self.is_halting {
+            run.health().exits.set_missing(self.node, self.job.id, None);
+        }
+        if is_finished || is_job && !exit.is_failure {
+            run.health().exits.completed.insert(self.node);
         }
         if self.is_halting || self.config.restart == Restart::Never && !has_completed {
             self.end(run, exit);
         } else if is_finished {
-            run.health().suspects.discard_server(self.job.id);
             self.events.push(Event::AllowedExit { exit, is_restarted: false });
             self.stage = Stage::Idle;
             self.crash_loop = CrashLoop::default();

@@ -91,15 +91,6 @@ impl Message {
         }
     }
 
-    /// Returns the labels of [`Message::packets`], if they are TCP segments.
-    pub(super) fn labels(&self) -> Option<&Labels> {
-        if let Message::Said(Said(Content::Segments(_, labels))) = self {
-            Some(labels)
-        } else {
-            None
-        }
-    }
-
     pub(super) fn size(&self) -> u64 {
         let headers = match self {
             Message::Said(Said(Content::Segments(..))) => TCP_HEADERS,

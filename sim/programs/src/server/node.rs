@@ -81,10 +81,6 @@ impl Program {
         for packets in response.packets.drain(..) {
             packets.hash(&mut self.sent);
             let labels = self.streams.label(&packets);
-            for event in self.streams.events.drain(..) {
-                self.process.run.health().traffic.record_stream_event(&self.process, event);
-            }
-            self.process.run.health().traffic.record_sent(&self.process, &packets, &labels);
             if let Some(to) = self.process.run.destination(&packets) {
                 cx.send(to, Message::from_packets(packets, labels));
             } else if let Some(address) = packets.first().map(|it| *it.destination().ip())
@@ -116,7 +112,6 @@ impl Program {
         if self.process.has_ended() || needs_stdin && !self.process.is_running() {
             return respond::<Service>(cx, &request, Outcome::RetryElsewhere);
         }
-        self.process.record_request();
         let inputs = match &mut self.clients {
             ClientTransport::BuiltIn(connections) => connections.send(cx, request, &self.shared),
             ClientTransport::Lines(requests) => {
@@ -137,7 +132,6 @@ impl Program {
         if self.process.has_ended() || !self.process.is_running() {
             return respond::<WorkloadModel>(cx, request, Outcome::RetryElsewhere);
         }
-        self.process.record_request();
         let input = self.process.stdin_line(requests.workload.add(request.clone()));
         self.run(cx, vec![input]);
     }
@@ -179,10 +173,7 @@ impl Node for Program {
         if let Message::Ask(request) = message {
             return self.on_request(cx, request);
         }
-        let (packets, unlabelled) = (message.packets(), preview::Labels::default());
-        let labels = message.labels().unwrap_or(&unlabelled);
-        self.process.run.health().traffic.record_received(&self.process, packets, labels);
-        self.run_if_inputs(cx, packets.iter().cloned().map(Input::Packet).collect());
+        self.run_if_inputs(cx, message.packets().iter().cloned().map(Input::Packet).collect());
     }
 
     fn on_timer(&mut self, cx: &mut Context<'_, Self>, timer: Timer) {

@@ -24,7 +24,6 @@ impl ClientErrors {
         if !matches!(outcome, Outcome::Malformed(_)) {
             self.has_valid_response.set(true);
         }
-        process.record_response(matches!(outcome, Outcome::Done(_)), response);
         if matches!(outcome, Outcome::Refused) {
             self.first_refusal.get_or_init(|| describe(server, response));
         }

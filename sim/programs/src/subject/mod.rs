@@ -129,7 +129,6 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
         let outcome = &mut output.report.outcome;
         if outcome.ending == Ending::Passed {
             run.check_commands_finished();
-            outcome.oversights.extend(run.driver_warnings());
         }
         if let Some(error) = run.error() {
             return Err(error);
@@ -153,7 +152,7 @@ impl<P: ProgramProtocol> Subject for ProgramSubject<P> {
             outcome.stats.set_crash_losses(losses);
         }
         outcome.reproducible = run.is_repeatable();
-        health::update_outcome(&run, &plan, &programs, P::STDOUT, tracker.as_deref(), outcome);
+        health::update_outcome(&run, &plan, &programs, tracker.as_deref(), outcome);
         if let Some(error) = run.error() {
             return Err(error);
         }

@@ -17,11 +17,13 @@ pub(super) fn omit_unused_properties(
 ) {
     let has_clients = Roster::new(&plan.cluster, &[]).clients().next().is_some();
     let has_roles = config.programs.values().any(|program| !program.roles.is_empty());
+    let has_routes = run.cluster().has_commands(CommandPurpose::Driver)
+        || config.programs.values().any(|program| !program.routes.is_empty());
     outcome.standings.retain(|status| {
         let applies = match status.name.as_str() {
             "drivers" => run.cluster().has_commands(CommandPurpose::Driver),
             "final-checks" => run.cluster().has_commands(CommandPurpose::FinalCheck),
-            "serves" => has_clients,
+            "serves" => has_clients || run.response_limits.is_some() && has_routes,
             "leader-change" => has_roles,
             _ => true,
         };

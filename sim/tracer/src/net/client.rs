@@ -50,9 +50,9 @@ impl Stack {
                 self.connect_client(client, from, SocketAddrV4::new(self.address, port));
             }
             (ClientAction::Send(bytes), Some(id)) => self.write(id, &bytes),
-            (ClientAction::Reset, Some(id)) => {
+            (action @ (ClientAction::Reset | ClientAction::Close), Some(id)) => {
                 self.clients.remove(client);
-                self.sockets[id].options.reset_on_close = true;
+                self.sockets[id].options.reset_on_close = matches!(action, ClientAction::Reset);
                 self.orphan(id);
             }
             (_, None) => {}

@@ -17,6 +17,7 @@ mod receiver;
 mod sender;
 mod socket;
 mod stack;
+mod tap;
 mod tcp;
 mod tcp_deferral;
 mod tcp_input;
@@ -33,6 +34,7 @@ pub(crate) use packet::IpHeader;
 pub use packet::{Datagram, Packet, Segment, SegmentKind, TcpSettings};
 pub(crate) use socket::{BUFFER_MAX, ERR, Options, Protocol, RDHUP, SocketId};
 pub(crate) use stack::{Stack, Status};
+pub use tap::{TapEnd, TapEvent};
 pub(crate) use tcp_deferral::round_accept_delay;
 pub(crate) use udp::Envelope;
 

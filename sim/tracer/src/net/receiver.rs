@@ -75,6 +75,12 @@ impl Receiver {
         copy_range(&self.buffer, 0, limit.min(self.buffer.len()))
     }
 
+    /// Returns the bytes from `sequence` on, none of which may have been consumed.
+    pub(super) fn copy_since(&self, sequence: u64) -> Vec<u8> {
+        let count = (self.next - sequence) as usize;
+        copy_range(&self.buffer, self.buffer.len() - count, count)
+    }
+
     pub(super) fn consume(&mut self, count: usize) {
         self.buffer.drain(..count);
         self.unread_since = None;

@@ -7,6 +7,7 @@ use super::faults::{NetworkEvent, NetworkRules};
 use super::middlebox::Middlebox;
 use super::outbox::Outbox;
 use super::socket::{Owner, Socket, State};
+use super::tap::Tap;
 use super::tcp_output::DelayedAcks;
 use super::tcp_timer::TimeWaits;
 use super::{NetError, Options, Packet, Protocol, SocketId, TcpSettings};
@@ -102,6 +103,7 @@ pub(crate) struct Stack {
     pub(super) middlebox: Middlebox,
     pub(super) fault_events: Vec<NetworkEvent>,
     pub(super) clients: Clients,
+    pub(crate) tap: Tap,
     pub(super) name_server: NameServer,
     events: Vec<(SocketId, u32)>,
     pub(super) listening: Vec<u16>,
@@ -141,6 +143,7 @@ impl Stack {
             middlebox: Middlebox::default(),
             fault_events: Vec::new(),
             clients: Clients::default(),
+            tap: Tap::default(),
             name_server: NameServer::default(),
             events: Vec::new(),
             listening: Vec::new(),
@@ -296,6 +299,10 @@ impl Stack {
         } else {
             self.connections.remove(&id).is_some()
         };
+    }
+
+    pub(crate) fn has_program_sockets(&self) -> bool {
+        self.sockets.all.values().any(|socket| socket.owner == Owner::Program)
     }
 
     pub(crate) fn open(&mut self, protocol: Protocol, ipv6: bool) -> SocketId {

@@ -3,7 +3,7 @@
 use super::packet::{ConnectionId, SegmentKind};
 use super::sender::Sender;
 use super::socket::{ConnectPhase, Owner, STATE_CHANGE, Socket, State};
-use super::{NetError, Protocol, SocketId, Stack};
+use super::{NetError, Protocol, SocketId, Stack, TapEnd, TapEvent};
 use std::net::SocketAddrV4;
 
 /// The maximum backlog of a listening socket (`net.core.somaxconn`).
@@ -112,6 +112,8 @@ impl Stack {
         socket.phase = ConnectPhase::Connecting;
         socket.connection = ConnectionId { client: self.random.next() as u32, server: 0 };
         self.tuples.insert((socket.local, peer), id);
+        let job = if socket.owner == Owner::Program { self.tap.caller } else { None };
+        self.tap.open(id, TapEvent::Opened { job, client: *socket.local.ip(), server: peer });
         self.send_handshake(id);
     }
 
@@ -258,6 +260,7 @@ impl Stack {
     /// Detaches a TCP or UDP socket from its owner and closes it. The socket is freed as soon as it
     /// has no connection.
     pub(super) fn orphan(&mut self, id: SocketId) {
+        self.tap.end(id, TapEnd::ClientClosed);
         self.release_port(id);
         let socket = &mut self.sockets[id];
         socket.owner = Owner::Orphan { since: self.now };
@@ -291,6 +294,7 @@ impl Stack {
     /// Moves a connection to CLOSED. The socket is freed if it is orphaned or half-open; otherwise
     /// its received bytes stay readable.
     pub(super) fn end_connection(&mut self, id: SocketId, error: Option<NetError>) {
+        self.tap.end(id, TapEnd::of_error(error));
         let socket = &mut self.sockets[id];
         let was_deferred = std::mem::take(&mut socket.deferral).deadline.is_some();
         let was_half_open = socket.state == State::SynReceived

@@ -2,7 +2,7 @@
 //! it waits for, `TCP_CORK`, `MSG_MORE` and `TCP_DEFER_ACCEPT`.
 
 use super::socket::{IN, Owner, State};
-use super::{MSS, SECOND, SegmentKind, SocketId, Stack};
+use super::{MSS, SECOND, SegmentKind, SocketId, Stack, TapEvent};
 use std::mem::take;
 
 /// How long `TCP_CORK` holds a partial segment (tcp(7)).
@@ -46,6 +46,7 @@ impl Stack {
     /// Passes written bytes to the sender, except for a partial segment that must wait. As in
     /// Linux, Nagle's algorithm holds a partial segment only while an earlier one is in flight.
     pub(super) fn queue_bytes(&mut self, id: SocketId, bytes: &[u8], more: bool) {
+        self.tap.record(id, || TapEvent::Sent(bytes.to_vec()));
         let socket = &mut self.sockets[id];
         let (deferral, sender) = (&mut socket.deferral, &mut socket.sender);
         let is_corked = more || socket.options.cork;

@@ -2,7 +2,7 @@
 
 use super::packet::{ConnectionId, Segment, SegmentKind};
 use super::socket::{ConnectPhase, IN, OUT, Owner, STATE_CHANGE, Socket, State};
-use super::{NetError, Packet, Protocol, SocketId, Stack};
+use super::{NetError, Packet, Protocol, SocketId, Stack, TapEnd, TapEvent};
 
 impl Stack {
     pub(super) fn receive_segment(&mut self, segment: Segment) {
@@ -98,6 +98,7 @@ impl Stack {
     }
 
     fn establish(&mut self, id: SocketId) {
+        self.tap.record(id, || TapEvent::Connected);
         let socket = &mut self.sockets[id];
         socket.state = State::Open;
         socket.last_heard = self.now;
@@ -170,7 +171,11 @@ impl Stack {
         let fin = segment.kind == SegmentKind::Fin;
         let urgent = receiver.insert(segment.sequence, segment.payload, fin, self.now);
         socket.owes_response |= receiver.next() > old_next;
+        if receiver.next() > old_next {
+            self.tap.record(id, || TapEvent::Received(receiver.copy_since(old_next)));
+        }
         if receiver.finished && !was_finished {
+            self.tap.end(id, TapEnd::ServerClosed);
             socket.read_shut = true;
             self.track_connection(id);
             self.notify(id, STATE_CHANGE);

@@ -311,6 +311,8 @@ impl Node {
         response.network = self.network.take_fault_events();
         response.effective_faults = self.effective_faults();
         response.accepted = self.network.take_accepted_clients();
+        response.taps = self.network.tap.take_events();
+        response.has_sockets = self.network.has_program_sockets();
         response.listening = self.network.take_listening();
         response.connections = self.network.take_connections();
         response.has_unread_sdk = self.sdk_files.has_unread_sdk();

@@ -9,7 +9,7 @@ use crate::ipc::{BoundPort, JobId, ProcessEvent, ProcessExit, ProcessStart};
 use crate::net::{IPV6_LOOPBACK, Protocol, SocketId};
 use crate::ptrace::SignalSet;
 use procfs_core::process::Status;
-use std::hash::{DefaultHasher, Hasher};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::Ipv4Addr;
 
 /// A process's place in its job.
@@ -19,9 +19,10 @@ pub(super) struct Lineage {
     pub(super) name: String,
     /// See [`ProcessExit::command`].
     command: u64,
+    /// See [`ProcessExit::executable`].
+    executable: u64,
     /// Whether [`ProcessEvent::Started`] has been reported for the process's current program.
     is_announced: bool,
-    was_announced: bool,
     /// How often the process has called `execve`.
     executions: u32,
     /// The parent's `executions` when it created the process.
@@ -40,9 +41,9 @@ pub(super) struct Lineage {
 
 impl Lineage {
     pub(super) fn for_child(&self, parent: Tid) -> Lineage {
-        let (name, command) = (self.name.clone(), self.command);
+        let (name, command, executable) = (self.name.clone(), self.command, self.executable);
         let (parent, parent_executions) = (Some(parent), self.executions);
-        Lineage { name, command, parent, parent_executions, ..Lineage::default() }
+        Lineage { name, command, executable, parent, parent_executions, ..Lineage::default() }
     }
 
     pub(super) fn record_exec(&mut self, host_pid: i32) -> Result<(), Error> {
@@ -53,6 +54,9 @@ impl Lineage {
         let mut hasher = DefaultHasher::new();
         hasher.write(&read("cmdline")?);
         (self.command, self.is_announced) = (hasher.finish(), false);
+        let mut hasher = DefaultHasher::new();
+        (std::fs::read_link(format!("/proc/{host_pid}/exe")).ok(), &self.name).hash(&mut hasher);
+        self.executable = hasher.finish();
         let ignores_terminal = |status: &Status| {
             [libc::SIGINT, libc::SIGQUIT].iter().all(|it| SignalSet(status.sigign).contains(*it))
         };
@@ -71,9 +75,9 @@ impl Node {
         self.rename_orphans();
         for Process { job, lineage, .. } in self.processes.values_mut() {
             if !lineage.is_announced {
-                (lineage.is_announced, lineage.was_announced) = (true, true);
-                let Lineage { ref name, command, is_main, .. } = *lineage;
-                let start = ProcessStart { name: name.clone(), command, is_main };
+                lineage.is_announced = true;
+                let Lineage { ref name, command, executable, is_main, .. } = *lineage;
+                let start = ProcessStart { name: name.clone(), command, executable, is_main };
                 self.response.processes.push((*job, ProcessEvent::Started(start)));
             }
         }
@@ -93,6 +97,11 @@ impl Node {
             }
         }
         self.processes.values_mut().for_each(|process| process.lineage.exited_parent = None);
+    }
+
+    /// Attributes the next outgoing connection to the command of a process.
+    pub(crate) fn record_connect(&mut self, pid: Tid) {
+        self.network.tap.caller = self.processes.get(&pid).map(|process| process.job);
     }
 
     /// Records that a process has bound a socket to a port that it chose itself.
@@ -147,10 +156,8 @@ impl Node {
             lineage.is_main |= is_heir && status == 0;
             remaining_ports.extend(lineage.sockets.iter().filter(|it| is_open(it)).map(|it| it.1));
         }
-        let is_routine = status == 0 && !exited.is_main && exited.sockets.is_empty();
         // If the first process fails, the job ends, which `update_job` reports.
-        if is_routine && !exited.was_announced && exited.executions == 0 || is_first && status != 0
-        {
+        if is_first && status != 0 {
             return;
         }
         let mut remaining = Vec::new();
@@ -166,6 +173,8 @@ impl Node {
             name: exited.name,
             pid: pid.0,
             command: exited.command,
+            executable: exited.executable,
+            was_started: exited.is_announced,
             lifetime,
             parent: ancestors.first().cloned(),
             ancestors,

@@ -56,16 +56,12 @@ static void serve_bytes(const char *response, int size) {
             while (read(connection, request, sizeof request) > 0) {
                 if (delay) sleep(delay);
                 if (has_changed("mute-calls") && memmem(request, 60, "/Order", 6)) continue;
-                if (has_changed("mute-calls") && memmem(request, 60, "/Slow", 5)) sleep(3);
-                if (has_changed("long-poll")) sleep(300);
+                if (has_changed("abort")) kill(getppid(), SIGABRT);
                 if (memmem(request, 12, "/orders", 7)) {
-                    if (has_changed("mute-orders")) continue;
                     if (has_changed("block-orders")) pause();
                     if (has_changed("cancel-orders")) read(connection, request, 1);
                     if (has_changed("block-order-1") && memmem(request, 16, "/1 ", 3)) pause();
-                    if (has_changed("overload-orders") && (time(NULL) < changes_at + 11 || memmem(request, 16, "/1 ", 3)))
-                        continue;
-                    if (has_changed("mute-writes") && memmem(request, 32, "Write", 5)) continue;
+                    if (has_changed("mute-writes") && memmem(request, 40, "Write", 5)) continue;
                     if (has_changed("drop-orders")) break;
                     if (has_changed("event-orders") || has_changed("stall-orders")) {
                         dprintf(connection, "HTTP/1.1 200 X\r\nContent-Type: text/%sstream\r\n\r\n", change[0] == 'e' ? "event-" : "");
@@ -88,17 +84,8 @@ static void serve_bytes(const char *response, int size) {
                         continue;
                     }
                 }
-                if (has_changed("mute-posts") || has_changed("poll-and-mute-posts")) {
-                    if (request[0] == 'P') continue;
-                    if (change[0] == 'p') sleep(30);
-                }
-                if (has_changed("read-only") && request[0] == 'P' && response[0] == '+')
-                    dprintf(connection, "-MISCONF\r\n");
-                // `then grpc-NN` replaces the status of a response to POST.
-                else if (!strncmp(change, "grpc-", 5) && has_changed(change) && request[0] == 'P') {
-                    memcpy(mempcpy(request, response, size - 2), change + 5, 2);
-                    write(connection, request, size);
-                } else if (has_changed("500") || (has_changed("flaky") && time(NULL) % 2) || (has_changed("read-only") && request[0] == 'P'))
+                if (has_changed("mute-posts") && request[0] == 'P') continue;
+                if (has_changed("500") || (has_changed("flaky") && time(NULL) % 2) || (has_changed("read-only") && request[0] == 'P'))
                     dprintf(connection, "HTTP/1.1 500 X\r\nContent-Length: 0\r\n\r\n");
                 else if (has_changed("garbage")) dprintf(connection, "garbage\r\n");
                 else if (!has_changed("mute")) write(connection, response, size);
@@ -162,16 +149,6 @@ static void send_commands(int count, const char *name, const char *key) {
     }
 }
 
-// Sends a message once a second to each client.
-static void publish(void) {
-    for (char request[1000];;) {
-        int connection = accept(listener, NULL, NULL);
-        if (fork()) continue;
-        for (; send(connection, "+x\r\n", 4, MSG_NOSIGNAL) > 0; sleep(1)) recv(connection, request, sizeof request, MSG_DONTWAIT);
-        exit(0);
-    }
-}
-
 int main(int count, char **steps) {
     while (*++steps) {
         const char *step = *steps;
@@ -192,7 +169,6 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "warn")) dprintf(2, "%s\n", *++steps);
         else if (!strcmp(step, "piece")) dprintf(2, "%s", *++steps);
         else if (!strcmp(step, "path")) path = *++steps;
-        else if (!strcmp(step, "omit-body")) headers = "Content-Length: 9\r\n";
         else if (!strcmp(step, "get")) request("GET", *++steps);
         else if (!strcmp(step, "post")) request("POST", *++steps);
         else if (!strcmp(step, "call")) request(NULL, *++steps);
@@ -202,7 +178,7 @@ int main(int count, char **steps) {
         else if (!strcmp(step, "delay")) delay = atoi(*++steps);
         else if (!strcmp(step, "to")) redis_address = *++steps;
         else if (!strcmp(step, "redis")) send_commands(atoi(steps[1]), steps[2], steps[3]), steps += 3;
-        else if (!strcmp(step, "publish")) publish();
+        else if (!strcmp(step, "accept")) accept(listener, NULL, NULL);
         else if (!strcmp(step, "sleep")) idle(atoi(*++steps));
         else if (!strcmp(step, "exit")) exit(atoi(*++steps));
         else if (!strcmp(step, "abort")) abort();

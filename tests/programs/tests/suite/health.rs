@@ -3,19 +3,22 @@
 
 use crate::harness::{compiled, printed, run_ok};
 use serde_json::Value;
-use squall::engine::sim::ProtocolWarning;
+use squall::engine::sim::{Observations, RouteStats, Stats};
 use std::sync::LazyLock;
 
 tests![
     death_of_a_daemon_ends_the_program,
     wrapper_names_the_signal_of_its_server,
     server_that_is_not_replaced_violates_runs,
-    server_without_a_port_is_followed,
+    crashed_process_must_be_replaced_whatever_its_name,
+    other_exits_without_a_port_warn_or_are_listed,
+    server_that_dies_on_a_probe_violates_runs,
+    declared_probe_must_pass_after_the_run,
     later_fault_does_not_hide_a_lost_server,
     periodic_job_is_no_crash_loop,
     exception_in_main_thread_is_a_panic,
     redirected_panics_and_memory_errors_are_seen,
-    idle_node_is_named_in_any_protocol,
+    failing_node_is_named_in_each_decoded_protocol,
     standby_that_takes_over_is_not_idle,
     helpers_and_recycled_workers_may_exit,
     crashed_workers_are_counted,
@@ -25,20 +28,13 @@ tests![
     surviving_a_panic_is_a_warning_or_a_violation,
     node_that_serves_nothing_is_named,
     loopback_listener_is_diagnosed,
-    cluster_without_packets_is_reported,
-    line_that_repeats_after_the_faults_is_reported,
+    run_without_traffic_or_checks_is_reported,
+    repeated_lines_are_listed_whatever_their_wording,
     servers_that_stop_accepting_violate_serves,
     one_server_that_stops_accepting_is_named,
     every_port_of_a_server_is_probed,
-    driver_does_not_vouch_for_unread_responses,
-    line_that_repeated_before_the_faults_can_be_stuck,
     server_that_no_client_asks_is_probed,
-    server_that_fails_after_serving_is_named,
-    recent_fault_does_not_excuse_a_lasting_outage,
-    working_requests_and_other_checks_do_not_hide_errors,
-    run_says_what_it_has_not_checked,
     stalls_do_not_use_up_default_timeouts,
-    grpc_status_that_may_be_a_result_is_left_to_the_checks,
     malformed_response_violates_runs_unless_the_client_is_wrong,
     probing_for_segmentation_offload_causes_no_warning,
 ];
@@ -58,7 +54,6 @@ pub(crate) const LISTENS: Case<'static> = Case { rest: "ready.port = 80", ..PLAI
 const WITH_CLIENTS: Case<'static> = Case { cluster: "nodes = 2, clients = 6", ..LISTENS };
 
 pub(crate) const PAIR: Case<'static> = Case { cluster: "nodes = 2, clients = 0", rest: "" };
-pub(crate) const WITHOUT_POLLS: Case<'static> = Case { rest: "long_polls = []", ..PAIR };
 
 impl Case<'_> {
     fn scenario(self, script: &str) -> String {
@@ -91,20 +86,38 @@ pub(crate) struct Run {
 }
 
 impl Run {
+    /// Returns the warnings other than `no-packets`, which most tests of processes have.
     fn warnings(&self) -> Vec<String> {
-        self.reports(false)
-    }
-
-    fn reports(&self, are_notes: bool) -> Vec<String> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_string();
         let warnings = self.outcome["oversights"].as_array().into_iter().flatten();
-        let warnings = warnings
-            .filter(|it| ProtocolWarning::is_note_reason(&text(&it["reason"])) == are_notes);
+        let warnings = warnings.filter(|it| it["reason"] != "no-packets");
         warnings.map(|it| format!("{}: {}", text(&it["reason"]), text(&it["sentence"]))).collect()
     }
 
+    fn observations(&self) -> Observations {
+        let stats: Stats = serde_json::from_str(&self.outcome["stats"].to_string()).unwrap();
+        stats.observations()
+    }
+
+    /// Returns the first row of the request table whose route begins with `route`.
     #[track_caller]
-    fn assert_violates(&self, signature: &str, text: &str) {
+    pub(crate) fn row(&self, route: &str) -> RouteStats {
+        let rows = self.observations().requests;
+        let row = rows.iter().find(|row| row.route.starts_with(route));
+        row.unwrap_or_else(|| panic!("{}: {rows:?}", self.script)).clone()
+    }
+
+    /// Asserts that the run passed without a warning, and lists exits of the test server.
+    #[track_caller]
+    fn assert_lists_exits(&self, status: &str, count: u64) {
+        self.assert_passes(&[]);
+        let ended = self.observations().ended_processes;
+        let own = ended.iter().find(|it| it.command.starts_with("programs") && it.status == status);
+        assert_eq!(own.map(|it| it.count), Some(count), "{}: {ended:?}", self.script);
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_violates(&self, signature: &str, text: &str) {
         let violation = &self.outcome["ending"]["violated"];
         let field = |name: &str| violation[name].as_str().unwrap_or_default();
         let is_expected = format!("{}/{}", field("property"), field("reason")) == signature;
@@ -117,18 +130,7 @@ impl Run {
     #[track_caller]
     pub(crate) fn assert_passes(&self, expected: &[&str]) {
         assert_eq!(self.outcome["ending"], "passed", "{}", self.script);
-        self.assert_reports(&self.warnings(), expected);
-    }
-
-    /// Asserts that the run passed without a warning, and with these notes.
-    #[track_caller]
-    pub(crate) fn assert_notes(&self, expected: &[&str]) {
-        self.assert_passes(&[]);
-        self.assert_reports(&self.reports(true), expected);
-    }
-
-    #[track_caller]
-    fn assert_reports(&self, warnings: &[String], expected: &[&str]) {
+        let warnings = self.warnings();
         let matches = warnings.iter().zip(expected).all(|(actual, it)| actual.starts_with(it));
         assert!(matches && warnings.len() == expected.len(), "{}: {warnings:#?}", self.script);
     }
@@ -183,57 +185,94 @@ fn server_that_is_not_replaced_violates_runs() {
     }
 }
 
-fn server_without_a_port_is_followed() {
-    let prints = Case { rest: "ready.prints = 'up'", ..PLAIN };
+fn crashed_process_must_be_replaced_whatever_its_name() {
+    let always = Case { rest: "restart = 'always'", ..PLAIN };
     for (case, script) in [
         (PLAIN, "$S sleep 2 abort; sleep 999"),
+        (PLAIN, "cp $S sync; ./sync sleep 2 segv; sleep 999"),
+        (PLAIN, "cp $S sleep; ./sleep sleep 2 segv; while sleep 1; do :; done"),
+        (PLAIN, "while sleep 1; do $S segv; done"),
+        (PLAIN, "$S sleep 2 segv & $S sleep 2 segv; sleep 1; $S"),
+        (LISTENS, "$S sleep 19 segv & exec $S listen"),
+        (always, "$S sleep 2 abort; sleep 999"),
+    ] {
+        case.run("crashed", script).assert_violates("runs/ended", "is not replaced within 30s");
+    }
+    for script in ["$S sleep 2 segv; sleep 25; $S", "$S segv; sleep 1; $S exit 0; sleep 999"] {
+        PLAIN.run("crashed", script).assert_passes(&["unexpected-exit: n1 had 1 unexpected exit"]);
+    }
+    let allowed = Case { rest: "[checks]\nallow = ['unexpected-exit']", ..PLAIN };
+    allowed.run("crashed", "$S sleep 2 abort; sleep 999").assert_lists_exits("SIGABRT", 1);
+}
+
+fn other_exits_without_a_port_warn_or_are_listed() {
+    let prints = Case { rest: "ready.prints = 'up'", ..PLAIN };
+    for (case, script) in [
         (PLAIN, "$S listen sleep 2 exit 1 & while sleep 1; do :; done"),
         (prints, "$S print up sleep 2 exit 1; tail -f /dev/null"),
         (PLAIN, "exec $S daemon helper sleep 2 exit 0"),
         (PLAIN, "exec $S helper sleep 2 exit 0"),
+        (PLAIN, "$S & $S sleep 2 exit 1; wait"),
+        (PLAIN, "(sleep 2; exit 1); sleep 999"),
+        (PLAIN, "exec $S daemon worker sleep 2 exit 0"),
     ] {
-        case.run("portless", script).assert_violates("runs/ended", "lost its server");
+        let run = case.run("portless", script);
+        run.assert_passes(&["ambiguous-exit: n1 ran `"]);
+        assert!(run.warnings()[0].contains("set `ready.port`"));
     }
-    let allowed = Case { rest: "[checks]\nallow = ['unexpected-exit']", ..PLAIN };
-    for script in [
-        "$S exit 1; sleep 999",
-        "$S sleep 2 exit 0; sleep 999",
-        "$S & $S sleep 2 exit 1; wait",
-        "(sleep 2; exit 1); sleep 999",
-        "exec $S daemon worker sleep 2 exit 0",
-        "exec $S respawn sleep 2 exit 1",
-        "$S exit 0; sleep 999",
-        "exec $S helper exit 0",
-        "$S exit 0 & $S",
-        "$S exit 1 & sleep 1; $S",
-        "$S & sleep 0.1; $S exit 0; wait",
-        "$S & $S sleep 2 exit 0; wait",
-        "$S & sleep 0.1; exec $S exit 0",
-        "$S & sleep 0.1; $S print a exit 0; $S print b exit 0; wait",
-        "for i in $(seq 99); do sleep 1; $S path $i exit 0; done & $S & $S sleep 2 exit 0; wait",
-        "$S peers & $S sleep 2 exit 0; wait",
-        "$S peers & $S listen sleep 2 exit 0; wait",
+    for (script, status, count) in [
+        ("$S exit 1; sleep 999", "status 1", 1),
+        ("$S sleep 2 exit 0; sleep 999", "status 0", 1),
+        ("exec $S respawn sleep 3 exit 1", "status 1", 6),
+        ("exec $S helper exit 0", "status 0", 1),
+        ("$S exit 1 & sleep 1; $S", "status 1", 1),
+        ("$S & sleep 0.1; $S print a exit 0; $S print b exit 0; wait", "status 0", 2),
+        ("$S peers & $S listen sleep 2 exit 0; wait", "status 0", 1),
+        ("for i in $(seq 6); do $S sleep 1 exit 0; done; sleep 999", "status 0", 6),
     ] {
-        PLAIN.run("portless", script).assert_passes(&["ambiguous-exit: n1 ran `"]);
-        allowed.run("portless", script).assert_passes(&[]);
+        PLAIN.run("portless", script).assert_lists_exits(status, count);
     }
     for script in [
         "exec $S daemon daemon helper",
         "$S exit 1; $S sleep 2 exit 0; $S",
-        "$S & sleep 2",
-        "$S & sleep 0.1; $S print a exit 0; $S print b exit 0; exec $S",
         "$S & for i in $(seq 99); do sleep 1; $S path $i exit 0; done",
         "$S exit 0; exec $S",
         "($S exit 0; $S) & wait",
         "$S daemon; sleep 999",
-        "hostname; sleep 999",
         "exec $S respawn sleep 1 exit 0",
-        "$S & while true; do $S exit 0; sleep 5; done",
         "while true; do $S sleep 2 exit 0; sleep 5; done",
         "grep -q absent /etc/hosts; sleep 999",
     ] {
         PLAIN.run("portless", script).assert_passes(&[]);
     }
+}
+
+fn server_that_dies_on_a_probe_violates_runs() {
+    for (case, script) in [
+        (LISTENS, "exec $S listen accept abort"),
+        (PLAIN, "exec $S listen accept exit 0"),
+        (LISTENS, "$S listen accept exit 1; while sleep 1; do :; done"),
+    ] {
+        case.run("dies", script).assert_violates("runs/ended", "while squall probed");
+    }
+    let restarts = Case { rest: "ready.port = 80\nrestart = 'always'", ..PLAIN };
+    restarts.run("dies", "exec $S listen accept abort").assert_passes(&["unexpected-exit: n1"]);
+}
+
+fn declared_probe_must_pass_after_the_run() {
+    let http = "ready = { port = 80, http = '/' }";
+    for (rest, script, text) in [
+        (http, "exec $S listen then 500 serve 200", "got status 500"),
+        (http, "exec $S listen then mute serve 200", "got no HTTP response"),
+        ("ready.command = ['test', '-e', 'ok']", "touch ok; sleep 5; rm ok; exec $S", "status 1"),
+        ("ready.port = 80", "exec $S listen close", "refused new connections"),
+    ] {
+        Case { rest, ..PLAIN }.run("reprobed", script).assert_violates("runs/unhealthy", text);
+        let rest = &format!("{rest}\nhealthcheck = false");
+        Case { rest, ..PLAIN }.run("reprobed", script).assert_passes(&[]);
+    }
+    let recovers = "timeout 40 $S listen then 500 serve 200; exec $S listen serve 200";
+    Case { rest: http, ..PLAIN }.run("reprobed", recovers).assert_passes(&[]);
 }
 
 fn later_fault_does_not_hide_a_lost_server() {
@@ -279,33 +318,27 @@ fn redirected_panics_and_memory_errors_are_seen() {
     PLAIN.run("redirected", script).assert_violates("logs/panic", "AddressSanitizer");
 }
 
-fn idle_node_is_named_in_any_protocol() {
-    let run = |first: &str, second: &str| {
+fn failing_node_is_named_in_each_decoded_protocol() {
+    let run = |server: &str, steps: &str| {
         let script = format!(
-            "case {{index}} in 1) exec $S listen {first};; 2) exec $S {second};; esac
-            sleep 1; $S get {{ip.n2}} & $S get {{ip.n1}}"
+            "test {{index}} = 1 && exec $S {server}; while sleep 1; do $S {steps} exit 0; done"
         );
-        Case { cluster: "nodes = 3, clients = 0", ..WITHOUT_POLLS }.run("protocols", &script)
+        PAIR.run("protocols", &script)
     };
-    for (first, second) in [
-        ("reply +OK", "listen reply -LOADING"),
-        ("reply anything", "listen"),
-        ("reply anything", "sleep 1"),
-        ("grpc 00", "listen grpc 14"),
+    let redis = "to {ip.n1} redis 1 GET a";
+    for (server, steps, route) in [
+        ("listen reply -LOADING", redis, "`GET`"),
+        ("listen grpc 14", "call {ip.n1}", "`gRPC /`"),
+        ("listen serve 500", "post {ip.n1}", "`POST /`"),
+        ("listen then 500 serve 200", "get {ip.n1}", "`GET /`"),
+        ("sleep 1", "notify {ip.n1}", "connection"),
     ] {
-        run(first, second).assert_passes(&["idle-nodes: n2 served nothing on port 80"]);
+        run(server, steps).assert_passes(&[&format!("idle-nodes: n1:80 failed every {route}")]);
     }
-    run("reply +OK", "listen reply -READONLY").assert_passes(&[]);
-    let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
-    run("reply anything", "listen reply else").assert_passes(&[unread]);
-    run("grpc 00", "listen grpc 05").assert_passes(&[]);
-    let unanswered = ["idle-nodes: n1 answered no `GET /`", "idle-nodes: n2 answered no `GET /`"];
-    run("sleep 1", "listen").assert_passes(&unanswered);
-    let one_way =
-        "test {index} = 3 || exec $S listen; sleep 1; $S notify {ip.n2} & $S notify {ip.n1}";
-    Case { cluster: "nodes = 3, clients = 0", ..PLAIN }
-        .run("protocols", one_way)
-        .assert_passes(&[]);
+    run("listen reply -MOVED", redis).assert_passes(&[]);
+    run("listen grpc 05", "call {ip.n1}").assert_passes(&[]);
+    run("listen", "notify {ip.n1}").assert_passes(&[]);
+    run("sleep 9 listen serve 200", "get {ip.n1}").assert_passes(&[]);
 }
 
 fn standby_that_takes_over_is_not_idle() {
@@ -313,7 +346,8 @@ fn standby_that_takes_over_is_not_idle() {
         "test {index} = 1 && exec $S print elected listen serve 200; exec $S listen serve 503";
     let rest = "roles.primary.since = 'elected'";
     Case { rest, ..WITH_CLIENTS }.run("standby", script).assert_passes(&[]);
-    let rest = "[[faults]]\nat = '4s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
+    let rest = "roles.primary.since = 'elected'
+        [[faults]]\nat = '4s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
     let script = "test {index} = 3 && while sleep 1; do $S get {ip.n1} get {ip.n2} exit 0; done
         test -e up && exec $S listen serve 503; touch up
         test {index} = 1 || timeout 5 $S listen serve 503; exec $S listen serve 200";
@@ -339,20 +373,17 @@ fn crashed_workers_are_counted() {
     let workers = |seconds: u32| {
         LISTENS.run("crashes", &format!("exec $S listen respawn sleep {seconds} exit 1"))
     };
-    workers(3).assert_passes(&["unexpected-exit: n1 had 6 worker processes that failed"]);
+    workers(3).assert_lists_exits("status 1", 6);
     let rest = "ready.port = 80\n[[faults]]\nat = '1s'\nfor = '1ms'\nnodes = 'n1'\npause = {}";
     let consumer = |status: u32| {
         let script = format!("$S sleep 3 exit {status} & exec $S listen");
         Case { rest, ..PLAIN }.run("consumer", &script)
     };
-    consumer(1).assert_passes(&["ambiguous-exit: n1 ran a process from its start"]);
-    consumer(0).assert_notes(&["ended-processes: "]);
-    let validators = "while sleep 1; do $S exit 1; done & exec $S listen";
-    LISTENS.run("validators", validators).assert_notes(&["ended-processes: "]);
-    workers(15).assert_notes(&["ended-processes: whether it matters that"]);
+    consumer(1).assert_lists_exits("status 1", 1);
+    consumer(0).assert_lists_exits("status 0", 1);
     let once = "unexpected-exit: n1 had 1 unexpected exit";
     LISTENS.run("crashes", "$S listen sleep 2 exit 1; sleep 1; $S listen").assert_passes(&[once]);
-    LISTENS.run("crashes", "$S sleep 1 exit 1 & $S listen &").assert_passes(&[once]);
+    LISTENS.run("crashes", "$S sleep 1 exit 1 & $S listen &").assert_lists_exits("status 1", 1);
 }
 
 fn program_that_never_stays_up_violates_runs() {
@@ -407,7 +438,7 @@ fn node_that_serves_nothing_is_named() {
     let second = |steps: &str| {
         format!("test {{index}} = 1 && exec $S listen serve 200; echo standby; exec $S {steps}")
     };
-    let idle = "idle-nodes: n2 served nothing";
+    let idle = "idle-nodes: n2";
     WITH_CLIENTS.run("idle", &second("listen serve 503")).assert_passes(&[idle]);
     WITH_CLIENTS.run("idle", &second("listen")).assert_passes(&[idle]);
     WITH_CLIENTS.run("idle", &second("listen serve 200")).assert_passes(&[]);
@@ -416,7 +447,9 @@ fn node_that_serves_nothing_is_named() {
     }
     let proxy = "test {index} = 3 && exec $S sleep 1 get {ip.n2} get {ip.n1}; ".to_string();
     let case = Case { cluster: "nodes = 3, clients = 0", ..PLAIN };
-    case.run("idle", &(proxy + &second("listen serve 503"))).assert_passes(&[idle]);
+    let rows = case.run("idle", &(proxy + &second("listen serve 503"))).observations().requests;
+    let failures: Vec<_> = rows.iter().map(|row| (row.server.as_str(), row.failed)).collect();
+    assert_eq!(failures, [("n1", 0), ("n2", 1)]);
 }
 
 fn loopback_listener_is_diagnosed() {
@@ -434,44 +467,35 @@ fn loopback_listener_is_diagnosed() {
         .assert_passes(&[]);
 }
 
-fn cluster_without_packets_is_reported() {
-    let pair = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
-    pair.run("silent", "sleep 999").assert_passes(&["no-packets"]);
-    pair.run("silent", "exec $S get {peers}").assert_passes(&[]);
+fn run_without_traffic_or_checks_is_reported() {
     let rest = "[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']";
-    Case { rest, ..pair }.run("silent", "sleep 999").assert_passes(&[]);
+    for (case, script, is_vacuous) in [
+        (PAIR, "sleep 999", true),
+        (
+            Case { rest: "ready = { port = 80, http = '/' }", ..PLAIN },
+            "exec $S listen serve 200",
+            true,
+        ),
+        (PAIR, "exec $S get {peers}", false),
+        (PLAIN, "$S listen serve 200 & exec $S sleep 1 get 127.0.0.1", false),
+        (Case { rest, ..PAIR }, "sleep 999", false),
+        (Case { rest: "restart = 'on-failure'", ..PLAIN }, "sleep 1", false),
+    ] {
+        let run = case.run("silent", script);
+        run.assert_passes(&[]);
+        assert_eq!(run.outcome["oversights"][0]["reason"] == "no-packets", is_vacuous, "{script}");
+    }
 }
 
-fn line_that_repeats_after_the_faults_is_reported() {
-    let rest = "[[faults]]\nat = '6s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
-    let crashes = Case { rest, ..PLAIN };
-    let repeat = |line: &str, count: u32| {
-        format!("for i in $(seq {count}); do echo {line} $i; sleep 1; done; sleep 999")
-    };
-    let after_crash =
-        |script: String| format!("test -e up || {{ touch up; sleep 999; }}; {script}");
-    let repeated = "repeated-lines: n1 repeated a line until the end";
-    PLAIN.run("repeats", &repeat("installing snapshot", 99)).assert_passes(&[repeated]);
-    crashes.run("repeats", &after_crash(repeat("catching up", 99))).assert_passes(&[repeated]);
-    crashes.run("repeats", &after_crash(repeat("installing snapshot", 6))).assert_passes(&[]);
-    crashes.run("repeats", &repeat("saved snapshot", 99)).assert_passes(&[]);
-    crashes.run("repeats", &after_crash(repeat("copying segment", 99))).assert_passes(&[repeated]);
-    PLAIN.run("repeats", &repeat("heartbeat", 99)).assert_passes(&[]);
-    let under_load = |pauses: &str| {
-        let lines =
-            format!("while :; do for s in {pauses}; do sleep $s; echo conflict; done; done");
-        let script = format!("(test -e up && {lines}; touch up) & exec $S listen serve 200");
-        Case { cluster: "nodes = 1, clients = 1", rest }.run("repeats", &script)
-    };
-    under_load("0.8 1.2").assert_passes(&[repeated]);
-    under_load("0.2 1.9 0.6").assert_notes(&["periodic-lines: "]);
-    // After a failover, another node prints the leader's line.
-    let failover = format!(
-        "test -e up && exec $S; touch up; test {{index}} = 1 || sleep 7; {}",
-        repeat("heartbeat as leader", 99)
-    );
-    let pair = Case { cluster: "nodes = 2, clients = 0", rest };
-    pair.run("repeats", &failover).assert_passes(&["no-packets"]);
+fn repeated_lines_are_listed_whatever_their_wording() {
+    for line in ["waiting for jobs", "deadlock detected", "installing snapshot"] {
+        let script = format!("echo up; for i in $(seq 99); do sleep 3; echo {line} $i; done");
+        let run = PLAIN.run("repeats", &script);
+        run.assert_passes(&[]);
+        let lines = run.observations().repeated_lines;
+        let lines: Vec<_> = lines.into_iter().map(|it| (it.line, it.count)).collect();
+        assert_eq!(lines, [(format!("{line} 6"), 6)]);
+    }
 }
 
 fn servers_that_stop_accepting_violate_serves() {
@@ -491,13 +515,14 @@ fn servers_that_stop_accepting_violate_serves() {
 fn one_server_that_stops_accepting_is_named() {
     let script = "test {index} = 1 && exec $S listen serve 200
         exec $S print demoted listen then close serve 200";
-    WITH_CLIENTS.run("closed", script).assert_passes(&["idle-nodes: n2 refused new connections"]);
+    WITH_CLIENTS.run("closed", script).assert_violates("runs/unhealthy", "n2 refused new");
+    Case { rest: "", ..WITH_CLIENTS }.run("closed", script).assert_passes(&["idle-nodes: n2"]);
     for rest in ["roles.standby.since = 'demoted'", "[checks]\nallow = ['idle-nodes']"] {
+        let rest = &format!("ready.port = 80\n{rest}");
         Case { rest, ..WITH_CLIENTS }.run("closed", script).assert_passes(&[]);
     }
     for case in [LISTENS, PLAIN] {
         case.run("closed", "exec $S listen hang").assert_passes(&["idle-nodes: n1 listened on"]);
-        case.run("closed", "exec $S listen close").assert_passes(&["idle-nodes: n1 refused new"]);
         case.run("closed", "exec $S listen defer serve 200").assert_passes(&[]);
         case.run("closed", "exec $S listen close sleep 24 listen").assert_passes(&[]);
     }
@@ -509,133 +534,22 @@ fn every_port_of_a_server_is_probed() {
         run.assert_passes(&["idle-nodes: n1 listened on port 82, but accepted no connection"]);
         case.run("ports", "exec $S peers close listen serve 200").assert_passes(&[]);
     }
-    let rest = "ready.port = 80\n[checks]\nallow = ['no-packets']";
-    let trio = Case { cluster: "nodes = 3, clients = 0", rest };
-    let run = |condition: &str| {
-        let script = format!("test {condition} && end=close; $S peers $end & exec $S listen");
-        trio.run("ports", &script)
-    };
-    run("{index} = 2").assert_passes(&["idle-nodes: n2 refused new connections on port 82"]);
-    // Only the leader keeps the port.
-    run("{index} != 2").assert_passes(&[]);
-}
-
-fn driver_does_not_vouch_for_unread_responses() {
-    let rest = format!(
-        "[[config.drivers]]\nname = 'load'\non = 'n2'
-        command = ['{}', 'sleep', '1', 'get', '{{ip.n1}}', 'exit', '0']",
-        *SERVER
-    );
-    let case = Case { cluster: "nodes = 2, clients = 0", rest: &rest };
-    let unread = "idle-nodes: n1 answers on port 80 under TLS or in a protocol that squall cannot";
-    case.run("driver", "exec $S listen reply anything").assert_passes(&[unread]);
-    case.run("driver", "exec $S listen serve 200").assert_passes(&[]);
-}
-
-fn line_that_repeated_before_the_faults_can_be_stuck() {
-    let rest = "[[faults]]\nat = '6s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
-    let run = |before: &str, after: &str| {
-        let script = format!(
-            "test -e up && while i=$((i+1)); do {after}; done; touch up
-            while i=$((i+1)); do {before}; done"
-        );
-        Case { rest, ..PLAIN }.run("stuck", &script)
-    };
-    let repeated = "repeated-lines: n1 repeated a line until the end";
-    for line in ["copying segment 4", "waiting for n2"] {
-        let step = format!("echo {line}; sleep 1");
-        run(&step, &step).assert_passes(&[repeated]);
-    }
-    for line in ["copying segment $i", "sending heartbeat", "applied $i"] {
-        let step = format!("echo {line}; sleep 1");
-        run(&step, &step).assert_passes(&[]);
-    }
-    run("echo applied $i; sleep 1", "echo applied 6; sleep 1").assert_passes(&[repeated]);
-    run("echo round $i; sleep 1", "echo round $i; sleep 0.1").assert_passes(&[repeated]);
 }
 
 /// The only client stays with one of the two nodes.
 fn server_that_no_client_asks_is_probed() {
     let case = Case { cluster: "nodes = 2, clients = 1", ..LISTENS };
-    for (change, text) in [("mute", "did not answer a read"), ("500", "answered reads on port 80")]
-    {
+    for (change, text) in [("mute", "no response"), ("500", "500 X")] {
         let is_named = |index: u32| {
             let script = format!(
                 "test {{index}} = {index} && exec $S listen then {change} serve 200
                 exec $S listen serve 200"
             );
-            let warning = format!("idle-nodes: n{index} {text}");
+            let warning = format!("idle-nodes: n{index} failed a read on port 80 ({text})");
             case.run("unasked", &script).warnings().iter().any(|it| it.starts_with(&warning))
         };
         assert!(is_named(1) || is_named(2), "{change}");
     }
-}
-
-fn server_that_fails_after_serving_is_named() {
-    let case = Case { cluster: "nodes = 2, clients = 0", ..PLAIN };
-    let run = |steps: &str| {
-        let client = "while sleep 1; do timeout 1 $S get {ip.n1} exit 0; done";
-        let rest = "long_polls = []\n[checks]\nallow = ['unexpected-exit']";
-        let script = format!("test {{index}} = 1 && exec $S listen {steps}; {client}");
-        Case { rest, ..case }.run("relapse", &script)
-    };
-    for steps in ["then 500 serve 200", "then mute serve 200", "serve 500"] {
-        run(steps).assert_passes(&["idle-nodes: n1 served nothing on port 80 from"]);
-    }
-    run("serve 200").assert_passes(&[]);
-    let script = "test {index} = 1 && exec $S listen serve 200; exec $S listen then 500 serve 200";
-    WITH_CLIENTS.run("relapse", script).assert_passes(&["idle-nodes: n2 served nothing from"]);
-}
-
-fn recent_fault_does_not_excuse_a_lasting_outage() {
-    let rest = "long_polls = []\n[checks]\nallow = ['unexpected-exit']
-        [[faults]]\nat = '1s'\nnodes = 'n1'\ncrash = { down = '1s', unsynced = 'keep' }";
-    let run = |method: &str, restarted: &str| {
-        let script = format!(
-            "if test {{index}} = 2; then
-                sleep 3; for i in 1 2 3 4 5 6; do $S {method} {{ip.n1}} & sleep 0.5; done; exec $S
-            fi
-            test -e up || {{ touch up; exec $S listen serve 200; }}; {restarted}"
-        );
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("lasting", &script)
-    };
-    let (fails, hangs) = ("exec $S listen serve 500", "exec $S listen");
-    run("get", fails).assert_passes(&["idle-nodes: n1 answered reads on port 80 with `500"]);
-    run("get", hangs).assert_passes(&["idle-nodes: n1 did not answer a read on port 80"]);
-    run("get", "exec $S listen sleep 9 serve 404").assert_passes(&[]);
-    run("post", fails).assert_passes(&["idle-nodes: n1 served nothing on port 80 from 3"]);
-    run("post", "exec $S listen serve 200").assert_passes(&[]);
-}
-
-fn working_requests_and_other_checks_do_not_hide_errors() {
-    let run_with = |server: &str, rest: &str, requests: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then read-only {server}
-            for i in $(seq 16); do sleep 0.5; $S {requests} exit 0; done; exec $S"
-        );
-        let rest = &format!("fail_on = ['unrelated']\n{rest}");
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("partial", &script)
-    };
-    let redis = run_with("reply +OK", "", "post {ip.n1} get {ip.n1}");
-    redis.assert_passes(&["idle-nodes: n1 kept failing some"]);
-    let run = |rest: &str, requests: &str| run_with("serve 200", rest, requests);
-    run("", "get {ip.n1}").assert_passes(&[]);
-    run("", "post {ip.n1} get {ip.n1}").assert_passes(&["idle-nodes: n1 kept failing some"]);
-    let until_calm = "[[faults]]\nat = '1s'\nnodes = 'n1'\nlag.by = '1ms'";
-    run(until_calm, "post {ip.n1}").assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
-}
-
-fn run_says_what_it_has_not_checked() {
-    let run = |script: &str| PLAIN.run("notes", script);
-    for worker in ["$S sleep 1 exit 0", "$S path $i exit 0; sleep 1"] {
-        let script = |count| format!("for i in $(seq {count}); do {worker}; done; sleep 999");
-        run(&script(6)).assert_notes(&["stopped-loop: whether n1 was meant to stop rerunning"]);
-        run(&script(99)).assert_notes(&[]);
-    }
-    run("while sleep 1; do echo block 7; done").assert_notes(&["periodic-lines: whether n1"]);
-    run("for i in $(seq 99); do sleep 1; echo block $i; done").assert_notes(&[]);
-    let redis = "test {index} = 2 || exec $S listen reply +OK; sleep 1; exec $S notify {ip.n1}";
-    PAIR.run("notes", redis).assert_notes(&["unmatched-requests: whether every request to n1:80"]);
 }
 
 fn stalls_do_not_use_up_default_timeouts() {
@@ -654,20 +568,6 @@ fn stalls_do_not_use_up_default_timeouts() {
             .run("stalled-boot", "seq 400 | xargs -n1 true; exec $S listen serially");
         run.assert_passes(&["late-start: under `limits.stall`, n1 took"]);
     }
-}
-
-fn grpc_status_that_may_be_a_result_is_left_to_the_checks() {
-    let run = |status: &str, rest: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then grpc-{status} grpc 00
-            for i in $(seq 16); do sleep 0.5; $S post {{ip.n1}} get {{ip.n1}} exit 0; done; exec $S"
-        );
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("grpc-result", &script)
-    };
-    let (checked, warning) = ("fail_on = ['overdrawn']", "idle-nodes: n1 kept failing some");
-    run("09", checked).assert_passes(&[]);
-    run("02", "").assert_passes(&[warning]);
-    run("13", checked).assert_passes(&[warning]);
 }
 
 fn malformed_response_violates_runs_unless_the_client_is_wrong() {

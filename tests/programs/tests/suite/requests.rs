@@ -1,355 +1,286 @@
-//! Tests of requests between programs that hang, fail or stop coming, and of correct long polls.
+//! Tests of the request table and of `checks.responds_within`, with requests that hang, fail or
+//! stop coming, and with correct long polls.
 
-use crate::health::{Case, LISTENS, PAIR, Run, SERVER, WITHOUT_POLLS};
+use crate::health::{Case, LISTENS, PAIR, Run, SERVER};
+use squall::prelude::{Span, Time};
 
 tests![
-    long_poll_is_not_an_outage,
-    single_request_that_hangs_is_reported,
-    other_routes_do_not_hide_one_that_hangs,
-    client_that_gives_up_does_not_hide_a_hang,
-    other_ids_do_not_hide_one_that_hangs,
-    crash_after_the_last_request_does_not_hide_a_hang,
+    table_counts_each_route_and_client,
+    route_that_breaks_fails_only_when_declared,
+    other_routes_and_ids_do_not_hide_a_hang,
+    slow_and_flaky_routes_pass_within_their_limits,
     long_polls_can_be_declared,
-    undeclared_long_poll_is_neither_blamed_nor_hidden,
-    stream_that_stalls_is_reported,
-    many_timeouts_do_not_hide_a_hang,
-    successes_on_the_same_route_do_not_hide_timeouts,
-    declared_long_poll_may_time_out,
-    delivery_of_events_is_noted_until_it_is_waived,
-    frequent_successes_do_not_hide_rare_failures,
-    grpc_method_that_hangs_is_reported,
-    undeclared_long_poll_that_times_out_is_ambiguous,
-    queue_that_nobody_consumes_is_reported,
-    client_that_stops_is_noted,
+    routes_between_services_count_only_if_named,
+    drivers_repeat_until_their_routes_recover,
+    only_a_get_is_repeated_after_the_run,
+    driver_that_stops_early_shortens_the_default_recovery,
+    replicas_are_judged_together,
+    driver_beside_its_server_is_followed,
+    clients_that_stop_show_in_the_table,
+    load_that_tests_nothing_is_reported_once,
 ];
 
-fn long_poll_is_not_an_outage() {
-    let run = |change: &str, methods: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            for i in $(seq 16); do sleep 0.5; for m in {methods}; do $S $m {{ip.n1}} & done; done
-            exec $S"
+const DECLARED: &str = "[checks]\nresponds_within = '3s'";
+const CRASH: &str =
+    "[[faults]]\nat = '3s'\nnodes = 'node1'\ncrash = { down = '1s', unsynced = 'keep' }";
+
+/// Servers that run a script, and a driver on a node of its own. In the driver's script, `$N` is
+/// the first server's address.
+#[derive(Clone, Copy)]
+struct Load<'a> {
+    servers: u32,
+    server_keys: &'a str,
+    driver_keys: &'a str,
+    faults: &'a str,
+    checks: &'a str,
+}
+
+const ONCE: Load<'static> =
+    Load { servers: 1, server_keys: "", driver_keys: "", faults: "", checks: DECLARED };
+const REPEATED: Load<'static> = Load { driver_keys: "every = '1s'", ..ONCE };
+
+impl Load<'_> {
+    fn run(self, test: &str, server: &str, driver: &str) -> Run {
+        let Load { servers, server_keys, driver_keys, faults, checks } = self;
+        let rest = format!(
+            "ready.port = 80\n{server_keys}
+            [config.programs.load]\nenvironment = {{ S = '{}', N = '{{ip.node1}}' }}
+            [[config.drivers]]\nname = 'load'\non = 'load'
+            command = ['sh', '-c', '''{driver}; exit 0''']\n{driver_keys}\n{faults}\n{checks}",
+            *SERVER
         );
-        WITHOUT_POLLS.run("long-poll", &script)
-    };
-    for method in ["get", "post"] {
-        run("long-poll", method).assert_passes(&[]);
-        run("mute", method).assert_passes(&["idle-nodes: n1 served nothing on port 80"]);
-    }
-    for change in ["mute-posts", "poll-and-mute-posts"] {
-        run(change, "get post").assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
+        let cluster = format!("nodes = {{ node = {servers}, load = 1 }}, clients = 0");
+        Case { cluster: &cluster, rest: &rest }.run(test, server)
     }
 }
 
-fn single_request_that_hangs_is_reported() {
-    let run = |change: &str, request: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            while sleep 1; do {request} {{ip.n1}} exit 0; done"
-        );
-        WITHOUT_POLLS.run("single-hang", &script)
-    };
-    for request in ["$S post", "timeout 30 $S post"] {
-        run("mute", request).assert_passes(&["idle-nodes: n1 answered no `POST /`"]);
-    }
-    run("mute", "$S get").assert_passes(&["idle-nodes: n1 answered no `GET /`"]);
-    run("long-poll", "$S post").assert_passes(&[]);
+fn changing(change: &str) -> String {
+    format!("exec $S listen then {change} serve 200")
 }
 
-fn other_routes_do_not_hide_one_that_hangs() {
-    let run = |client: &str, method: &str, other: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then mute-orders serve 200
-            for i in $(seq 30); do sleep 1; $S path {other} {method} {{ip.n1}} exit 0; done &
-            for i in $(seq 30); do sleep 0.5; {client} path /orders/$i {method} {{ip.n1}} exit 0
-            done; exec $S"
-        );
-        WITHOUT_POLLS.run("route-hang", &script)
-    };
-    for (client, other) in [("$S", "/poll"), ("$S", "/users"), ("timeout 0.3 $S", "/users")] {
-        run(client, "post", other).assert_passes(&["idle-nodes: n1 answered no `POST /orders/*`"]);
-    }
-    run("$S", "get", "/health").assert_passes(&["idle-nodes: n1 answered no `GET /orders/*`"]);
-    run("$S omit-body", "post", "/users").assert_passes(&[]);
+/// Returns the script of a server that works until it is restarted, and then runs `script`.
+fn after_restart(script: &str) -> String {
+    format!("test -e up || {{ touch up; exec $S listen serve 200; }}; {script}")
 }
 
-fn client_that_gives_up_does_not_hide_a_hang() {
-    let run = |change: &str, delay: u32, count: u32| {
+fn table_counts_each_route_and_client() {
+    let driver = "for i in 1 2 3; do $S path /orders/$i?n=1 get $N post $N exit 0; done";
+    let run = ONCE.run("table", "exec $S listen delay 1 then read-only serve 200", driver);
+    run.assert_passes(&[]);
+    let (get, post) = (run.row("GET /orders/*"), run.row("POST /orders/*"));
+    assert_eq!((&*get.client, &*get.server, get.port, get.is_load), ("load1", "node1", 80, true));
+    assert_eq!((get.sent, get.succeeded, post.sent, post.succeeded, post.failed), (3, 3, 3, 1, 2));
+    assert_eq!(post.last_error.as_deref(), Some("500 X"));
+    assert_eq!(get.latency_p50.map(|it| it.as_nanos() / 100_000_000), Some(10));
+    assert_eq!(get.last_success.map(|it| it.as_nanos() / 1_000_000_000), Some(5));
+    let client = Case { cluster: "nodes = 1, clients = 1", ..LISTENS };
+    let flaky = client.run("table", &changing("flaky")).row("GET /");
+    assert!(flaky.client == "c1" && flaky.failed > 20 && flaky.succeeded > 20, "{flaky:?}");
+    for (server, client, counts) in [
+        ("grpc 00", "call", (1, 0, 0, 0)),
+        ("grpc 09", "call", (0, 1, 0, 0)),
+        ("grpc 02", "call", (0, 0, 1, 0)),
+        ("grpc 13", "call", (0, 0, 1, 0)),
+        ("", "call", (0, 0, 0, 1)),
+        ("serve 408", "get", (0, 1, 0, 0)),
+        ("reply anything", "notify", (1, 0, 0, 0)),
+        ("", "notify", (0, 0, 0, 1)),
+    ] {
         let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            sleep {delay}; for i in $(seq {count}); do
-                timeout 0.5 $S path /orders post {{ip.n1}} exit 0; sleep 0.5
-            done; exec $S post {{ip.n1}}"
+            "test {{index}} = 2 || exec $S listen {server}; exec $S sleep 1 {client} {{ip.n1}}"
         );
-        WITHOUT_POLLS.run("abandoned-hang", &script)
-    };
-    let warning = "idle-nodes: n1 answered no `POST /orders`";
-    run("block-orders", 5, 1).assert_passes(&[warning]);
-    run("cancel-orders", 1, 12).assert_passes(&[warning]);
-    for change in ["cancel-orders", "chunk-orders", "half-orders", "time-out-orders"] {
-        run(change, 5, 6).assert_passes(&[warning]);
-    }
-    for change in ["poll-orders", "stream-orders", "large-orders"] {
-        run(change, 5, 6).assert_passes(&[]);
-    }
-    for change in ["poll-orders", "slow-orders"] {
-        run(change, 1, 12).assert_passes(&[]);
+        let run = PAIR.run("table", &script);
+        run.assert_passes(&[]);
+        let row = run.row("");
+        assert_eq!((row.succeeded, row.rejected, row.failed, row.open), counts, "{script}");
     }
 }
 
-fn other_ids_do_not_hide_one_that_hangs() {
-    let script = "test {index} = 2 || exec $S listen then block-order-1 serve 200
-        sleep 5; $S path /orders/1 get {ip.n1} & sleep 1; exec $S path /orders/2 get {ip.n1}";
-    let run = WITHOUT_POLLS.run("id-hang", script);
-    run.assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
+fn route_that_breaks_fails_only_when_declared() {
+    let driver =
+        |timeout| format!("$S get $N exit 0; timeout {timeout} $S path /orders post $N exit 0");
+    let undeclared = Load { checks: "", ..REPEATED };
+    for (change, error) in [
+        ("read-only", "500 X"),
+        ("drop-orders", "connection closed"),
+        ("mute-posts", "the client gave up"),
+        ("cancel-orders", "the client gave up"),
+    ] {
+        let run = REPEATED.run("breaks", &changing(change), &driver(1));
+        run.assert_violates(
+            "serves/failing-route",
+            "`POST /orders` on node:80 failed every request",
+        );
+        run.assert_violates("serves/failing-route", error);
+        let run = undeclared.run("breaks", &changing(change), &driver(1));
+        run.assert_passes(&["idle-nodes: node1:80 failed every `POST /orders`"]);
+    }
+    // The driver reads these responses to their end, which never comes.
+    let driver =
+        "$S path /orders post $N exit 0; sleep 5; timeout 9 $S follow path /orders post $N";
+    for change in ["block", "chunk", "half", "time-out", "event", "stall"] {
+        let run = ONCE.run("breaks", &changing(&format!("{change}-orders")), driver);
+        run.assert_violates("serves/slow-route", "did not respond within 3s");
+    }
+    let run = REPEATED.run("breaks", &changing("close"), "$S post $N exit 0");
+    run.assert_violates("serves/failing-route", "(connection refused)");
+    let driver = "$S path /v1.S/Ping call $N exit 0; timeout 4 $S path /v1.S/Order call $N exit 0";
+    let run = REPEATED.run("breaks", "exec $S listen then mute-calls grpc 00", driver);
+    run.assert_violates("serves/slow-route", "`gRPC /v1.S/Order`");
 }
 
-fn crash_after_the_last_request_does_not_hide_a_hang() {
-    let run = |change: &str, method: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then {change} serve 200
-            sleep 5; exec $S path /orders {method} {{ip.n1}}"
-        );
-        let rest = "long_polls = []\n[[faults]]\nat = '8s'\nnodes = 'n1'\ncrash.down = '1s'";
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("killed-hang", &script)
-    };
-    run("block-orders", "get").assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("block-orders", "post").assert_passes(&["idle-nodes: n1 answered no `POST /orders`"]);
-    run("poll-orders", "post").assert_passes(&[]);
+fn other_routes_and_ids_do_not_hide_a_hang() {
+    for (change, steps) in
+        [("block-order-1", "path /orders/1"), ("mute-writes", "write path /orders/3")]
+    {
+        let driver =
+            format!("timeout 4 $S {steps} post $N exit 0; $S path /orders/2 post $N exit 0");
+        let run = REPEATED.run("some-hang", &changing(change), &driver);
+        run.assert_violates("serves/slow-route", "`POST /orders/*`");
+        // A hang in the time for recovery keeps the driver going, although each of its runs ends well.
+        let run = Load { faults: CRASH, ..REPEATED }.run("some-hang", &changing(change), &driver);
+        run.assert_violates("serves/slow-route", "`checks.recovers_within` is 30s");
+    }
+}
+
+fn slow_and_flaky_routes_pass_within_their_limits() {
+    for change in ["none", "slow-orders", "flaky", "large-orders"] {
+        let run = REPEATED.run("tolerated", &changing(change), "$S path /orders post $N exit 0");
+        run.assert_passes(&[]);
+        assert!(run.row("POST /orders").succeeded > 4, "{change}");
+    }
+    let not_found = after_restart("exec $S listen serve 404");
+    Load { faults: CRASH, ..REPEATED }
+        .run("tolerated", &not_found, "$S post $N exit 0")
+        .assert_passes(&[]);
 }
 
 fn long_polls_can_be_declared() {
-    let run = |rest: &str| {
-        let script = "test {index} = 2 || exec $S listen then block-orders serve 200
-            sleep 5; $S path /orders/7/next get {ip.n1} & $S path /orders?watch get {ip.n1} &
-            sleep 1; exec $S get {ip.n1}";
-        Case { cluster: "nodes = 2, clients = 0", rest }.run("declared-poll", script)
-    };
-    run("").assert_passes(&["ambiguous-request: no response ended for `GET /orders/*/next`"]);
-    run("long_polls = ['/orders/*/next']")
-        .assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
-    run("long_polls = ['/orders']").assert_notes(&["long-polls: "]);
-}
-
-/// Returns a script in which n2 runs `requests` from 5 s on, after n1 has changed its behaviour.
-fn after_change(change: &str, requests: &str) -> String {
-    format!(
-        "test {{index}} = 2 || exec $S listen then {change} serve 200\nsleep 5; {requests}\nexec $S"
-    )
-}
-
-fn undeclared_long_poll_is_neither_blamed_nor_hidden() {
-    let run = |case: Case<'_>, path: &str| {
-        let polls = format!("for i in $(seq 9); do timeout 1 $S path {path} get {{ip.n1}}; done");
-        case.run("only-polls", &after_change("cancel-orders", &polls))
-    };
-    run(PAIR, "/orders").assert_passes(&["ambiguous-request: no response ended for `GET /orders`"]);
-    run(PAIR, "/orders?watch").assert_notes(&[
-        "open-requests: whether a response was due for `GET /orders?watch`",
-        "long-polls: ",
-    ]);
-    run(WITHOUT_POLLS, "/orders?watch").assert_passes(&["idle-nodes: n1 "]);
-}
-
-fn stream_that_stalls_is_reported() {
-    let run = |case: Case<'_>, change: &str| {
-        case.run("stalled-stream", &after_change(change, "$S follow path /orders get {ip.n1} &"))
-    };
-    run(PAIR, "stream-orders").assert_notes(&[]);
-    let open = "open-requests: whether a response was due for `GET /orders`";
-    run(PAIR, "event-orders").assert_notes(&[open, "long-polls: "]);
-    run(PAIR, "stall-orders").assert_notes(&[open]);
-    for change in ["event-orders", "stall-orders"] {
-        run(WITHOUT_POLLS, change).assert_passes(&["idle-nodes: n1 answered no `GET /orders`"]);
+    let driver = "$S get $N exit 0; $S path /orders/7/next?watch get $N exit 0";
+    for change in ["poll-orders", "time-out-orders"] {
+        let run =
+            |server_keys| Load { server_keys, ..REPEATED }.run("polls", &changing(change), driver);
+        run("").assert_violates("serves/slow-route", "`GET /orders/*/next`");
+        run("long_polls = ['/orders/*/next']").assert_passes(&[]);
     }
 }
 
-fn many_timeouts_do_not_hide_a_hang() {
-    let run = |first: u32| {
-        let requests = format!(
-            "for i in $(seq {first} 40); do timeout 0.2 $S path /orders/$i get {{ip.n1}}; done
-            sleep 3; $S path /orders/99 get {{ip.n1}} exit 0"
-        );
-        WITHOUT_POLLS.run("backlog", &after_change("overload-orders", &requests))
+fn routes_between_services_count_only_if_named() {
+    let run = |keys: &str, server: &str, steps: &str| {
+        let script =
+            format!("test {{index}} = 2 || exec $S listen {server}; exec $S sleep 1 {steps}");
+        Case { rest: &format!("{keys}\n{DECLARED}"), ..PAIR }.run("named", &script)
     };
-    run(1).assert_passes(&["idle-nodes: n1 answered no `GET /orders/1`"]);
-    run(2).assert_notes(&["open-requests: whether a response was due for `GET /orders/*` (some"]);
+    let (server, posts) = ("then mute serve 200", "path /orders post {ip.n1} sleep 5 post {ip.n1}");
+    for keys in ["", "routes = ['/users']"] {
+        let run = run(keys, server, posts);
+        run.assert_passes(if keys.is_empty() { &[] } else { &["recovery-unchecked: "] });
+        assert_eq!(run.row("POST /orders").open, 1);
+    }
+    run("routes = ['/']", server, posts).assert_violates("serves/slow-route", "`POST /orders`");
+    let redis = run("routes = ['SET']", "then mute reply +OK", "to {ip.n1} redis 9 SET a");
+    redis.assert_violates("serves/slow-route", "`SET` on node:80");
 }
 
-fn successes_on_the_same_route_do_not_hide_timeouts() {
-    let requests = "for i in $(seq 18); do sleep 0.3
-        timeout 0.5 $S path /orders write post {ip.n1} exit 0; $S path /orders post {ip.n1} exit 0
-        done &";
-    let script = after_change("mute-writes", requests);
-    WITHOUT_POLLS
-        .run("some-hang", &script)
-        .assert_passes(&["ambiguous-request: no response ended for `POST /orders` (some"]);
-}
-
-fn declared_long_poll_may_time_out() {
-    let script = |steps: &str| {
-        format!(
-            "test {{index}} = 2 || exec $S listen {steps}
-            while sleep 1; do $S path /next get {{ip.n1}} exit 0; done"
+fn drivers_repeat_until_their_routes_recover() {
+    // This fault ends with the storm, after which a driver would not start again.
+    let faults = &CRASH.replace("'3s'", "'11s'");
+    let run = |checks: &str, seconds: u32| {
+        let server = format!("timeout {seconds} $S listen serve 503; exec $S listen serve 200");
+        Load { faults, checks, ..REPEATED }.run(
+            "recovery",
+            &after_restart(&server),
+            "$S post $N exit 0",
         )
     };
-    let declared = Case { rest: "long_polls = ['/next', '/orders']", ..PAIR };
-    for steps in ["delay 1 serve 504", "delay 2 serve 408"] {
-        declared.run("poll-504", &script(steps)).assert_notes(&["long-polls: "]);
-        WITHOUT_POLLS.run("poll-504", &script(steps)).assert_passes(&["idle-nodes: n1 "]);
-    }
-    declared
-        .run("poll-504", &script("serve 504"))
-        .assert_passes(&["idle-nodes: n1 served nothing"]);
-    declared
-        .run("poll-504", &after_change("read-only", "$S path /orders post {ip.n1} exit 0"))
-        .assert_notes(&["failed-requests: ", "long-polls: "]);
+    let recovered = run(DECLARED, 20);
+    recovered.assert_passes(&[]);
+    assert!(recovered.row("POST /").last_success > Some(Time::ZERO + Span::secs(32)));
+    run(DECLARED, 40).assert_violates("serves/failing-route", "(503 X)");
+    run(&format!("{DECLARED}\nrecovers_within = '5s'"), 20)
+        .assert_violates("serves/failing-route", "is 5s");
+    run(&format!("{DECLARED}\nrecovers_within = '45s'"), 40).assert_passes(&[]);
 }
 
-fn delivery_of_events_is_noted_until_it_is_waived() {
-    let run = |keys: &str, change: &str, requests: &str| {
-        let rest =
-            format!("{keys}\n[[config.final_checks]]\nname = 'a'\non = 'n1'\ncommand = ['true']");
-        Case { rest: &rest, ..PAIR }.run("silent-poll", &after_change(change, requests))
+fn only_a_get_is_repeated_after_the_run() {
+    let run = |method: &str, restarted: &str| {
+        let driver = format!("$S {method} $N exit 0");
+        Load { faults: CRASH, ..ONCE }.run("repeated-get", &after_restart(restarted), &driver)
     };
-    let note = "long-polls: whether clients missed events of `GET /orders` on n1:80";
-    let declared = "long_polls = ['/orders']";
-    let polls = "while sleep 0.5; do $S path /orders get {ip.n1} exit 0; done";
-    for change in ["block-orders", "time-out-orders", "none"] {
-        run(declared, change, polls).assert_notes(&[note]);
-    }
-    run(&format!("{declared}\n[checks]\nallow = ['long-polls']"), "none", polls).assert_notes(&[]);
-    run("", "none", polls).assert_notes(&[]);
-    for (server, client) in [("serve 204", "get"), ("serve 200", "post"), ("grpc 00", "call")] {
-        let polls = polls.replace("get", client);
-        let script =
-            |delay| format!("test {{index}} = 2 || exec $S listen {delay} {server}\n{polls}");
-        PAIR.run("empty-poll", &script("delay 2")).assert_notes(&["long-polls: "]);
-        PAIR.run("empty-poll", &script("")).assert_notes(&[]);
-    }
-    run_consumer("then event-orders serve 200", "sleep 5 follow path /orders get {ip.node1}", "")
-        .assert_notes(&["long-polls: "]);
+    run("get", "exec $S listen serve 500")
+        .assert_violates("serves/failing-route", "(500 X, when squall");
+    run("get", "exec $S listen")
+        .assert_violates("serves/failing-route", "(no response, when squall");
+    run("get", "exec $S listen sleep 25 serve 200").assert_passes(&[]);
+    let warning = "recovery-unchecked: `responds_within` has no verdict: `POST /` on node:80";
+    run("post", &changing("abort")).assert_passes(&[warning]);
+    run("get", &changing("abort")).assert_violates("runs/ended", "SIGABRT");
 }
 
-fn frequent_successes_do_not_hide_rare_failures() {
-    let run = |change: &str, count: u32| {
-        let requests = format!(
-            "while sleep 0.2; do $S get {{ip.n1}} exit 0; done &
-            for i in $(seq {count}); do $S path /orders post {{ip.n1}} exit 0; sleep 3.2; done"
-        );
-        PAIR.run("rare-failure", &after_change(change, &requests))
+fn driver_that_stops_early_shortens_the_default_recovery() {
+    let run = |checks: &str, count: u32| {
+        let driver = format!("for i in $(seq {count}); do $S post $N exit 0; sleep 1; done");
+        Load { faults: CRASH, checks, ..ONCE }.run(
+            "early-stop",
+            &after_restart("exec $S listen serve 503"),
+            &driver,
+        )
     };
-    run("read-only", 5).assert_passes(&["idle-nodes: n1 kept failing some"]);
-    for (change, error) in [("read-only", "500 X"), ("drop-orders", "connection closed")] {
-        run(change, 1).assert_notes(&[&format!(
-            "failed-requests: whether a request can succeed after the failures of `POST /orders` \
-             ({error})"
-        )]);
-    }
-    run("none", 1).assert_notes(&[]);
-    Case { cluster: "nodes = 1, clients = 1", ..LISTENS }
-        .run("rare-failure", "exec $S listen then flaky serve 200")
-        .assert_passes(&["idle-nodes: n1 kept failing some"]);
+    run(DECLARED, 12).assert_violates("serves/failing-route", "`checks.recovers_within` is 3s");
+    run(DECLARED, 6).assert_passes(&["recovery-unchecked: "]);
+    run(&format!("{DECLARED}\nrecovers_within = '20s'"), 12)
+        .assert_passes(&["recovery-unchecked: ", "idle-nodes: "]);
 }
 
-fn grpc_method_that_hangs_is_reported() {
-    let run = |rest: &str, calls: &str| {
-        let script = format!(
-            "test {{index}} = 2 || exec $S listen then mute-calls grpc 00
-            while sleep 0.5; do $S path /v1.S/Ping call {{ip.n1}} exit 0; done &
-            C='$S path /v1.S/Order call {{ip.n1}} exit 0'; eval \"{calls}\"; exec $S"
-        );
-        let rest = format!("fail_on = ['overdrawn']\n{rest}");
-        Case { rest: &rest, ..PAIR }.run("grpc-hang", &script)
+fn replicas_are_judged_together() {
+    let run = |server_keys| {
+        let (server, driver) =
+            (after_restart("exec $S listen serve 503"), "$S post $N post {ip.node2} exit 0");
+        Load { servers: 2, faults: CRASH, server_keys, ..REPEATED }.run("replicas", &server, driver)
     };
-    let warning = "ambiguous-request: no response ended for `gRPC /v1.S/Order` on n1:80";
-    for calls in ["sleep 1; $C; sleep 4; $C", "sleep 5; for i in 1 2 3; do timeout 1 $C; done"] {
-        run("", calls).assert_passes(&[warning]);
-        run("long_polls = ['/v1.S/Order']", calls).assert_notes(&["long-polls: "]);
-    }
-    run("", "sleep 5; $C").assert_notes(&["open-requests: whether a response was due for `gRPC"]);
-    run("long_polls = []", "sleep 5; $C").assert_passes(&[warning]);
-    run("long_polls = []", "sleep 1; $C").assert_notes(&[]);
-    let slow = "$S path /v1.S/Slow call {ip.n1} exit 0";
-    run("long_polls = []", &format!("sleep 5; {slow}; for i in 1 2 3; do timeout 1 {slow}; done"))
-        .assert_notes(&["open-requests: ", "long-polls: "]);
+    run("").assert_passes(&["idle-nodes: node1:80 failed every `POST /`"]);
+    run("roles.any.since = 'elected'").assert_passes(&[]);
 }
 
-fn undeclared_long_poll_that_times_out_is_ambiguous() {
-    for (server, client) in [("serve 504", "get"), ("serve 503", "post"), ("grpc 04", "call")] {
-        for prefix in ["", "timeout 1"] {
-            let script = format!(
-                "test {{index}} = 2 || exec $S listen delay 2 {server}
-                while sleep 0.1; do {prefix} $S path /next {client} {{ip.n1}} exit 0; done"
-            );
-            let run = |case: Case<'_>| case.run("late-timeout", &script);
-            let allow = "[checks]\nallow = ['unexpected-exit']";
-            run(Case { rest: allow, ..PAIR }).assert_passes(&["ambiguous-request: "]);
-            if prefix.is_empty() {
-                run(Case { rest: "long_polls = ['/next']", ..PAIR })
-                    .assert_notes(&["long-polls: "]);
-                run(WITHOUT_POLLS).assert_passes(&["idle-nodes: n1 served nothing"]);
-            }
-        }
-    }
-    let prompt = "test {index} = 2 || exec $S listen serve 504
-        while sleep 1; do $S get {ip.n1} exit 0; done";
-    PAIR.run("late-timeout", prompt).assert_passes(&["idle-nodes: n1 served nothing"]);
-}
-
-/// Runs a checked scenario with a server, a node that runs `$S STEPS`, and a producer beside it.
-fn run_consumer(server: &str, steps: &str, producer: &str) -> Run {
-    run_consumer_with("", server, steps, producer)
-}
-
-fn run_consumer_with(faults: &str, server: &str, steps: &str, producer: &str) -> Run {
+fn driver_beside_its_server_is_followed() {
     let rest = format!(
-        "fail_on = ['overdrawn']
-        ready.port = 80
-        long_polls = ['/next', '/orders']
-        [config.programs.worker]
-        after = ['node']
-        environment.S = '{}'
-        command = ['sh', '-c', '$S to {{ip.node1}} {producer} & exec $S to {{ip.node1}} {steps}']
-        {faults}",
+        "ready.port = 80\n[[config.drivers]]\nname = 'load'\non = 'n1'\nevery = '1s'
+        command = ['{}', 'get', '127.0.0.1', 'exit', '0']\n{DECLARED}",
         *SERVER
     );
-    Case { cluster: "nodes = { node = 1, worker = 1 }, clients = 0", rest: &rest }
-        .run("consumer", &format!("exec $S listen {server}"))
+    let run = |change: &str| {
+        Case { rest: &rest, ..LISTENS }
+            .run("beside", &format!("exec $S loopback then {change} serve 200"))
+    };
+    run("none").assert_passes(&[]);
+    run("500").assert_violates("serves/failing-route", "`GET /` on node:80");
 }
 
-fn queue_that_nobody_consumes_is_reported() {
-    let run = |steps: &str| run_consumer("reply +OK", steps, "redis 99 RPUSH q");
-    for steps in ["redis 1 LPOP q", "redis 6 LPOP q", "redis 6 LPOP q redis 99 SET alive"] {
-        run(steps).assert_passes(&["idle-nodes: worker1 stopped taking from `q`"]);
-    }
-    run("redis 6 LPOP q redis 99 LLEN q").assert_notes(&["stopped-clients: "]);
-    run("redis 99 LPOP q").assert_notes(&[]);
-    run("redis 6 LPOP q sleep 300 redis 9 LPOP q").assert_notes(&[]);
-    run_consumer("delay 999 reply +OK", "redis 1 LPOP q", "").assert_notes(&[]);
+fn clients_that_stop_show_in_the_table() {
+    let script = "test {index} = 2 || exec $S listen reply +OK; sleep 1
+        $S to {ip.n1} redis 99 RPUSH q & exec $S to {ip.n1} redis 6 LPOP q";
+    let run = PAIR.run("consumer", script);
+    run.assert_passes(&[]);
+    let last_second = |route| run.row(route).last_success.map(|it| it.as_nanos() / 1_000_000_000);
+    assert_eq!((last_second("LPOP"), last_second("RPUSH")), (Some(6), Some(19)));
 }
 
-fn client_that_stops_is_noted() {
-    let note = |text: &str| format!("stopped-clients: whether worker1 was meant to stop {text}");
-    run_consumer("reply +OK", "redis 6 LPOP q", "redis 99 LPOP q")
-        .assert_notes(&[&note("taking from `q` on an open connection")]);
-    run_consumer("reply +OK", "redis 6 EVALSHA a1", "redis 99 EVALSHA a2")
-        .assert_notes(&[&note("sending `EVALSHA a1`")]);
-    for (step, text) in [("get", "sending `GET /`"), ("notify", "sending to port 80")] {
-        let steps = |count| format!("{step} {{ip.node1}} sleep 1 ").repeat(count);
-        run_consumer("serve 200", &steps(6), "").assert_notes(&[&note(text)]);
-        run_consumer("serve 200", &steps(30), "").assert_notes(&[]);
+fn load_that_tests_nothing_is_reported_once() {
+    let run =
+        |server: &str, driver| REPEATED.run("vacuous", &format!("exec $S listen {server}"), driver);
+    for (server, driver, problem) in [
+        ("serve 404", "$S post $N exit 0", "`POST /` (404 X)"),
+        ("serve 500", "$S post $N exit 0", "`POST /` (500 X)"),
+        ("serve 200", "$S post 127.0.0.1 exit 0", "connection refused"),
+        ("serve 200", "true", "they sent no packet"),
+    ] {
+        let warning =
+            format!("no-successful-requests: no request of the drivers succeeded: {problem}");
+        run(server, driver).assert_passes(&[&warning]);
     }
-    run_consumer("serve 200", "path /next get {ip.node1}", "")
-        .assert_notes(&[&note("sending `GET /next`"), "long-polls: "]);
-    let crash = "[[faults]]\nat = '3s'\nnodes = 'node1'\ncrash.down = '1s'";
-    run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "")
-        .assert_notes(&[&note("sending `SUBSCRIBE q` after losing its stream")]);
-    run_consumer_with(crash, "reply +OK", "redis 1 SUBSCRIBE q", "sleep 6 redis 1 SUBSCRIBE q")
-        .assert_notes(&[]);
-    let pause = "[[faults]]\nat = '3s'\nfor = '9s'\nnodes = 'worker1'\npause = {}";
-    run_consumer_with(pause, "reply +OK", "redis 6 GET a", "")
-        .assert_notes(&[&note("sending `GET a`")]);
-    run_consumer("publish", "redis 1 SUBSCRIBE q", "").assert_notes(&[&note("reading from node1")]);
-    run_consumer("publish", "redis 1 SUBSCRIBE q sleep 6 redis 99 GET a", "").assert_notes(&[]);
+    run("reply anything", "$S notify $N exit 0").assert_passes(&["recovery-unchecked: "]);
+    let killed = Load { faults: &CRASH.replace("node1", "load1"), ..ONCE };
+    killed
+        .run("vacuous", &changing("none"), "$S post $N")
+        .assert_passes(&["no-finished-drivers: "]);
 }

@@ -35,10 +35,11 @@ use yaml::{Node, Value};
 
 const DEFAULTS: &str = include_str!("../../../template/compose.yaml.txt");
 /// The comments of generated scenarios, each with the key that it explains.
-const COMMENTS: [(&str, &str); 4] = [
+const COMMENTS: [(&str, &str); 5] = [
     ("config.start", "Time 0 and the faults wait until every program is ready."),
     ("chaos.address", "A container that is recreated can get a new address."),
     ("chaos.dns", "With `fail`, a program that needs a name to start also needs `restart`."),
+    ("checks.responds_within", "After the faults, the requests of drivers get a response in time."),
     ("checks.sometimes", "Some run must reach each of these milestones."),
 ];
 

@@ -1,11 +1,14 @@
 //! Tracks which nodes are ready, and which setup commands, drivers and final checks have run. This
 //! state survives node reboots, and decides which command each node starts next.
 
+mod repetition;
 mod test_commands;
 
 use crate::config::{
     Config, Driver, FinalCheck, Program, Setup, initial_nodes_of, kind_of, select_nodes,
 };
+use crate::health::{Demand, ResponseLimits};
+use crate::requests::Source;
 use squall::engine::plan::Plan;
 use squall::engine::scenario::Roster;
 use squall::prelude::*;
@@ -33,6 +36,10 @@ struct NodeProgress {
     status: Status,
     since: Span,
     has_been_ready: bool,
+    /// When the node first became ready after its latest boot.
+    booted_at: Option<Span>,
+    /// The first node of the same kind.
+    kind: Option<NodeId>,
     /// When the node was first allowed to start its program.
     started_at: Option<Span>,
     has_ready_condition: bool,
@@ -58,6 +65,15 @@ pub(crate) enum CommandPurpose {
 }
 
 impl CommandPurpose {
+    /// Returns how the request table lists the command's requests, if it does.
+    pub(crate) fn source(self) -> Option<Source> {
+        match self {
+            CommandPurpose::Setup => None,
+            CommandPurpose::Driver => Some(Source::Driver),
+            CommandPurpose::FinalCheck => Some(Source::FinalCheck),
+        }
+    }
+
     /// Returns the name of the property that a failed driver or final check violates.
     pub(crate) fn property(self) -> &'static str {
         if self == CommandPurpose::Driver { "drivers" } else { "final-checks" }
@@ -77,6 +93,7 @@ pub(crate) struct AssignedCommand {
     within: Option<Span>,
     is_running: bool,
     has_started: bool,
+    last_start: Span,
     /// When the command last exited, not counting kills by a fault.
     exited_at: Option<Span>,
     /// Present if the command belongs to a test template.
@@ -101,6 +118,7 @@ impl AssignedCommand {
             within: None,
             is_running: false,
             has_started: false,
+            last_start: Span::ZERO,
             exited_at: None,
             slot: None,
         }
@@ -127,6 +145,10 @@ pub(crate) struct ClusterProgress {
     /// readiness timeout.
     stall_timeout: Span,
     default_command_timeout: Span,
+    /// What `checks.responds_within` still needs of the drivers with `every`.
+    demand: Demand,
+    /// The value of [`ResponseLimits::total`], or zero.
+    recovery: Span,
     /// Warnings about what may be a failure but was accepted, each with its reason code.
     pub(crate) doubts: Vec<(&'static str, String)>,
 }
@@ -137,6 +159,8 @@ impl ClusterProgress {
             status: if roster.is_spare(node) { Status::Absent } else { Status::Down },
             since: Span::ZERO,
             has_been_ready: false,
+            booted_at: None,
+            kind: roster.nodes().find(|other| roster.kind_of(*other) == roster.kind_of(node)),
             has_ready_condition: config
                 .programs
                 .get(kind_of(node, roster))
@@ -148,7 +172,11 @@ impl ClusterProgress {
         let longest_start = limits.map(Span::from).max().unwrap_or(Span::ZERO);
         let allowances = config.programs.values().map(crate::process::stall_allowance);
         let default_command_timeout = allowances.fold(DEFAULT_COMMAND_TIMEOUT, Span::max);
+        let limits = ResponseLimits::of(plan);
+        let recovery = limits.map_or(Span::ZERO, ResponseLimits::total);
         ClusterProgress {
+            demand: limits.map_or(Demand::None, |_| Demand::Request),
+            recovery,
             now: Span::ZERO,
             origin: None,
             duration,
@@ -160,7 +188,10 @@ impl ClusterProgress {
             is_set_up: false,
             doubts: Vec::new(),
             last_progress: Span::ZERO,
-            stall_timeout: longest_start + default_command_timeout + PERMANENTLY_DOWN_AFTER,
+            stall_timeout: longest_start
+                + default_command_timeout
+                + PERMANENTLY_DOWN_AFTER
+                + recovery,
             default_command_timeout,
         }
     }
@@ -188,6 +219,11 @@ impl ClusterProgress {
     pub(crate) fn set_status(&mut self, node: NodeId, status: Status) {
         let member = &mut self.members[node.index()];
         (member.status, member.since) = (status, self.now);
+        match status {
+            Status::Ready => _ = member.booted_at.get_or_insert(self.now),
+            Status::Down => member.booted_at = None,
+            Status::Absent | Status::Starting => {}
+        }
         if status == Status::Ready && !std::mem::replace(&mut member.has_been_ready, true) {
             self.record_progress();
         }
@@ -291,7 +327,7 @@ impl ClusterProgress {
     pub(crate) fn time_until_next_command(&self, node: NodeId) -> Option<Span> {
         let calm = self.origin? + self.storm;
         let own = self.assignments.iter().filter(|it| it.node == node && !it.is_running);
-        let times = own.map(|it| it.exited_at.zip(it.every).map_or(calm, |(at, every)| at + every));
+        let times = own.map(|it| self.next_repetition(it).unwrap_or(calm));
         let has_tests = self.assignments.iter().any(|it| it.node == node && it.slot.is_some());
         let times = times.chain(self.next_round().filter(|_| has_tests));
         times.filter(|time| *time > self.now).min().map(|time| time.saturating_sub(self.now))
@@ -314,6 +350,7 @@ impl ClusterProgress {
         self.record_test_start(index);
         let assignment = &mut self.assignments[index];
         (assignment.is_running, assignment.has_started) = (true, true);
+        assignment.last_start = self.now;
         let slack =
             if assignment.purpose == CommandPurpose::Driver { remaining } else { Span::ZERO };
         Some((index, assignment.within.unwrap_or(self.default_command_timeout + slack)))
@@ -379,12 +416,14 @@ impl ClusterProgress {
         warnings
     }
 
-    /// Returns the node and the time of the last exit of each setup command, driver and check.
-    pub(crate) fn exit_times(&self) -> Vec<(NodeId, Time)> {
-        let exit = |it: &AssignedCommand| {
-            Some((it.node, Time::ZERO + it.exited_at?.saturating_sub(self.origin?)))
-        };
-        self.assignments.iter().filter_map(exit).collect()
+    pub(crate) fn has_finished_driver(&self) -> bool {
+        self.assignments
+            .iter()
+            .any(|it| it.purpose == CommandPurpose::Driver && it.exited_at.is_some())
+    }
+
+    pub(crate) fn driver_nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.assignments.iter().filter(|it| it.purpose == CommandPurpose::Driver).map(|it| it.node)
     }
 
     fn has_started_anywhere(&self, driver: &AssignedCommand) -> bool {
@@ -423,7 +462,7 @@ impl ClusterProgress {
             return !assignment.is_running && self.is_calm();
         }
         let member = &self.members[assignment.node.index()];
-        let is_over = assignment.has_started && (assignment.every.is_none() || self.is_calm());
+        let is_over = assignment.has_started && !self.will_repeat(assignment);
         !assignment.is_running && (is_over || self.is_permanently_down(member))
     }
 
@@ -442,7 +481,7 @@ impl ClusterProgress {
             }
             CommandPurpose::Driver if assignment.slot.is_some() => self.is_test_due(assignment),
             CommandPurpose::Driver => {
-                let next = assignment.exited_at.zip(assignment.every).map(|(at, every)| at + every);
+                let next = self.next_repetition(assignment);
                 self.is_set_up && !self.is_in_prelude() && next.is_none_or(|at| at <= self.now)
             }
             CommandPurpose::FinalCheck => {

@@ -94,6 +94,7 @@ pub(in crate::syscall) fn connect(
 fn connect_inet(cx: &mut Context<'_>, socket: Emulated, inet: Inet, name: &[u8]) -> Handled {
     let peer = address::decode(cx, inet, name, AddressRole::Peer)?;
     let blocking = socket.blocking(cx, 0, libc::SO_SNDTIMEO)?;
+    cx.node.record_connect(cx.pid);
     let mut result = cx.node.network.connect(inet.id, peer);
     if result == Err(NetError::InProgress) && blocking.is_allowed {
         // A handshake over the loopback interface completes immediately, so check for its result

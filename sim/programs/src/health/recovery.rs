@@ -1,0 +1,272 @@
+//! `checks.responds_within`: after the faults and `recovers_within`, each route that has succeeded
+//! before responds in time, and not only with failures.
+
+use super::probes::Probe;
+use super::{LateFailure, Timeline};
+use crate::config::kind_of;
+use crate::host::{Epilogue, Run};
+use crate::requests::{Route, Sample, Source, Table};
+use squall::engine::plan::Plan;
+use squall::prelude::*;
+use squall::sorted::VecMap;
+
+const DEFAULT_RECOVERY: Span = Span::secs(30);
+
+#[derive(Clone, Copy)]
+pub(crate) struct ResponseLimits {
+    responds_within: Span,
+    recovers_within: Option<Span>,
+}
+
+/// A route of one kind of server. Nodes of a kind are judged together, because clients fail over.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct RouteKey<'t> {
+    /// Whether the requests come from programs, rather than from drivers.
+    is_internal: bool,
+    kind: &'t str,
+    port: u16,
+    /// [`Route::Connect`] stands for the port, on which any response shows that connections work.
+    route: &'t Route,
+}
+
+/// A request to a route.
+#[derive(Clone)]
+struct Attempt {
+    sent: Time,
+    /// Whether the request took longer than `responds_within`.
+    is_late: bool,
+    failure: Option<String>,
+}
+
+impl Attempt {
+    fn is_good(&self) -> bool {
+        !self.is_late && self.failure.is_none()
+    }
+}
+
+/// The requests to a route from its first success on, in the order in which they were sent.
+#[derive(Default)]
+struct History<'t> {
+    attempts: Vec<Attempt>,
+    first_success: Option<Time>,
+    /// A request that squall can repeat.
+    get: Option<&'t [u8]>,
+}
+
+impl History<'_> {
+    fn since(&self, time: Time) -> &[Attempt] {
+        &self.attempts[self.attempts.partition_point(|it| it.sent < time)..]
+    }
+
+    fn works_since(&self, time: Time) -> bool {
+        self.since(time).last().is_some_and(Attempt::is_good)
+    }
+}
+
+/// What the routes still need of the drivers, in ascending order of duration.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Demand {
+    #[default]
+    None,
+    /// A route has had no request since the faults.
+    Request,
+    /// A route is failing, or has been slow since the faults.
+    Recovery,
+}
+
+impl ResponseLimits {
+    pub(crate) fn of(plan: &Plan) -> Option<ResponseLimits> {
+        let recovers_within = plan.checks.recovers_within.and_then(|it| it.span(&plan.workload));
+        Some(ResponseLimits { responds_within: plan.checks.responds_within()?, recovers_within })
+    }
+
+    /// Returns how long after the faults a failing route needs requests for a verdict.
+    pub(crate) fn total(self) -> Span {
+        self.recovers_within.unwrap_or(DEFAULT_RECOVERY) + self.responds_within
+    }
+
+    pub(crate) fn demand(self, run: &Run, faults_end: Time) -> Demand {
+        let health = run.health();
+        let demand = |history: &History<'_>| match history.since(faults_end) {
+            [] => Demand::Request,
+            all @ [.., last] if last.is_good() && !all.iter().any(|it| it.is_late) => Demand::None,
+            _ => Demand::Recovery,
+        };
+        let histories = self.histories(run, &health.requests.table, faults_end);
+        histories.values().map(demand).max().unwrap_or_default()
+    }
+
+    /// Judges every route, and repeats the `GET` of one that is not known to work. Returns a
+    /// description of the first route that has no verdict.
+    pub(super) fn check(
+        self,
+        epilogue: &mut Epilogue<'_>,
+        table: &Table,
+        timeline: &Timeline,
+    ) -> Result<Option<String>, LateFailure> {
+        let (run, faults_end) = (epilogue.run, timeline.faults_end);
+        let after_faults = |span| timeline.first_fault.map_or(faults_end, |_| faults_end + span);
+        let due = after_faults(self.recovers_within.unwrap_or(DEFAULT_RECOVERY));
+        let mut unchecked = None;
+        let mut histories: Vec<_> = self.histories(run, table, timeline.end).into_iter().collect();
+        if histories.iter().all(|(key, _)| *key.route == Route::Connect) {
+            unchecked =
+                Some("no request that it covers succeeded; squall does not decode TLS".to_string());
+        }
+        // A named route says more than the connections to its port, which sort before it.
+        while let Some((key, mut history)) = histories.pop() {
+            if !history.works_since(faults_end) {
+                self.repeat_get(epilogue, key, &mut history, due);
+            }
+            let has_stopped = !history.works_since(faults_end) && history.since(due).is_empty();
+            let is_shortened = has_stopped && self.recovers_within.is_none();
+            let due = if is_shortened { after_faults(self.responds_within) } else { due };
+            if let Some((reason, problem)) = self.judge(&history, faults_end, due) {
+                let faults = match timeline.first_fault {
+                    Some(_) => format!(
+                        "the faults had ended by {faults_end} ms, and `checks.recovers_within` is {}",
+                        due.since(faults_end)
+                    ),
+                    None => "the run had no fault".to_string(),
+                };
+                let failure = PropertyFailure::new(reason, format!("{key} {problem}; {faults}"));
+                return Err(LateFailure { property: "serves", cause: key.to_string(), failure });
+            }
+            if timeline.first_fault.is_some()
+                && !history.since(faults_end).iter().any(Attempt::is_good)
+            {
+                unchecked.get_or_insert(format!("{key} had too few requests after the faults"));
+            }
+        }
+        Ok(unchecked)
+    }
+
+    fn repeat_get(
+        self,
+        epilogue: &mut Epilogue<'_>,
+        key: RouteKey<'_>,
+        history: &mut History<'_>,
+        due: Time,
+    ) {
+        let run = epilogue.run;
+        let is_server = |node: &NodeId| {
+            kind_of(*node, &run.roster) == key.kind
+                && !run.health().network.is_loopback_only(*node, key.port)
+        };
+        let nodes: Vec<NodeId> = run.roster.nodes().filter(is_server).collect();
+        if history.get.is_none() || nodes.is_empty() {
+            return;
+        }
+        let probe = Probe { port: key.port, request: history.get, timeout: self.responds_within };
+        let start = epilogue.now();
+        let result = probe.retry(epilogue, &nodes, due.max(start) + self.responds_within);
+        let failure =
+            result.err().map(|it| format!("{it}, when squall repeated the GET after the run"));
+        for sent in [start, epilogue.now()] {
+            history.attempts.push(Attempt { sent, is_late: false, failure: failure.clone() });
+        }
+    }
+
+    /// Returns the reason code and a verb phrase if a route that had to work from `due` on did not.
+    fn judge(
+        self,
+        history: &History<'_>,
+        faults_end: Time,
+        due: Time,
+    ) -> Option<(&'static str, String)> {
+        let (limit, recent) = (self.responds_within, history.since(due));
+        if let Some(Attempt { sent, .. }) = recent.iter().find(|it| it.is_late) {
+            return Some((
+                "slow-route",
+                format!("did not respond within {limit} to a request at {sent} ms"),
+            ));
+        }
+        let is_lasting = |failures: &&[Attempt]| matches!(failures, [first, .., last] if first.sent + limit <= last.sent);
+        let last_failures = history.since(faults_end).rsplit(Attempt::is_good).next()?;
+        let has_never_recovered = last_failures.len() == history.since(faults_end).len();
+        let failures = if !recent.is_empty() && (has_never_recovered || is_lasting(&last_failures))
+        {
+            history.attempts.rsplit(Attempt::is_good).next()?
+        } else {
+            recent.split(Attempt::is_good).find(is_lasting)?
+        };
+        let (first, last) = (failures.first()?, failures.last()?);
+        let (from, until, failure) = (first.sent, last.sent, last.failure.as_ref()?);
+        Some((
+            "failing-route",
+            format!("failed every request from {from} to {until} ms ({failure})"),
+        ))
+    }
+
+    /// Returns the routes to check. An open request counts if it was overdue at `end`.
+    fn histories<'t>(
+        self,
+        run: &'t Run,
+        table: &'t Table,
+        end: Time,
+    ) -> VecMap<RouteKey<'t>, History<'t>> {
+        let mut histories: VecMap<RouteKey<'t>, History<'t>> = VecMap::new();
+        for ((peers, route), row) in &table.rows {
+            let Some(server) = peers.server.ok().filter(|it| !run.cluster().is_lost(*it)) else {
+                continue;
+            };
+            let (kind, is_internal) =
+                (kind_of(server, &run.roster), peers.source == Source::Program);
+            let key = RouteKey { is_internal, kind, port: peers.port, route };
+            let counts = |sample: &&Sample| match peers.source {
+                Source::Driver => true,
+                Source::Program => sample.is_named || *route == Route::Connect,
+                // A final check can show that a route of the drivers has recovered.
+                Source::FinalCheck => sample.has_succeeded(),
+                Source::Client => false,
+            };
+            for sample in row.samples.iter().filter(counts) {
+                let Sample { sent, ended, .. } = *sample;
+                let mut add = |route, is_late: bool, failure: Option<&str>| {
+                    let history = histories.entry(RouteKey { route, ..key }).or_default();
+                    if peers.source == Source::FinalCheck && is_late {
+                        return;
+                    }
+                    if sample.has_succeeded() && peers.source != Source::FinalCheck {
+                        history.first_success =
+                            Some(history.first_success.unwrap_or(sent).min(sent));
+                        history.get = row.get.as_deref().or(history.get);
+                    }
+                    history.attempts.push(Attempt {
+                        sent,
+                        is_late,
+                        failure: failure.map(String::from),
+                    });
+                };
+                let is_late = sent + self.responds_within < ended.unwrap_or(end);
+                if *route == Route::Connect {
+                    add(route, false, sample.failure());
+                } else if sample.is_served || ended.is_some() && sample.failure().is_none() {
+                    add(&Route::Connect, false, None);
+                }
+                if matches!(route, Route::Named(_))
+                    && !sample.is_long_poll
+                    && (is_late || ended.is_some())
+                {
+                    add(route, is_late, sample.failure());
+                }
+            }
+        }
+        histories.retain(|_, History { attempts, first_success, .. }| {
+            let Some(first) = *first_success else { return false };
+            attempts.retain(|it| first < it.sent || first == it.sent && it.is_good());
+            attempts.sort_by_key(|it| it.sent);
+            true
+        });
+        histories
+    }
+}
+
+impl std::fmt::Display for RouteKey<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if let Route::Named(name) = self.route {
+            write!(f, "`{name}` on ")?;
+        }
+        write!(f, "{}:{}", self.kind, self.port)
+    }
+}

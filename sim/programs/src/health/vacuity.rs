@@ -1,0 +1,90 @@
+//! Recognises a run that has passed without testing anything.
+
+use super::Moment;
+use crate::config::{Config, kind_of};
+use crate::host::{CommandPurpose, Run};
+use crate::log_patterns::ANY_PANIC;
+use crate::requests::{Route, Source, Status, Table};
+use squall::engine::run::Outcome;
+use squall::engine::scenario::Waiver;
+use squall::engine::scenario::protocol_info::ASSERTIONS;
+use squall::engine::sim::{Progress, ProtocolWarning};
+use squall::prelude::NodeId;
+
+/// Returns the first reason for which the run has tested nothing.
+pub(super) fn warning(
+    run: &Run,
+    config: &Config,
+    table: &Table,
+    outcome: &Outcome,
+) -> Option<ProtocolWarning> {
+    // The engine judges the operations of clients.
+    if run.roster.client_count() > 0 {
+        return None;
+    }
+    let has_drivers = run.cluster().has_commands(CommandPurpose::Driver);
+    let (code, sentence) = if !has_drivers {
+        let has_traffic = !table.rows.is_empty() || !run.health().network.senders.is_empty();
+        if has_traffic || has_checks(run, config, outcome) {
+            return None;
+        }
+        let sentence = "there was no traffic, and no client, command or assertion checked anything";
+        (Waiver::NoPackets, sentence.to_string())
+    } else if let Some(problem) = describe_failed_load(run, config, table) {
+        (Waiver::NoSuccessfulRequests, format!("no request of the drivers succeeded: {problem}"))
+    } else if run.cluster().has_finished_driver() {
+        return None;
+    } else {
+        (Waiver::NoFinishedDrivers, "faults kept every driver from finishing".to_string())
+    };
+    Some(Moment::START.warning(code.name(), sentence, 1))
+}
+
+fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<String> {
+    let rows = || table.rows.iter().filter(|((peers, _), _)| peers.source == Source::Driver);
+    // Undecoded bytes may be messages that need no response.
+    if rows().any(|((_, route), row)| {
+        *route == Route::Undecoded || row.samples.iter().any(|it| it.is_served)
+    }) {
+        return None;
+    }
+    let health = run.health();
+    let Some(((_, route), row)) =
+        rows().max_by_key(|((_, it), row)| (*it != Route::Connect, row.samples.len()))
+    else {
+        // A driver beside a program can reach it through files and Unix sockets.
+        let has_program = |node: NodeId| {
+            config.programs.get(kind_of(node, &run.roster)).is_some_and(|it| it.may_have_command())
+        };
+        let is_cut_off = |node| !has_program(node) && !health.network.senders.contains(&node);
+        let is_idle =
+            run.roster.nodes().any(has_program) && run.cluster().driver_nodes().all(is_cut_off);
+        return is_idle.then(|| "they sent no packet".to_string());
+    };
+    let result = match &row.samples.last()?.status {
+        Status::Rejected(error) | Status::Failed(error) => error,
+        Status::Succeeded => "no response",
+    };
+    match route {
+        Route::Named(name) => Some(format!("`{name}` ({result})")),
+        _ => (!health.requests.has_driver_connected).then(|| result.to_string()),
+    }
+}
+
+/// Returns true if a run has checked more than that its programs keep running. Programs that have
+/// all run to their end are checked by their exit status.
+fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
+    let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
+    let has_assertions = outcome.standings.iter().any(|status| {
+        status.name == ASSERTIONS.name && !matches!(status.progress, Progress::Held(0))
+    });
+    let is_done = |node: NodeId| {
+        let program = config.programs.get(kind_of(node, &run.roster));
+        program.is_none_or(|it| !it.may_have_command())
+            || run.health().exits.completed.contains(&node)
+    };
+    run.cluster().has_commands(CommandPurpose::FinalCheck)
+        || has_assertions
+        || patterns.any(|pattern| pattern != ANY_PANIC)
+        || run.roster.nodes().all(is_done)
+}

@@ -1,0 +1,71 @@
+//! Decides how long the drivers with `every` repeat: until the calm, and then for as long as
+//! `checks.responds_within` needs their requests.
+
+use super::{AssignedCommand, ClusterProgress, NodeProgress, Status};
+use crate::health::Demand;
+use squall::prelude::*;
+
+impl ClusterProgress {
+    /// Returns the run's time at which a node last became ready after a boot.
+    pub(crate) fn last_boot(&self) -> Time {
+        let latest = self.members.iter().filter_map(|it| it.booted_at).max().unwrap_or_default();
+        Time::ZERO + latest.saturating_sub(self.origin.unwrap_or(latest))
+    }
+
+    /// Returns true if a node is down, or is a spare that has not joined.
+    pub(crate) fn is_lost(&self, node: NodeId) -> bool {
+        matches!(self.members[node.index()].status, Status::Absent | Status::Down)
+    }
+
+    /// Returns true if half or more of the nodes of a kind are down for good.
+    pub(crate) fn has_lost_quorum(&self) -> bool {
+        self.members.iter().filter(|it| it.status == Status::Down).any(|lost| {
+            let is_peer = |it: &&NodeProgress| it.kind == lost.kind && it.status != Status::Absent;
+            let peers = self.members.iter().filter(is_peer);
+            2 * peers.clone().filter(|it| self.is_permanently_down(it)).count() >= peers.count()
+        })
+    }
+
+    /// Returns true in the calm while a driver with `every` has not finished.
+    pub(crate) fn is_repeating_drivers(&self) -> bool {
+        self.is_calm()
+            && self.assignments.iter().any(|it| it.every.is_some() && !self.has_finished(it))
+    }
+
+    /// The faults have not ended until every node that they have restarted is ready.
+    fn has_booting_node(&self) -> bool {
+        self.members.iter().any(|it| it.booted_at.is_none() && !self.is_ready_or_absent(it))
+    }
+
+    pub(crate) fn set_demand(&mut self, demand: Demand) {
+        self.demand = if self.has_booting_node() { Demand::Request } else { demand };
+    }
+
+    /// Returns the time from which a driver's start is its last one.
+    fn last_start_due(&self) -> Option<Span> {
+        let faults_end = self.storm.max(self.last_boot().since(Time::ZERO));
+        let due = match self.demand {
+            Demand::None => return None,
+            Demand::Request => faults_end.max(self.storm + self.calm),
+            Demand::Recovery => faults_end + self.recovery.max(self.calm),
+        };
+        Some(self.origin? + due)
+    }
+
+    pub(super) fn will_repeat(&self, driver: &AssignedCommand) -> bool {
+        let is_needed = || {
+            let is_early = |due| driver.last_start < due || self.has_booting_node();
+            self.last_start_due().is_some_and(is_early) && !self.has_lost_quorum()
+        };
+        driver.every.is_some() && (!self.is_calm() || is_needed())
+    }
+
+    pub(super) fn next_repetition(&self, driver: &AssignedCommand) -> Option<Span> {
+        let next = driver.exited_at? + driver.every?;
+        Some(
+            self.last_start_due()
+                .filter(|due| driver.last_start < *due)
+                .map_or(next, |due| due.min(next)),
+        )
+    }
+}

@@ -1,0 +1,55 @@
+//! Tracks the ended processes of a program until it starts their executables again.
+
+use super::deadline::Deadline;
+use squall_tracer::ipc::{ExitStatus, ProcessEvent, ProcessExit};
+
+pub(super) struct EndedProcess {
+    pub(super) process: ProcessExit,
+    /// When a crashed process must have been replaced. Other exits only cause a warning.
+    pub(super) deadline: Option<Deadline>,
+}
+
+#[derive(Default)]
+pub(super) struct Replacements {
+    /// The processes without a replacement, oldest first.
+    pub(super) awaited: Vec<EndedProcess>,
+}
+
+impl Replacements {
+    /// Takes a new process as the replacement of an earlier one. Call this before `add`.
+    pub(super) fn observe(&mut self, event: &ProcessEvent) {
+        let executable = match event {
+            ProcessEvent::Started(process) => process.executable,
+            // A process that takes no time has no `Started` event.
+            ProcessEvent::Exited(process)
+                if !process.was_started && !super::server::is_crash(&process.status) =>
+            {
+                process.executable
+            }
+            // A process that has exited with 0 before a port is bound has only launched the server.
+            ProcessEvent::Bound(_) => {
+                return self.awaited.retain(|it| it.process.status != ExitStatus::Code(0));
+            }
+            _ => return,
+        };
+        self.awaited.retain(|it| it.process.executable != executable || it.deadline.is_some());
+        if let Some(index) = self.awaited.iter().position(|it| it.process.executable == executable)
+        {
+            self.awaited.remove(index);
+        }
+    }
+
+    pub(super) fn add(&mut self, process: &ProcessExit, deadline: Option<Deadline>) {
+        // A replacement that crashes as it starts leaves the earlier deadline in force.
+        let is_failed_replacement = self
+            .crashed()
+            .any(|it| it.process.executable == process.executable && !process.was_started);
+        if !is_failed_replacement {
+            self.awaited.push(EndedProcess { process: process.clone(), deadline });
+        }
+    }
+
+    pub(super) fn crashed(&self) -> impl Iterator<Item = &EndedProcess> {
+        self.awaited.iter().filter(|it| it.deadline.is_some())
+    }
+}

@@ -1,0 +1,233 @@
+//! Matches the responses on one TCP connection with its requests.
+
+use super::protocol::{Protocol, Side};
+use super::{Event, Status};
+use squall::prelude::Time;
+use squall_tracer::ipc::TapEnd;
+use std::collections::VecDeque;
+
+/// What a client has asked a server for.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Route {
+    /// A connection, before its first request. Only failures have this route.
+    Connect,
+    /// An HTTP method or `gRPC` with a path, a Redis command, or the first word of an SQL statement.
+    Named(String),
+    /// Bytes in another protocol, for which any bytes of the server count as a success.
+    Undecoded,
+}
+
+impl Route {
+    pub(crate) fn name(&self) -> &str {
+        match self {
+            Route::Connect => "(failed connections)",
+            Route::Named(name) => name,
+            Route::Undecoded => "(undecoded)",
+        }
+    }
+}
+
+/// A request, and what has arrived of its response.
+#[derive(Debug)]
+pub(crate) struct Exchange {
+    /// The route, still with the ids and the query of this request.
+    pub(super) route: Route,
+    /// The HTTP/2 stream, or 0 in a protocol whose responses are in order.
+    stream: u32,
+    /// When the client sent the last part of the request.
+    pub(super) sent: Time,
+    /// When the latest part of the response arrived.
+    pub(super) last_data: Option<Time>,
+    pub(crate) status: Status,
+    /// The bytes of an HTTP/1 `GET` without a body, which is safe to repeat.
+    pub(super) get: Option<Vec<u8>>,
+    /// Whether a successful response began, but was cut off.
+    pub(super) is_truncated: bool,
+}
+
+impl Exchange {
+    fn new(route: Route, sent: Time) -> Exchange {
+        let status = Status::Succeeded;
+        Exchange { route, stream: 0, sent, last_data: None, status, get: None, is_truncated: false }
+    }
+
+    /// Ends the exchange before its response has ended.
+    fn abort(&mut self, end: TapEnd, now: Time) {
+        let problem = match end {
+            _ if self.status != Status::Succeeded => return,
+            // A client that closes at the moment when data arrives has not waited for the rest.
+            TapEnd::ClientClosed if self.last_data == Some(now) => return,
+            TapEnd::Overflow => return,
+            TapEnd::ClientClosed => "the client gave up",
+            TapEnd::ServerClosed => "connection closed",
+            TapEnd::Refused => "connection refused",
+            TapEnd::Reset => "connection reset",
+            TapEnd::TimedOut => "connection timed out",
+        };
+        self.is_truncated = self.last_data.is_some();
+        self.status = Status::Failed(problem.to_string());
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Connection {
+    opened: Time,
+    pub(crate) is_established: bool,
+    has_requests: bool,
+    protocol: Protocol,
+    /// The exchanges whose responses have not ended, oldest first.
+    pub(super) pending: VecDeque<Exchange>,
+    /// The exchanges that have ended, which the caller takes.
+    pub(crate) ended: Vec<Exchange>,
+}
+
+impl Connection {
+    pub(crate) fn new(opened: Time) -> Connection {
+        Connection { opened, ..Connection::default() }
+    }
+
+    pub(crate) fn feed(&mut self, side: Side, bytes: &[u8], now: Time) {
+        if bytes.is_empty() {
+            return;
+        }
+        let mut events = Vec::new();
+        let is_decoded = self.protocol.feed(side, bytes, &mut events).is_some();
+        for event in events {
+            self.apply(event, now);
+        }
+        if is_decoded || matches!(self.protocol, Protocol::Upgraded) {
+            return;
+        }
+        if !matches!(self.protocol, Protocol::Undecoded) {
+            self.protocol = Protocol::Undecoded;
+            for mut exchange in self.pending.drain(..) {
+                if side == Side::Server {
+                    exchange.status = Status::Failed("malformed response".to_string());
+                    self.ended.push(exchange);
+                }
+            }
+        }
+        if self.pending.is_empty() && (side == Side::Client || !self.has_requests) {
+            self.begin(Exchange::new(Route::Undecoded, now));
+        }
+        if side == Side::Server {
+            self.apply(Event::End(0), now);
+        }
+    }
+
+    fn begin(&mut self, exchange: Exchange) {
+        self.has_requests = true;
+        self.pending.push_back(exchange);
+    }
+
+    fn apply(&mut self, event: Event, now: Time) {
+        let index_of = |stream| self.pending.iter().position(|it| it.stream == stream);
+        match event {
+            _ if matches!(self.protocol, Protocol::Upgraded) => {}
+            Event::Begin { stream, line, get } => {
+                self.begin(Exchange { stream, get, ..Exchange::new(Route::Named(line), now) });
+            }
+            Event::Upload(stream) => {
+                if let Some(exchange) = self.pending.iter_mut().rfind(|it| it.stream == stream) {
+                    (exchange.sent, exchange.get) = (now, None);
+                }
+            }
+            Event::Status(stream, _) | Event::Data(stream) => {
+                let Some(index) = index_of(stream) else { return };
+                self.pending[index].last_data = Some(now);
+                if let Event::Status(_, status) = event {
+                    self.pending[index].status = status;
+                }
+            }
+            Event::End(stream) | Event::Cancel(stream) => {
+                let Some(index) = index_of(stream) else { return };
+                if matches!(event, Event::Cancel(_)) {
+                    self.pending[index].abort(TapEnd::ClientClosed, now);
+                }
+                self.ended.extend(self.pending.remove(index));
+            }
+            Event::Upgrade => {
+                self.protocol = Protocol::Upgraded;
+                self.ended.extend(self.pending.drain(..));
+            }
+        }
+    }
+
+    /// Ends all exchanges but an undecoded one, which may be a message that needs no response.
+    pub(crate) fn close(&mut self, end: TapEnd, now: Time) {
+        if !self.has_requests {
+            if self.is_established && !self.protocol.awaits_handshake() {
+                return;
+            }
+            self.begin(Exchange::new(Route::Connect, self.opened));
+        }
+        if end == TapEnd::ServerClosed && self.protocol.ends_at_close() {
+            self.apply(Event::End(0), now);
+        }
+        if !matches!(self.protocol, Protocol::Undecoded) {
+            self.pending.iter_mut().for_each(|exchange| exchange.abort(end, now));
+            self.ended.extend(self.pending.drain(..));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use squall::prelude::Span;
+
+    /// Feeds both sides in pieces of `size` bytes, and closes the connection a second later.
+    fn decode(sent: &[u8], received: &[u8], size: usize, end: TapEnd) -> Vec<String> {
+        let mut connection = Connection { is_established: true, ..Connection::default() };
+        for (side, bytes) in [(Side::Client, sent), (Side::Server, received)] {
+            bytes.chunks(size).for_each(|piece| connection.feed(side, piece, Time::ZERO));
+        }
+        connection.close(end, Time::ZERO + Span::secs(1));
+        let describe = |it: &Exchange| format!("{} {:?}", it.route.name(), it.status);
+        connection.ended.iter().map(describe).collect()
+    }
+
+    #[test]
+    fn pipelined_http_is_matched_at_any_segment_size() {
+        let sent = b"HEAD /a HTTP/1.1\r\n\r\nPUT /b HTTP/1.1\r\nContent-Length: 6\r\n\r\nGET /x\
+            POST /c HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n\
+            GET /d HTTP/1.1\r\n\r\nGET /e HTTP/1.1\r\n\r\n";
+        let received = b"HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n\
+            HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 404 No\r\nContent-Length: 1\r\n\r\nx\
+            HTTP/1.1 503 No\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nx\r\n0\r\nA: b\r\n\r\n\
+            HTTP/1.0 200 OK\r\n\r\nuntil the close";
+        let expected = [
+            "HEAD /a Succeeded",
+            "PUT /b Rejected(\"404 No\")",
+            "POST /c Failed(\"503 No\")",
+            "GET /d Succeeded",
+            "GET /e Failed(\"connection closed\")",
+        ];
+        for size in [1, 7, 1000] {
+            assert_eq!(decode(sent, received, size, TapEnd::ServerClosed), expected);
+        }
+        let stalled = decode(sent, received, 1000, TapEnd::ClientClosed);
+        assert_eq!(stalled[3], "GET /d Failed(\"the client gave up\")");
+    }
+
+    #[test]
+    fn nested_redis_replies_and_pushes_keep_the_order() {
+        let sent = b"*2\r\n$4\r\nmget\r\n$3\r\na\nb\r\n*1\r\n$3\r\nSET\r\n*1\r\n$3\r\nGET\r\n";
+        let received = b"*3\r\n$-1\r\n%1\r\n+a\r\n*0\r\n$4\r\n-X\r\n\r\n>1\r\n+push\r\n\
+            -READONLY no\r\n-ERR no\r\n";
+        let expected =
+            ["MGET Succeeded", "SET Failed(\"READONLY no\")", "GET Rejected(\"ERR no\")"];
+        for size in [1, 5, 1000] {
+            assert_eq!(decode(sent, received, size, TapEnd::ClientClosed), expected);
+        }
+    }
+
+    #[test]
+    fn upgraded_and_undecoded_connections_do_not_fail() {
+        let decode = |sent, received| decode(sent, received, 1000, TapEnd::Reset);
+        let upgrade = decode(b"GET /ws HTTP/1.1\r\n\r\n", b"HTTP/1.1 101 OK\r\n\r\n\x81\x00");
+        assert_eq!(upgrade, ["GET /ws Succeeded"]);
+        assert_eq!(decode(b"GET key\n", b"ERROR\n"), ["(undecoded) Succeeded"]);
+        assert_eq!(decode(b"\x16\x03\x01", b""), [""; 0]);
+    }
+}

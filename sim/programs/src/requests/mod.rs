@@ -1,0 +1,145 @@
+//! Follows the requests of programs, drivers and clients, as their senders see them.
+//!
+//! The tracer reports the bytes of each outgoing connection. [`protocol`] decodes them,
+//! [`connection`] matches responses with requests, and [`table`] keeps the results by route.
+
+mod connection;
+mod protocol;
+mod redis;
+mod table;
+
+pub(crate) use connection::{Connection, Route};
+pub(crate) use protocol::Side;
+pub(crate) use table::{Peers, Sample, Source, Table};
+
+use crate::address::PROBE_ADDRESS;
+use crate::host::Run;
+use squall::prelude::{NodeId, Time};
+use squall::sorted::VecMap;
+use squall_tracer::ipc::{JobId, TapEnd, TapEvent};
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+/// The result of a request. An error has its description.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Status {
+    Succeeded,
+    /// The response blames the request, as 404 does.
+    Rejected(String),
+    /// The response blames the server, or did not arrive whole.
+    Failed(String),
+}
+
+impl Status {
+    pub(crate) fn of_http(code: u16, text: &str) -> Status {
+        match code {
+            ..400 => Status::Succeeded,
+            400..500 => Status::Rejected(crate::preview::shorten(text.trim_end())),
+            _ => Status::Failed(crate::preview::shorten(text.trim_end())),
+        }
+    }
+}
+
+/// A step of a request. The number is its HTTP/2 stream, or 0 if responses are in order.
+#[derive(Debug)]
+pub(crate) enum Event {
+    /// `get` has the bytes of an HTTP/1 `GET`.
+    Begin {
+        stream: u32,
+        line: String,
+        get: Option<Vec<u8>>,
+    },
+    /// The client has sent a part of the request's body.
+    Upload(u32),
+    Status(u32, Status),
+    /// A part of the response's body has arrived.
+    Data(u32),
+    End(u32),
+    /// The client no longer waits for the response.
+    Cancel(u32),
+    /// The connection has changed to a protocol without requests.
+    Upgrade,
+}
+
+impl Event {
+    pub(crate) fn begin(stream: u32, line: String) -> Event {
+        Event::Begin { stream, line, get: None }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Requests {
+    /// The commands whose requests are followed. Those of probes, `init` and the setup are not.
+    pub(crate) sources: VecMap<JobId, Source>,
+    /// The open connections, by node and socket.
+    connections: VecMap<(NodeId, u64), (Peers, Connection)>,
+    pub(crate) table: Table,
+    /// Whether a driver has established a connection.
+    pub(crate) has_driver_connected: bool,
+}
+
+impl Requests {
+    pub(crate) fn observe(&mut self, run: &Run, key: (NodeId, u64), event: &TapEvent, now: Time) {
+        if let TapEvent::Opened { job, client, server } = *event
+            && let Some(peers) = self.identify(run, key.0, job, (client, server))
+        {
+            self.connections.insert(key, (peers, Connection::new(now)));
+        }
+        let Some((peers, connection)) = self.connections.get_mut(&key) else { return };
+        match event {
+            TapEvent::Opened { .. } => {}
+            TapEvent::Connected => {
+                connection.is_established = true;
+                self.has_driver_connected |= peers.source == Source::Driver;
+            }
+            TapEvent::Sent(bytes) => connection.feed(Side::Client, bytes, now),
+            TapEvent::Received(bytes) => connection.feed(Side::Server, bytes, now),
+            TapEvent::Ended(end) => connection.close(*end, now),
+        }
+        for exchange in connection.ended.drain(..) {
+            self.table.record(*peers, exchange, Some(now));
+        }
+        if matches!(event, TapEvent::Ended(_)) {
+            self.remove(key);
+        }
+    }
+
+    /// Ends the connections of a node that has booted again.
+    pub(crate) fn reset(&mut self, run: &Run, node: NodeId, now: Time) {
+        while let Some(key) = self.connections.keys().copied().find(|(other, _)| *other == node) {
+            self.observe(run, key, &TapEvent::Ended(TapEnd::Reset), now);
+        }
+    }
+
+    /// Adds the requests that are still open to the table, and returns it.
+    pub(crate) fn finish(&mut self) -> Table {
+        while let Some(key) = self.connections.keys().next().copied() {
+            self.remove(key);
+        }
+        std::mem::take(&mut self.table)
+    }
+
+    fn remove(&mut self, key: (NodeId, u64)) {
+        let Some((peers, connection)) = self.connections.remove(&key) else { return };
+        debug_assert!(connection.ended.is_empty(), "ended exchanges are recorded at once");
+        for exchange in connection.pending {
+            self.table.record(peers, exchange, None);
+        }
+    }
+
+    fn identify(
+        &self,
+        run: &Run,
+        node: NodeId,
+        job: Option<JobId>,
+        (from, to): (Ipv4Addr, SocketAddrV4),
+    ) -> Option<Peers> {
+        let (client, source) = match job {
+            Some(job) => (node, *self.sources.get(&job)?),
+            None if from == PROBE_ADDRESS => return None,
+            None => (run.participant_at(from)?, Source::Client),
+        };
+        let server = if to.ip().is_loopback() { Some(node) } else { run.participant_at(*to.ip()) };
+        let server = server.filter(|it| !it.is_client()).ok_or(*to.ip());
+        Some(Peers { server, port: to.port(), client, source })
+    }
+}

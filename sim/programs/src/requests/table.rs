@@ -1,0 +1,188 @@
+//! The results of a run's requests, by route and client.
+
+use super::Status;
+use super::connection::{Exchange, Route};
+use crate::preview;
+use squall::engine::scenario::Roster;
+use squall::engine::sim::RouteStats;
+use squall::prelude::{NodeId, Span, Time};
+use squall::sorted::{VecMap, VecSet};
+use std::net::Ipv4Addr;
+
+const SEPARATORS: [char; 4] = ['/', '?', '=', '&'];
+/// How many routes a port has before further paths share one route for each method.
+const MAX_ROUTES: usize = 200;
+
+/// The kind of command that sends a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Source {
+    Driver,
+    /// A built-in client.
+    Client,
+    Program,
+    FinalCheck,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Peers {
+    pub(crate) source: Source,
+    /// The server's node, or its address if no node has that.
+    pub(crate) server: Result<NodeId, Ipv4Addr>,
+    pub(crate) port: u16,
+    pub(crate) client: NodeId,
+}
+
+/// One request.
+#[derive(Debug)]
+pub(crate) struct Sample {
+    pub(crate) sent: Time,
+    /// When the response ended or the request failed, or `None` if the request is still open.
+    pub(crate) ended: Option<Time>,
+    pub(crate) status: Status,
+    /// Whether a successful response has begun, as that of an endless stream does.
+    pub(crate) is_served: bool,
+    /// Whether the server's `long_polls` names the request.
+    pub(crate) is_long_poll: bool,
+    /// Whether the server's `routes` names the request.
+    pub(crate) is_named: bool,
+}
+
+impl Sample {
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.ended.is_some() && self.status == Status::Succeeded
+    }
+
+    pub(crate) fn failure(&self) -> Option<&str> {
+        if let Status::Failed(problem) = &self.status { Some(problem) } else { None }
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Row {
+    pub(crate) samples: Vec<Sample>,
+    /// The latest HTTP/1 `GET` that has succeeded and is no long poll.
+    pub(crate) get: Option<Vec<u8>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Table {
+    pub(crate) rows: VecMap<(Peers, Route), Row>,
+    /// The values of `long_polls` and of `routes` for each node.
+    pub(crate) patterns: VecMap<NodeId, [Vec<String>; 2]>,
+    names: VecMap<u16, VecSet<String>>,
+}
+
+impl Table {
+    pub(super) fn record(&mut self, peers: Peers, exchange: Exchange, ended: Option<Time>) {
+        let Exchange { mut route, sent, status, get, last_data, is_truncated, .. } = exchange;
+        let patterns = peers.server.ok().and_then(|node| self.patterns.get(&node));
+        let [is_long_poll, is_named] = patterns.map_or([false; 2], |lists| {
+            lists.each_ref().map(|list| list.iter().any(|it| matches_pattern(route.name(), it)))
+        });
+        if let Route::Named(line) = &mut route {
+            *line = self.name_route(peers.port, line);
+        }
+        let is_served =
+            is_truncated || status == Status::Succeeded && ended.or(last_data).is_some();
+        let sample = Sample { sent, ended, status, is_served, is_long_poll, is_named };
+        debug_assert!(ended.is_none_or(|at| sent <= at), "{sample:?} ends before it begins");
+        let row = self.rows.entry((peers, route)).or_default();
+        if sample.has_succeeded() && !is_long_poll {
+            row.get = get;
+        }
+        row.samples.push(sample);
+    }
+
+    fn name_route(&mut self, port: u16, line: &str) -> String {
+        let (name, known) = (without_ids(line), self.names.entry(port).or_default());
+        if known.contains(&name) || known.len() < MAX_ROUTES && known.insert(name.clone()) {
+            return name;
+        }
+        name.split_once(' ')
+            .map_or("(other)".to_string(), |(method, _)| format!("{method} (other)"))
+    }
+
+    pub(crate) fn stats(&self, roster: &Roster) -> Vec<RouteStats> {
+        let summarize = |((peers, route), row): (&(Peers, Route), &Row)| RouteStats {
+            client: roster.name(peers.client),
+            server: peers.server.map_or_else(|address| address.to_string(), |it| roster.name(it)),
+            port: peers.port,
+            route: route.name().to_string(),
+            is_load: matches!(peers.source, Source::Driver | Source::Client),
+            ..count(&row.samples)
+        };
+        self.rows.iter().map(summarize).collect()
+    }
+}
+
+fn count(samples: &[Sample]) -> RouteStats {
+    let mut stats = RouteStats { sent: samples.len() as u64, ..RouteStats::default() };
+    let mut latencies = Vec::new();
+    for sample in samples {
+        match (&sample.status, sample.ended) {
+            (_, None) => stats.open += 1,
+            (Status::Succeeded, Some(at)) => {
+                stats.succeeded += 1;
+                stats.last_success = Some(at);
+                latencies.push(at.since(sample.sent).as_nanos());
+            }
+            (Status::Rejected(_), _) => stats.rejected += 1,
+            (Status::Failed(_), _) => stats.failed += 1,
+        }
+        if let Status::Rejected(error) | Status::Failed(error) = &sample.status {
+            stats.last_error = Some(error.clone());
+        }
+    }
+    latencies.sort_unstable();
+    stats.latency_p50 = latencies.get(latencies.len() / 2).copied().map(Span::nanos);
+    stats.latency_max = latencies.last().copied().map(Span::nanos);
+    stats
+}
+
+/// Drops the query of an HTTP request, and replaces each part of its path that has a digit, other
+/// than a version such as `v1`, by `*`.
+fn without_ids(line: &str) -> String {
+    let Some((method, target)) = line.split_once(' ').filter(|(method, _)| *method != "gRPC")
+    else {
+        return preview::shorten(line);
+    };
+    let parts = target.split('?').next().unwrap_or(target).split('/').map(|part| {
+        let is_version = matches!(part.as_bytes(), [b'v', _]);
+        if !is_version && part.contains(|it: char| it.is_ascii_digit()) { "*" } else { part }
+    });
+    preview::shorten(&format!("{method} {}", parts.collect::<Vec<_>>().join("/")))
+}
+
+/// Returns true if the target in `line` begins with the parts of `pattern`, in which `*` is any one
+/// part, or if `pattern` is the Redis or SQL command `line`.
+fn matches_pattern(line: &str, pattern: &str) -> bool {
+    let Some((_, mut rest)) = line.split_once(' ') else { return line == pattern };
+    let mut ends_part = true;
+    for literal in pattern.split('*') {
+        let Some(after) = rest.strip_prefix(literal) else { return false };
+        rest = after.trim_start_matches(|it| !SEPARATORS.contains(&it));
+        ends_part = rest == after || literal.is_empty() || literal.ends_with(SEPARATORS);
+    }
+    ends_part
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn routes_omit_ids_and_queries() {
+        assert_eq!(without_ids("PUT /v1/waitlist/a7/x?id=b"), "PUT /v1/waitlist/*/x");
+        assert_eq!(without_ids("gRPC /shop.v2.Pay/Charge"), "gRPC /shop.v2.Pay/Charge");
+    }
+
+    #[test]
+    fn patterns_match_the_start_of_the_target() {
+        assert!(matches_pattern("GET /jobs/a7/next?n=1", "/jobs/*/next"));
+        assert!(matches_pattern("POST /v1/events", "/v1/"));
+        assert!(matches_pattern("BRPOP", "BRPOP"));
+        assert!(!matches_pattern("GET /jobs/a7/b/next", "/jobs/*/next"));
+        assert!(!matches_pattern("GET /items/1", "/item"));
+        assert!(!matches_pattern("GET /old/events", "/events"));
+    }
+}

@@ -1,0 +1,94 @@
+//! Reports each outgoing TCP connection as its client sees it, also on the loopback interface, so
+//! that the simulator can follow requests without reassembling segments.
+
+use super::{NetError, SocketId};
+use crate::ipc::JobId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+/// The limit on the bytes in one response. Loopback traffic takes no time, so it has no other.
+const MAX_BYTES: usize = 16 << 20;
+
+/// An event of an outgoing TCP connection.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TapEvent {
+    /// The handshake has begun. `job` is `None` for a client of the simulator.
+    Opened {
+        job: Option<JobId>,
+        client: Ipv4Addr,
+        server: SocketAddrV4,
+    },
+    Connected,
+    Sent(#[serde(with = "serde_bytes")] Vec<u8>),
+    Received(#[serde(with = "serde_bytes")] Vec<u8>),
+    /// The last event of the connection.
+    Ended(TapEnd),
+}
+
+/// Why a connection delivers no more data to its client.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TapEnd {
+    ClientClosed,
+    ServerClosed,
+    Refused,
+    Reset,
+    TimedOut,
+    /// The connection goes on, but has carried too much data to be reported.
+    Overflow,
+}
+
+impl TapEnd {
+    pub(super) fn of_error(error: Option<NetError>) -> TapEnd {
+        match error {
+            None => TapEnd::ServerClosed,
+            Some(NetError::Refused) => TapEnd::Refused,
+            Some(NetError::TimedOut) => TapEnd::TimedOut,
+            Some(_) => TapEnd::Reset,
+        }
+    }
+}
+
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Tap {
+    /// The command of the process that has last called `connect`.
+    pub(crate) caller: Option<JobId>,
+    sockets: BTreeSet<SocketId>,
+    events: Vec<(u64, TapEvent)>,
+    bytes: usize,
+}
+
+impl Tap {
+    pub(super) fn open(&mut self, id: SocketId, event: TapEvent) {
+        self.sockets.insert(id);
+        self.record(id, || event);
+    }
+
+    /// Records an event if the socket is the client's end of a connection.
+    pub(super) fn record(&mut self, id: SocketId, event: impl FnOnce() -> TapEvent) {
+        if !self.sockets.contains(&id) {
+            return;
+        }
+        let event = event();
+        if let TapEvent::Sent(bytes) | TapEvent::Received(bytes) = &event {
+            self.bytes += bytes.len() + size_of::<TapEvent>();
+            if self.bytes > MAX_BYTES {
+                return self.end(id, TapEnd::Overflow);
+            }
+        }
+        self.events.push((id.0, event));
+    }
+
+    pub(super) fn end(&mut self, id: SocketId, end: TapEnd) {
+        if self.sockets.remove(&id) {
+            self.events.push((id.0, TapEvent::Ended(end)));
+        }
+    }
+
+    pub(crate) fn take_events(&mut self) -> Vec<(u64, TapEvent)> {
+        self.bytes = 0;
+        std::mem::take(&mut self.events)
+    }
+}
