@@ -151,7 +151,8 @@ warning_codes! {
     /// down.
     ReadinessUnchecked = "readiness-unchecked", Warning;
     /// Operations did not succeed after the faults, but `checks.recovers_within` could not decide:
-    /// nodes were permanently down, or `convergent` forbids further operations.
+    /// nodes were permanently down, or `convergent` forbids further operations. Or
+    /// `checks.responds_within` had too few requests for a route; a driver with `every` sends more.
     RecoveryUnchecked = "recovery-unchecked", Warning;
     /// A process ended and was not replaced, and the scenario does not say whether it was the
     /// server. Set `ready.port`, or start the server with `exec`.

@@ -72,6 +72,10 @@ impl Network {
         }
     }
 
+    pub(super) fn has_ports(&self) -> bool {
+        !self.bindings.is_empty()
+    }
+
     pub(super) fn is_loopback_only(&self, node: NodeId, number: u16) -> bool {
         let binding = self.bindings.get(&Port { node, number, is_tcp: true });
         matches!(binding, Some(Binding::Loopback { .. }))

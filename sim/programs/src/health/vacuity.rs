@@ -30,10 +30,9 @@ pub(super) fn warning(
         }
         let sentence = "there was no traffic, and no client, command or assertion checked anything";
         (Waiver::NoPackets, sentence.to_string())
-    } else if let Some(problem) = describe_failed_load(run, config, table) {
-        (Waiver::NoSuccessfulRequests, format!("no request of the drivers succeeded: {problem}"))
     } else if run.cluster().has_finished_driver() {
-        return None;
+        let problem = describe_failed_load(run, config, table)?;
+        (Waiver::NoSuccessfulRequests, format!("no request of the drivers succeeded: {problem}"))
     } else {
         (Waiver::NoFinishedDrivers, "faults kept every driver from finishing".to_string())
     };
@@ -72,7 +71,7 @@ fn describe_failed_load(run: &Run, config: &Config, table: &Table) -> Option<Str
 }
 
 /// Returns true if a run has checked more than that its programs keep running. Programs that have
-/// all run to their end are checked by their exit status.
+/// all run to their end are checked by their exit status, and so is a single one without a port.
 fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
     let mut patterns = config.programs.values().flat_map(|program| &program.fail_on);
     let has_assertions = outcome.standings.iter().any(|status| {
@@ -83,7 +82,12 @@ fn has_checks(run: &Run, config: &Config, outcome: &Outcome) -> bool {
         program.is_none_or(|it| !it.may_have_command())
             || run.health().exits.completed.contains(&node)
     };
-    run.cluster().has_commands(CommandPurpose::FinalCheck)
+    let is_standalone =
+        run.roster.nodes().filter(|node| !is_done(*node) && !run.roster.is_spare(*node)).count()
+            == 1
+            && !run.health().network.has_ports();
+    is_standalone
+        || run.cluster().has_commands(CommandPurpose::FinalCheck)
         || has_assertions
         || patterns.any(|pattern| pattern != ANY_PANIC)
         || run.roster.nodes().all(is_done)

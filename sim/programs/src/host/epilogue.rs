@@ -105,6 +105,8 @@ impl<'r> Epilogue<'r> {
                 machine.catch_up(outcome.simulated);
                 epilogue.last_steps.insert(node, Span::ZERO);
                 epilogue.send(node, Span::ZERO, machine.unfinished.finish());
+            } else {
+                epilogue.programs.remove(&node);
             }
         }
         epilogue

@@ -56,17 +56,11 @@ impl<P: ProgramProtocol> ProgramHost<P> {
     }
 }
 
-/// The engine drops its host at the end of a run, after which the programs run on in the epilogue.
-impl<P: ProgramProtocol> Drop for ProgramHost<P> {
-    fn drop(&mut self) {
-        self.nodes.iter_mut().flatten().for_each(|node| P::process(node).hand_over());
-    }
-}
-
 impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     const REPRODUCIBLE: bool = true;
 
     fn boot(&mut self, config: &P::Config, boot: Boot) -> Result<(), HostError> {
+        self.run.survivors.borrow_mut().remove(&boot.id);
         let node = P::create_node(config, &boot, self.run.clone(), self.shared.clone());
         self.nodes[boot.id.index()] = Some(node);
         Ok(())
@@ -95,9 +89,11 @@ impl<P: ProgramProtocol> Host<P> for ProgramHost<P> {
     }
 
     /// Drops the node's state. Its processes are killed by the following [`Host::run_machine`]
-    /// call, or when the tracer exits.
+    /// call. At the end of a run there is no such call, and they run on in the epilogue.
     fn crash(&mut self, node: NodeId) {
-        self.nodes[node.index()] = None;
+        if let Some(mut state) = self.nodes[node.index()].take() {
+            P::process(&mut state).hand_over();
+        }
     }
 
     fn node(&self, node: NodeId) -> Option<&P::Node> {

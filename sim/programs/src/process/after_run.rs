@@ -23,7 +23,7 @@ pub(crate) struct Survivor {
 }
 
 impl Process {
-    /// Passes the program on to the epilogue. Call this when the run has ended.
+    /// Keeps the program for the epilogue, which takes it if its machine is still up.
     pub(crate) fn hand_over(&mut self) {
         if matches!(self.state, State::Running)
             && self.is_running()

@@ -1,7 +1,7 @@
 //! Tracks the ended processes of a program until it starts their executables again.
 
 use super::deadline::Deadline;
-use squall_tracer::ipc::{ExitStatus, ProcessEvent, ProcessExit};
+use squall_tracer::ipc::{ProcessEvent, ProcessExit};
 
 pub(super) struct EndedProcess {
     pub(super) process: ProcessExit,
@@ -26,9 +26,9 @@ impl Replacements {
             {
                 process.executable
             }
-            // A process that has exited with 0 before a port is bound has only launched the server.
+            // A process that has ended before another binds a port was not the last server.
             ProcessEvent::Bound(_) => {
-                return self.awaited.retain(|it| it.process.status != ExitStatus::Code(0));
+                return self.awaited.retain(|it| it.deadline.is_some());
             }
             _ => return,
         };

@@ -72,7 +72,7 @@ fn only_repeated_drivers_start_again_after_a_crash() {
     let once = entry("drivers", "name = 'load'", script) + crash;
     let report = run_ok("driver-killed", 1, &scenario(&once));
     assert_eq!(report["outcome"]["ending"], "passed");
-    assert!(report.to_string().contains("driver-interrupted"), "{report}");
+    assert!(report.to_string().contains("no-finished-drivers"), "{report}");
     let repeated = entry("drivers", "name = 'load'\nevery = '1s'", script) + crash;
     assert_eq!(violation("driver-repeated", &repeated)["property"], "drivers");
 }

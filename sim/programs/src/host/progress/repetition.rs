@@ -38,12 +38,20 @@ impl ClusterProgress {
     }
 
     pub(crate) fn set_demand(&mut self, demand: Demand) {
-        self.demand = if self.has_booting_node() { Demand::Request } else { demand };
+        // Only a run of a driver that began after the faults has sent all of its requests since.
+        let faults_end = self.origin.unwrap_or_default() + self.faults_end();
+        let is_early = |it: &AssignedCommand| it.every.is_some() && it.last_start < faults_end;
+        let is_partial = self.has_booting_node() || self.assignments.iter().any(is_early);
+        self.demand = if is_partial { demand.max(Demand::Request) } else { demand };
+    }
+
+    fn faults_end(&self) -> Span {
+        self.storm.max(self.last_boot().since(Time::ZERO))
     }
 
     /// Returns the time from which a driver's start is its last one.
     fn last_start_due(&self) -> Option<Span> {
-        let faults_end = self.storm.max(self.last_boot().since(Time::ZERO));
+        let faults_end = self.faults_end();
         let due = match self.demand {
             Demand::None => return None,
             Demand::Request => faults_end.max(self.storm + self.calm),
