@@ -168,7 +168,13 @@ fn render_table(rows: &[&str]) -> Vec<String> {
         lengths.max().unwrap_or(0).min(MAX_COLUMN_WIDTH)
     };
     let mut widths: Vec<usize> = (0..last).map(width).collect();
-    widths.push(WIDTH - 2 - widths.iter().map(|width| width + 2).sum::<usize>());
+    let used = |widths: &[usize]| 2 + widths.iter().map(|width| width + 2).sum::<usize>();
+    while used(&widths) + width(last).min(MAX_COLUMN_WIDTH / 3) > WIDTH
+        && let Some(widest) = widths.iter_mut().max()
+    {
+        *widest -= 1;
+    }
+    widths.push(WIDTH - used(&widths));
     let mut out = Vec::new();
     for row in &rows {
         let wrapped: Vec<Vec<String>> =

@@ -82,7 +82,7 @@ pub(crate) struct Program {
     /// `files` below them stay writable unless they are listed too.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) read_only: Vec<String>,
-    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and the probe of `ready` must pass
+    /// Whether the image's `HEALTHCHECK` is the default of `ready`, and `ready` must hold
     /// again at the end of a run. Default: true.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) healthcheck: Option<bool>,

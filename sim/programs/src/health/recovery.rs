@@ -124,7 +124,7 @@ impl ResponseLimits {
             if let Some((reason, problem)) = self.judge(&history, faults_end, due) {
                 let faults = match timeline.first_fault {
                     Some(_) => format!(
-                        "the faults had ended by {faults_end} ms, and `checks.recovers_within` is {}",
+                        "faults ended at {faults_end} ms, and `checks.recovers_within` is {}",
                         due.since(faults_end)
                     ),
                     None => "the run had no fault".to_string(),

@@ -56,7 +56,7 @@ pub(crate) struct Run {
     /// Whether the engine measures the time under faults. It does so only for
     /// `checks.wait_for_ready`.
     pub(crate) measures_fault_time: bool,
-    /// Whether `checks.allow` has `unexpected-exit`, so that a crashed process needs no replacement.
+    /// Whether `checks.allow` has `unexpected-exit`, so that a crash needs no replacement.
     pub(crate) allows_exits: bool,
     pub(crate) response_limits: Option<ResponseLimits>,
     /// The kind of node and the port to which built-in clients connect.

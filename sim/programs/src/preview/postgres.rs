@@ -93,7 +93,7 @@ impl Postgres {
                 events.push(Event::Status(0, status(super::shorten(&describe_error(body)))));
             }
             b'Z' => events.push(Event::End(0)),
-            // The server ignores `Sync` while it receives `COPY` data, so responses lose their order.
+            // The server ignores `Sync` during `COPY`, so responses no longer match requests.
             b'G' | b'W' => events.push(Event::Upgrade),
             _ => {}
         }

@@ -93,7 +93,7 @@ pub(crate) struct Process {
     handshake: Option<Deadline>,
     /// The drivers and final checks that have failed.
     failed_commands: Vec<(CommandPurpose, PropertyFailure)>,
-    /// What the log said about the latest lost server or crashed process, for when that exit ends the
+    /// What the log said about the latest lost or crashed process, for when that exit ends the
     /// program only after a delay.
     server_exit: Option<report::ExitOutput>,
     /// The description of the first response that a client could not parse, and whether it looks

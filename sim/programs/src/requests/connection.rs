@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 pub(crate) enum Route {
     /// A connection, before its first request. Only failures have this route.
     Connect,
-    /// An HTTP method or `gRPC` with a path, a Redis command, or the first word of an SQL statement.
+    /// An HTTP method or `gRPC` with a path, a Redis command, or an SQL keyword.
     Named(String),
     /// Bytes in another protocol, for which any bytes of the server count as a success.
     Undecoded,

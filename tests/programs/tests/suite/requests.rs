@@ -137,7 +137,7 @@ fn other_routes_and_ids_do_not_hide_a_hang() {
             format!("timeout 4 $S {steps} post $N exit 0; $S path /orders/2 post $N exit 0");
         let run = REPEATED.run("some-hang", &changing(change), &driver);
         run.assert_violates("serves/slow-route", "`POST /orders/*`");
-        // A hang in the time for recovery keeps the driver going, although each of its runs ends well.
+        // A hang in the time for recovery keeps the driver going, although its runs end well.
         let run = Load { faults: CRASH, ..REPEATED }.run("some-hang", &changing(change), &driver);
         run.assert_violates("serves/slow-route", "`checks.recovers_within` is 30s");
     }
