@@ -156,7 +156,7 @@ impl Program {
             {
                 let target = target.escape_debug();
                 return Err(format!(
-                    "`{key}` of `{kind}` has `{target}`; expected a leading `/`, or a command such as BRPOP"
+                    "`{key}` of `{kind}` has `{target}`; expected a leading `/` or a COMMAND"
                 ));
             }
         }

@@ -311,7 +311,7 @@ mod tests {
     fn routes_and_long_polls_need_a_leading_slash() {
         for key in ["routes", "long_polls"] {
             let program = Program::deserialize(&json!({ key: ["/a", "b"] })).unwrap();
-            let expected = format!("`{key}` of `api` has `b`; expected a leading `/`");
+            let expected = format!("`{key}` of `api` has `b`; expected a leading `/` or a COMMAND");
             assert_eq!(program.decode().check("api"), Err(expected));
         }
     }

@@ -133,6 +133,8 @@ pub(crate) fn update_outcome(
     let repeated_lines = run.health().repeats.list(roster);
     outcome.stats.set_client_errors(&run.health().client_errors);
     outcome.stats.set_observations(&Observations { requests, ended_processes, repeated_lines });
+    // An exception in the epilogue is reported with the exit that it causes.
+    let panics = run.health().panics.warnings(roster);
     let mut warnings = Vec::new();
     if outcome.ending == Ending::Passed {
         let mut epilogue = Epilogue::new(run, outcome, tracker);
@@ -157,7 +159,8 @@ pub(crate) fn update_outcome(
             let symptoms =
                 [Waiver::DriverInterrupted, Waiver::RecoveryUnchecked, Waiver::IdleNodes]
                     .map(Waiver::name);
-            warnings.retain(|it| !symptoms.contains(&it.reason.as_str()));
+            let is_silent = vacuous.reason == Waiver::NoPackets.name();
+            warnings.retain(|it| is_silent || !symptoms.contains(&it.reason.as_str()));
             warnings.push(vacuous);
         }
     }
@@ -165,7 +168,7 @@ pub(crate) fn update_outcome(
     warnings.extend(diagnose_loopback(&health, roster, outcome));
     let violation = outcome.violation();
     if violation.is_none_or(|it| it.property != log_patterns::PROPERTY || it.reason != "panic") {
-        warnings.extend(health.panics.warnings(roster));
+        warnings.extend(panics);
     }
     if violation.is_none_or(|it| it.property != "runs") {
         warnings.extend(health.exits.warnings(roster, &timeline));

@@ -178,10 +178,15 @@ impl ResponseLimits {
         if let Some(Attempt { sent, .. }) = recent.iter().find(|it| it.is_late) {
             return Some((
                 "slow-route",
-                format!("did not respond within {limit} to a request at {sent} ms"),
+                format!(
+                    "did not respond within {limit} (`responds_within`) to a request at {sent} ms"
+                ),
             ));
         }
-        let is_lasting = |failures: &&[Attempt]| matches!(failures, [first, .., last] if first.sent + limit <= last.sent);
+        let is_lasting = |failures: &&[Attempt]| match failures {
+            [first, .., last] => first.sent + limit <= last.sent,
+            _ => false,
+        };
         let last_failures = history.since(faults_end).rsplit(Attempt::is_good).next()?;
         let has_never_recovered = last_failures.len() == history.since(faults_end).len();
         let failures = if !recent.is_empty() && (has_never_recovered || is_lasting(&last_failures))

@@ -13,7 +13,8 @@ use squall::prelude::{NodeId, PropertyFailure, Span};
 use squall_tracer::ipc::{Input, JobId, Response, Stream};
 use std::collections::BTreeMap;
 
-const WHEN: &str = "while squall probed the servers after the run";
+const WHEN: &str =
+    "while squall probed the ports after the run, by opening and closing connections";
 
 /// A program that was running and ready when the run ended.
 pub(crate) struct Survivor {
