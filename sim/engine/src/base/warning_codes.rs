@@ -159,6 +159,8 @@ warning_codes! {
     AmbiguousExit = "ambiguous-exit", Warning;
     /// Other nodes tried to reach a port that is bound only to 127.0.0.1. Bind it to 0.0.0.0.
     LoopbackOnly = "loopback-only", Warning;
+    /// The probe of `ready` failed at the end of a run, while another node was down for good.
+    Unhealthy = "unhealthy", Warning;
     /// A driver never finished, so its checks have no result.
     DriverInterrupted = "driver-interrupted", Warning;
     /// A file in a test template never runs, because its prefix is unknown.

@@ -5,7 +5,7 @@
 
 mod connection;
 mod protocol;
-mod redis;
+mod resp;
 mod table;
 
 pub(crate) use connection::{Connection, Route};

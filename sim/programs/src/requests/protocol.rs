@@ -1,6 +1,6 @@
 //! Recognises the protocol of a connection by its first bytes, and turns its bytes into [`Event`]s.
 
-use super::redis::Resp;
+use super::resp::Resp;
 use super::{Event, Status};
 use crate::http1::{Decoder, Part};
 use crate::preview::Frames;
