@@ -192,7 +192,7 @@ fn render_verdict(recording: &Recording) -> String {
         }
         None => format!("<p>The run ended {}</p>\n", escape_markup(&recording.describe_ending())),
     };
-    let warnings = outcome.oversights.iter().filter(|it| !it.is_note()).map(|warning| {
+    let warnings = outcome.oversights.iter().map(|warning| {
         let is_denied = recording.header.plan.checks.denies(&warning.reason);
         let start = if is_denied { "<p class=\"bad\">denied" } else { "<p>warning" };
         format!("{start}: {}</p>\n", escape_markup(&warning.message()))

@@ -92,10 +92,16 @@ impl Gap {
         Gap { is_vacuous: true, fix: fix.map(String::from), waiver, ..Gap::warning(label, problem) }
     }
 
-    /// Returns `vacuous` or `warning`.
+    /// Returns `vacuous`, `warning`, or `not checked` for a note in a summary of release 0.1.3.
     #[must_use]
     pub fn severity(&self) -> &'static str {
-        if self.is_vacuous { "vacuous" } else { "warning" }
+        if self.is_vacuous {
+            "vacuous"
+        } else if squall_engine::sim::ProtocolWarning::is_note_reason(&self.label) {
+            "not checked"
+        } else {
+            "warning"
+        }
     }
 
     /// Returns the heading of the gap in a report: `denied`, or else its severity.

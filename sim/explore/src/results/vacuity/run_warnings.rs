@@ -29,8 +29,7 @@ impl IntentCoverage {
             runs: counts.get(&code).copied(),
             ..Gap::warning(code, example)
         };
-        let gaps = examples.into_iter().map(to_gap);
-        gaps.filter(|gap| !ProtocolWarning::is_note_reason(&gap.label)).collect()
+        examples.into_iter().map(to_gap).collect()
     }
 }
 
@@ -98,6 +97,9 @@ mod tests {
         let gaps = [coverage.gaps(true), coverage.warnings(true)].concat();
         let lines = gaps.iter().map(|gap| format!("{} {}", gap.heading(), gap.message()));
         let vacuous = "vacuous no-packets in 2 runs: the nodes exchanged no packet";
-        assert_eq!(lines.collect::<Vec<_>>(), [vacuous, "warning repeated-lines: x"]);
+        assert_eq!(
+            lines.collect::<Vec<_>>(),
+            [vacuous, "not checked open-requests: x", "warning repeated-lines: x"]
+        );
     }
 }
