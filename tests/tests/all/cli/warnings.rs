@@ -218,7 +218,8 @@ fn summaries_show_requests_with_problems_first() {
         assert_eq!(output.out.contains("  operations"), !arguments.contains(NO_CLIENTS));
         let start = output.out.find("  requests").expect(&output.err);
         let end = output.out.rfind("<b>\n").expect("the repeated line is shown");
-        format!("{}\n", &output.out[start..end + 4])
+        // `expect!` removes the indentation that all lines share.
+        format!("{}\n", output.out[start + 2..end + 4].replace("\n  ", "\n"))
     };
     let summaries = [
         rows(NO_CLIENTS, None),
