@@ -87,12 +87,17 @@ pub(super) fn test_name() -> Option<String> {
     thread.name().filter(|name| *name != "main").map(str::to_string)
 }
 
-/// Returns the target directory that contains the test binary, identified by Cargo's `CACHEDIR.TAG`
-/// file.
+/// Returns the target directory that contains the test binary.
 pub(super) fn target_dir() -> PathBuf {
     let executable = std::env::current_exe().unwrap_or_default();
-    let marked = executable.ancestors().find(|dir| dir.join("CACHEDIR.TAG").is_file());
-    marked.map_or_else(|| manifest_dir().join("target"), Path::to_path_buf)
+    find_target_dir(&executable).map_or_else(|| manifest_dir().join("target"), Path::to_path_buf)
+}
+
+/// Cargo writes `CACHEDIR.TAG` only into a directory that it creates. One that existed before, such
+/// as a mounted cache, is recognised by `.rustc_info.json`.
+fn find_target_dir(executable: &Path) -> Option<&Path> {
+    let markers = ["CACHEDIR.TAG", ".rustc_info.json"];
+    executable.ancestors().find(|dir| markers.iter().any(|name| dir.join(name).is_file()))
 }
 
 /// Returns the command that reruns this test.
